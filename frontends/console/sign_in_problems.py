@@ -316,6 +316,10 @@ WITH_DETAIL: Final[Mapping[str, Plain]] = {
     "REFUSED DIRECTORY_UNAVAILABLE": Plain(
         said("The directory did not answer."), said("Ask the user to try again. If that fails, contact an operator.")
     ),
+    "REFUSED UPSTREAM_UNAVAILABLE": Plain(
+        said("The RADIUS server that checks the password did not answer."),
+        said("Ask the user to try again. If that fails, contact an operator."),
+    ),
     "REFUSED PASSWORD_NEEDED": Plain(
         said("The passkey or PIN does not replace the password here."),
         said("Ask the user to sign in with the password. If the user has none, contact an operator."),

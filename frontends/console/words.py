@@ -60,6 +60,7 @@ REASONS: Final[Mapping[int, str]] = {
     authentication.REASON_ACCOUNT_RESTRICTED: said("directory account restricted"),
     authentication.REASON_ACCOUNT_NOT_MATCHED: said("no matching directory account"),
     authentication.REASON_DIRECTORY_UNAVAILABLE: said("directory unavailable"),
+    authentication.REASON_UPSTREAM_UNAVAILABLE: said("RADIUS server unavailable"),
     authentication.REASON_PASSWORD_NEEDED: said("password required"),
     authentication.REASON_METHOD_NOT_POSSIBLE: said("method not possible in this application"),
     authentication.REASON_NO_LONGER_VALID: said("sign-in no longer valid"),

@@ -15,7 +15,7 @@ from typing import Final
 from structlog.typing import FilteringBoundLogger
 
 from connectors.ldap import UNBIND, Code
-from frontends.errors import NoDecision
+from frontends.errors import BindUnanswered, NoDecision
 from frontends.ldap_proxy import frames, requests, responses
 from frontends.ldap_proxy.configuration import Application
 from frontends.ldap_proxy.frames import Malformed, Message, Operation
@@ -24,7 +24,7 @@ from frontends.ldap_proxy.requests import Action, Bind, Refusal
 from frontends.ldap_proxy.responses import BindResult
 from frontends.ldap_proxy.streams import ApplicationStream, Stream
 from frontends.password.options import BIND_S
-from frontends.password.results import RightPassword
+from frontends.password.results import RefusedPassword
 from frontends.radius.errors import Discarded
 from frontends.radius.typed import Typed
 from frontends.sign_in import sign_in, steps
@@ -154,16 +154,12 @@ class Connection:
         except (Refused, UnknownUser) as refused:
             self._log.info("ldap_bind", accepted=False, because=str(refused))
             if isinstance(refused, UnknownUser):
-                self._record(str(refused), RightPassword(bind.name))
                 return await self._as_wrong_password(request)
             return frames.response_frame(request, Code.INVALID_CREDENTIALS)
         because = "service_account" if listed else "anonymous"
         self._log.info("ldap_bind", accepted=not result.code, because=because, why=result.why)
         self._use(upstream, is_bound=bool(listed) and not result.code)
         return result.frame
-
-    def _record(self, why: str, account: RightPassword) -> None:
-        self._context.binds.of(self._context.signs_in_to, account.name, sign_in.Proved.NOTHING).refuse(why, account)
 
     async def _checked_account(self, name: str) -> str:
         """The DN of an account in `checked_service_accounts`. It is empty unless that is known to be no user's."""
@@ -180,7 +176,7 @@ class Connection:
         return result.frame if is_about_request else responses.wrong_password(request, result.text)
 
     async def _bind_user(self, request: Message, bind: Bind) -> bytes:
-        """Bind as the entry whose second factor is checked, so that the two can't belong to different users."""
+        """Translate a user's bind. Its connection to the directory is kept only if the sign-in ends in `Accept`."""
         options, loop = self._context.application.options, asyncio.get_running_loop()
         until = loop.time() + options.timeout_s
         fields = requests.fields_of(bind.password, options.code_digits, with_method=options.method_in_password)
@@ -190,35 +186,39 @@ class Connection:
             passcode = None if fields.code is None else Typed(fields.code).passcode
         except Discarded:
             raise Refused("unusable_code") from None
-        entry, account = await self._context.directory.account_of(bind.name)
-        upstream, result = await self._try_password(request, entry, fields.password)
+        upstream: Stream | None = None
+        result: BindResult | None = None
+
+        async def send_password(entry: str) -> str:
+            nonlocal upstream, result
+            upstream, result = await self._try_password(request, entry, fields.password)
+            return result.why
+
+        attempt = Attempt(
+            self._context.signs_in_to,
+            options.remember_s,
+            bind.name,
+            bind.password,
+            passcode,
+            fields.method,
+            send_password,
+            lambda: loop.time() < until and not self._client.has_ended,
+        )
         try:
-            if result.code:
+            outcome = await self._context.binds.sign_in(self._context.directory, attempt)
+            assert upstream is not None and result is not None, "every outcome follows the password"  # noqa: PT018
+            if isinstance(outcome, RefusedPassword):
                 self._log.info(
                     "ldap_bind", accepted=False, because="directory_refused", result=result.code, why=result.why
                 )
-                self._record(result.why, account)
                 return result.frame
-            attempt = Attempt(
-                self._context.signs_in_to,
-                options.remember_s,
-                account,
-                bind.password,
-                passcode,
-                fields.method,
-                lambda: loop.time() < until and not self._client.has_ended,
-            )
-            outcome = await self._context.binds.check(attempt)
             if not isinstance(outcome.step, steps.Accept):  # a bind can neither ask nor tell anything
                 raise Refused(outcome.because)
             self._log.info("ldap_bind", accepted=True, because=outcome.because)
             self._use(upstream, is_bound=True)
             self._bound_password = BoundPassword(bind.password, fields.password)
-        except errors.InvalidArgument:
-            self._record("unusable_name_or_code", account)
-            raise Refused("unusable_name_or_code") from None
         finally:
-            if upstream is not self._upstream:
+            if upstream is not None and upstream is not self._upstream:
                 upstream.close()
         return result.frame
 
@@ -233,7 +233,7 @@ class Connection:
         except BaseException as error:
             upstream.close()
             if isinstance(error, OSError | Malformed):
-                raise NoDecision("the directory did not respond to a bind") from None
+                raise BindUnanswered("the directory did not respond to a bind") from None
             raise
 
     # The directory's side

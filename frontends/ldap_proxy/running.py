@@ -10,7 +10,6 @@ from functools import partial
 from ipaddress import ip_address
 from typing import Final
 
-from msgspec.structs import replace
 from structlog.typing import FilteringBoundLogger
 
 from connectors.certificates import cluster_client
@@ -18,17 +17,12 @@ from connectors.reporting import reporting
 from frontends.addresses import listen
 from frontends.ldap_proxy.configuration import Application, Configuration
 from frontends.ldap_proxy.connection import Context, serve
-from frontends.password.directory import Directory
-from frontends.password.domains import responsible
 from frontends.sign_in.binds import BindDirectory, Binds
 from watchword.client import Client
 
 CONNECTIONS_MAX: Final = 4_000  # of all applications
 WARNING_PAUSE_S: Final = 10.0
 ACCEPT_PAUSE_S: Final = 0.1
-# The names with which a directory lets a user bind. Users can often edit their email address, and an application may
-# take the name of a successful bind for the user's identity.
-BIND_ATTRIBUTES: Final = ("sAMAccountName", "userPrincipalName", "uid")
 
 
 async def run(
@@ -66,8 +60,7 @@ async def serving(
 class _Server:
     def __init__(self, configuration: Configuration, binds: Binds, log: FilteringBoundLogger) -> None:
         self._configuration, self._binds, self._log = configuration, binds, log
-        tables = (replace(each, login_attributes=BIND_ATTRIBUTES) for each in configuration.options.ldap)
-        self._directories = [Directory(*each, log) for each in zip(tables, configuration.accesses, strict=True)]
+        self._directories = BindDirectory.all_of(configuration.options.ldap, configuration.accesses, log)
         self._open: Counter[str] = Counter()
         self._warned_s: dict[tuple[str, str], float] = {}
         self.connections: set[asyncio.Task[None]] = set()
@@ -108,11 +101,7 @@ class _Server:
     async def _serve(self, application: Application, accepted: socket.socket, host: str) -> None:
         options, index = self._configuration.options, application.directory
         log = self._log.bind(client=application.options.name, address=host)
-
-        def owns(name: str) -> bool:
-            return responsible(options.ldap, name) == index
-
-        tls, directory = self._configuration.tls, BindDirectory(self._directories[index], owns)
+        tls, directory = self._configuration.tls, self._directories[index]
         context = Context(application, directory, options.ldap[index].base, self._binds, tls, options.idle_s, log)
         try:
             accepted.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

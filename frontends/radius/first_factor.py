@@ -1,38 +1,29 @@
-"""The interface and results of a password check, by a directory or by upstream servers (`upstream.py`)."""
+"""The interface and the answers of other RADIUS servers. `upstream.py` and `relay.py` implement it."""
 
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from frontends.password.results import NO_ACCOUNT, RightPassword
-from frontends.radius.packets import Attribute, Request, Type
-from frontends.radius.typed import Typed, name_of
-from frontends.sign_in.accounts import PasswordCheck
+from frontends.password.results import RefusedPassword
+from frontends.radius.packets import Attribute, Request
+from frontends.radius.typed import Typed
 
 
 @dataclass(frozen=True, slots=True)
 class Authenticated:
-    """A user whose password is correct.
+    """An upstream server's Access-Accept, whose `attributes` are added to ours.
 
-    `name` is the name as the directory or upstream server spells it, or empty if unknown. `attributes` are added to an
-    Access-Accept. `others` are the user's other names in the directory, and `directory_id` is the permanent ID there.
+    `name` is the name as that server spells it, or empty if unknown.
     """
 
     name: str = ""
     attributes: tuple[Attribute, ...] = ()
-    others: tuple[str, ...] = field(default=(), compare=False)
-    directory_id: str = field(default="", compare=False)
 
 
 @dataclass(frozen=True, slots=True)
-class Refused:
-    """A failed password check. `because` is the reason for the log, such as `password_expired`.
+class Refused(RefusedPassword):
+    """An upstream server's Access-Reject, whose `attributes` are added to ours."""
 
-    `attributes` are added to an Access-Reject.
-    """
-
-    because: str = "wrong_password"
-    attributes: tuple[Attribute, ...] = ()
-    account: RightPassword = field(default=NO_ACCOUNT, compare=False, repr=False)
+    attributes: tuple[Attribute, ...] = field(default=(), kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +35,7 @@ class UpstreamChallenge:
 
 
 class FirstFactor(Protocol):
-    """A password check by a directory or by upstream servers."""
+    """Translates a password check into an exchange with upstream servers."""
 
     async def check(
         self, user: str, password: Typed, request: Request, challenge: UpstreamChallenge | None = None
@@ -54,22 +45,3 @@ class FirstFactor(Protocol):
         With a `challenge`, `password` is the user's response to it. Only the challenge's State is sure to be present.
         """
         ...
-
-
-class DirectoryCheck:
-    """Adapts a directory to the protocols `FirstFactor` and `UserLookup`."""
-
-    def __init__(self, directory: PasswordCheck) -> None:
-        self._directory = directory
-        self.look_up = directory.look_up
-
-    async def check(
-        self, user: str, password: Typed, request: Request, _challenge: UpstreamChallenge | None = None
-    ) -> Authenticated | Refused:
-        typed = name_of(request.value(Type.USER_NAME) or b"", password.encoding)
-        found = await self._directory.check(user, password.text, typed)
-        return (
-            Authenticated(found.name, others=found.others, directory_id=found.directory_id)
-            if isinstance(found, RightPassword)
-            else Refused(found.because, account=found.account)
-        )

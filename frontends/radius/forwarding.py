@@ -78,9 +78,9 @@ class Forwarding:
         request = attempt.request
         typed = replace(attempt.typed, raw=(request.password() or b"") if request.value(Type.USER_PASSWORD) else b"")
         challenge = UpstreamChallenge(progress.server, tuple(attributes_of(progress.attributes))) if progress else None
-        match await await_until(attempt.deadline, self._previous.check(attempt.user, typed, request, challenge)):
+        exchange = partial(self._previous.check, attempt.user, typed, request, challenge)
+        match await self._sign_in.dialog(attempt).ask_upstream(exchange, is_forwarded=True):
             case Refused() as refused:
-                self._sign_in.dialog(attempt).sign_in.refuse("refused_by_previous_server")
                 return Rejected("forwarded", refused.attributes)
             case UpstreamChallenge() as further:
                 state = attribute_bytes(each for each in further.attributes if each[0] == Type.STATE)

@@ -2,26 +2,25 @@
 
 import asyncio
 from collections.abc import Callable
-from typing import cast
 
 from structlog.typing import FilteringBoundLogger
 
 from connectors.certificates import cluster_client
 from connectors.reporting import reporting
-from frontends.password.directories import Directories
+from frontends.names import Domains
 from frontends.password.options import tables_of
 from frontends.radius.configuration import Configuration
 from frontends.radius.configuration_warnings import warnings_about
 from frontends.radius.eap import EapSignIn
-from frontends.radius.first_factor import DirectoryCheck, FirstFactor
+from frontends.radius.first_factor import FirstFactor
 from frontends.radius.forwarding import Forwarding
 from frontends.radius.relay import Relay
 from frontends.radius.server import RequestHandler, Server
 from frontends.radius.sign_in import AccessRequests
 from frontends.radius.sockets import listen_on_all
 from frontends.radius.upstream import Upstream
-from frontends.sign_in.accounts import UserLookup
 from frontends.sign_in.cluster import WatchwordCluster
+from frontends.sign_in.gateways import Gateways
 from watchword.client import TIMEOUT_S_MAX
 
 
@@ -55,14 +54,11 @@ async def run(
 def sign_in_of(
     configuration: Configuration, cluster: WatchwordCluster, log: FilteringBoundLogger | None = None
 ) -> RequestHandler:
-    """Build the request handler. A directory with a service account also looks up the users of all other clients."""
-    ldap, first_factors = tables_of(configuration.options.ldap), first_factors_of(configuration, log)
-    # With several directories, `[domains]` must not turn a name from one of them into that of another one's user.
-    lookup = (
-        cast("UserLookup", first_factors["ldap"]) if len(ldap) > 1 or any(each.bind_name for each in ldap) else None
-    )
+    """Build the request handler."""
     options, state_key = configuration.options, configuration.state_key
-    sign_in = AccessRequests(cluster, state_key, options, first_factors, lookup, log)
+    domains = Domains(options.domains, options.domain_aliases)
+    shared = Gateways.of(cluster, domains, tables_of(options.ldap), configuration.ldap, log)
+    sign_in = AccessRequests(shared, state_key, options, first_factors_of(configuration, log))
     handler = EapSignIn(sign_in, state_key, options.challenge_s, options.prompts.password)
     if options.forward is None or configuration.forward is None:
         return handler
@@ -70,11 +66,9 @@ def sign_in_of(
 
 
 def first_factors_of(configuration: Configuration, log: FilteringBoundLogger | None = None) -> dict[str, FirstFactor]:
-    """The configured password checks, by the value of the option `password`."""
+    """The upstream servers, by the value of the option `password`."""
     found: dict[str, FirstFactor] = {}
-    ldap, upstream = configuration.options.ldap, configuration.options.upstream
-    if ldap is not None:
-        found["ldap"] = DirectoryCheck(Directories(tables_of(ldap), configuration.ldap, log))
+    upstream = configuration.options.upstream
     if upstream is not None and configuration.upstream is not None:
         found["radius"] = Upstream(upstream, configuration.upstream, log)
         found["relay"] = Relay(upstream, configuration.upstream, log)

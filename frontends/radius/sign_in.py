@@ -11,11 +11,8 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from structlog.typing import FilteringBoundLogger
-
 from frontends.errors import AmbiguousDomain, AmbiguousName, NoDecision
-from frontends.names import Domains
-from frontends.password.results import RightPassword
+from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPassword
 from frontends.radius import ms_chap
 from frontends.radius.answers import Answer, Challenged, Rejected, accept, groups_of, pass_on
 from frontends.radius.attempt import Attempt
@@ -38,34 +35,25 @@ from frontends.radius.typed import (
     static_challenge,
 )
 from frontends.radius.user_address import user_address, written_address
-from frontends.sign_in.accounts import Accounts, UserLookup
-from frontends.sign_in.cluster import WatchwordCluster, await_until
+from frontends.sign_in.cluster import await_until
 from frontends.sign_in.dialog import Phones
-from frontends.sign_in.gateways import GatewayDialog, status_s
-from frontends.sign_in.sign_in import SignIns
+from frontends.sign_in.gateways import CheckedBy, GatewayDialog, Gateways, status_s
 from frontends.sign_in.steps import Stage
 from watchword import errors
 
 
 class AccessRequests:
-    """Answers the requests of all clients. `lookup` is a directory that knows each user's name in the cluster."""
+    """Answers the requests of all clients. `upstreams` are keyed by the value of the option `password`."""
 
     def __init__(
-        self,
-        cluster: WatchwordCluster,
-        state_key: bytes,
-        options: Options,
-        first_factors: Mapping[str, FirstFactor],
-        lookup: UserLookup | None = None,
-        log: FilteringBoundLogger | None = None,
+        self, shared: Gateways, state_key: bytes, options: Options, upstreams: Mapping[str, FirstFactor]
     ) -> None:
-        self._cluster = cluster
+        self._cluster = cluster = shared.cluster
         self._states = LargeStateSealer(cluster, StateSealer(state_key, options.challenge_s), options.challenge_s)
         self._prompter = Prompter(cluster, self._states, options.prompts)
         self._shared_answers = SharedAnswers(cluster, state_key)
-        self._accounts = Accounts(Domains(options.domains, options.domain_aliases), lookup)
-        self._first_factors = first_factors
-        self._shared = SignIns(cluster, log)
+        self._upstreams = upstreams
+        self._shared = shared
         self._state_key = state_key
 
     async def answer(self, request: Request, client: RadiusClient, request_id: str) -> Answer:
@@ -120,7 +108,7 @@ class AccessRequests:
             request=request,
             client=client,
             name=name,
-            user=self._accounts.domains.full_name(name),
+            user=self._shared.domains.full_name(name),
             typed=Typed(typed, options.encoding),
             application=options.application or options.name,
             address=address if matches_calls else written_address(request, client.address_attribute),
@@ -131,14 +119,8 @@ class AccessRequests:
 
     def dialog(self, attempt: Attempt) -> GatewayDialog:
         options = attempt.client.options
-        return GatewayDialog(
-            attempt.sign_in(self._shared, self._state_key),
-            Phones(options.phones),
-            options.change_pin,
-            cluster=self._cluster,
-            accounts=self._accounts,
-            gateway=attempt.gateway,
-        )
+        sign_in = attempt.sign_in(self._shared, self._state_key)
+        return self._shared.dialog(sign_in, attempt.gateway, Phones(options.phones), change_pin=options.change_pin)
 
     @property
     def held(self) -> int:
@@ -161,7 +143,7 @@ class AccessRequests:
         code = None if fields.code is None else replace(typed, raw=fields.code)
         attempt = replace(attempt, typed=replace(typed, raw=fields.password), code=code, method=fields.method)
         if options.password == "ignored":  # noqa: S105  # the option's value
-            return await self._after_password(attempt, Authenticated())
+            return await self._after_password(attempt, NO_ACCOUNT, CheckedBy.GATEWAY)
         return await self._check_once(attempt)
 
     async def _verify_hidden(self, attempt: Attempt, response: ms_chap.Response) -> Answer:
@@ -177,7 +159,7 @@ class AccessRequests:
     def _first_progress(self, attempt: Attempt, dialog: GatewayDialog, attributes: bytes = b"") -> Progress:
         """The progress before the second factor. It stores the name in the cluster only if the typed name differs."""
         user, without_codes = dialog.sign_in.user, dialog.choice is not None and dialog.choice.is_without_codes
-        is_typed = user == self._accounts.domains.full_name(attempt.name)
+        is_typed = user == self._shared.domains.full_name(attempt.name)
         return Progress(Stage.CODE, attributes, user="" if is_typed else user, without_codes=without_codes)
 
     async def _check_once(self, attempt: Attempt, challenge: UpstreamChallenge | None = None) -> Answer:
@@ -191,32 +173,31 @@ class AccessRequests:
         )
 
     async def _check(self, attempt: Attempt, challenge: UpstreamChallenge | None) -> Answer:
-        first_factor = self._first_factors[attempt.client.options.password]
-        check = first_factor.check(attempt.user, attempt.typed, attempt.request, challenge)
-        try:
-            checked = await await_until(attempt.deadline, check)
-        except NoDecision:
-            self.dialog(attempt).sign_in.refuse("no_directory")
-            raise
-        match checked:
+        dialog, by = self.dialog(attempt), attempt.client.options.password
+        if by == "ldap":
+            found = await dialog.ask_directory(attempt.name, attempt.typed.text)
+            if isinstance(found, RefusedPassword):
+                return Rejected(found.because)
+            return await self._after_password(attempt, found, CheckedBy.DIRECTORY)
+        exchange = partial(self._upstreams[by].check, attempt.user, attempt.typed, attempt.request, challenge)
+        match await dialog.ask_upstream(exchange):
             case Refused() as refused:
-                self.dialog(attempt).sign_in.refuse(refused.because, refused.account)
                 return Rejected(refused.because, refused.attributes)
-            case Authenticated() as account:
-                return await self._after_password(attempt, account)
+            case Authenticated(name, attributes):
+                named, added = RightPassword(name), attribute_bytes(attributes)
+                return await self._after_password(attempt, named, CheckedBy.UPSTREAM, added)
             case UpstreamChallenge() as further:  # its State is stored in this server's State
                 upstream_state = attribute_bytes(each for each in further.attributes if each[0] == Type.STATE)
                 progress = Progress(Stage.UPSTREAM, upstream_state, server=further.server)
                 return pass_on(further.attributes, await self._prompter.state(attempt, progress))
 
-    async def _after_password(self, attempt: Attempt, checked: Authenticated) -> Answer:
-        by, dialog = attempt.client.options.password, self.dialog(attempt)
-        named = RightPassword(checked.name, checked.others, checked.directory_id)
-        account = await dialog.sign_in.in_time(self._accounts.identify(attempt.name, named, by_directory=by == "ldap"))
-        attributes = attribute_bytes(checked.attributes)
-        if isinstance(too_large := accept(attempt, Progress(Stage.CODE, attributes), ""), Rejected):
-            return Rejected(dialog.sign_in.refuse(too_large.because, account).because)  # before a code is wasted
-        decided = await dialog.after_password(account, is_checked_here=by != "ignored")
+    async def _after_password(
+        self, attempt: Attempt, checked: RightPassword, by: CheckedBy, attributes: bytes = b""
+    ) -> Answer:
+        dialog, trial = self.dialog(attempt), accept(attempt, Progress(Stage.CODE, attributes), "")
+        decided = await dialog.after_password(
+            attempt.name, checked, by, trial.because if isinstance(trial, Rejected) else ""
+        )
         render = partial(self._prompter.render, attempt, dialog, self._first_progress(attempt, dialog, attributes))
         if decided:
             return await render(decided)

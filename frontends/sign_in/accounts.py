@@ -13,8 +13,8 @@ class UserLookup(Protocol):
     async def look_up(self, user: str, typed: str) -> RightPassword: ...
 
 
-class PasswordCheck(UserLookup, Protocol):
-    """A directory that also checks passwords. See `Directory.check`."""
+class PasswordCheck(Protocol):
+    """A directory that checks passwords. See `Directory.check`."""
 
     async def check(self, user: str, password: str, typed: str) -> RightPassword | RefusedPassword: ...
 

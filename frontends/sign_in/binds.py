@@ -10,16 +10,21 @@ import asyncio
 import hmac
 import secrets
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Final
 
+from msgspec.structs import replace as with_fields
 from structlog.typing import FilteringBoundLogger
 
 from frontends.errors import AmbiguousName
+from frontends.password.access import LdapAccess
 from frontends.password.directory import Directory
-from frontends.password.results import RightPassword
+from frontends.password.domains import responsible
+from frontends.password.options import LdapOptions
+from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPassword
 from frontends.sign_in import steps
 from frontends.sign_in.dialog import NOT_POSSIBLE, Dialog, Phones
 from frontends.sign_in.sign_in import Address, Application, Outcome, Proved, Purpose, SignIn, SignIns, Turn
@@ -28,6 +33,9 @@ from watchword.challenge_calls import SESSION_BYTES
 from watchword.client import Client
 from watchword.methods import TEXT
 
+# The names with which a directory lets a user bind. Users can often edit their email address, and an application may
+# take the name of a successful bind for the user's identity.
+BIND_ATTRIBUTES: Final = ("sAMAccountName", "userPrincipalName", "uid")
 OTHER_NAMES_MAX: Final = 64
 POLL_S: Final = 1.0
 _PURPOSES: Final[dict[Purpose, str]] = {"verify": "code", "exempt": "bypass"}  # other calls get random request IDs
@@ -41,16 +49,31 @@ class UnknownUser(Exception):
 class BindDirectory:
     """The directory of one application. `owns`: whether it is trusted for a user's name."""
 
-    directory: Directory
+    _directory: Directory
     owns: Callable[[str], bool]
 
+    @classmethod
+    def all_of(
+        cls, tables: Sequence[LdapOptions], accesses: Sequence[LdapAccess], log: FilteringBoundLogger
+    ) -> list["BindDirectory"]:
+        def owns(index: int, name: str) -> bool:
+            return responsible(tables, name) == index
+
+        return [
+            cls(Directory(with_fields(table, login_attributes=BIND_ATTRIBUTES), access, log), partial(owns, index))
+            for index, (table, access) in enumerate(zip(tables, accesses, strict=True))
+        ]
+
     async def connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        return await self.directory.connect()
+        return await self._directory.connect()
+
+    async def find_account(self, name: str) -> tuple[str, RightPassword] | None:
+        return await self._directory.find_account(name)
 
     async def account_of(self, name: str) -> tuple[str, RightPassword]:
         """The DN and the account for the name in a bind. Raises UnknownUser and NoDecision."""
         try:
-            found = await self.directory.find_account(name)
+            found = await self.find_account(name)
         except AmbiguousName:
             raise UnknownUser("ambiguous_name") from None
         if found is None or not self.owns(found[1].name):
@@ -60,18 +83,23 @@ class BindDirectory:
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Attempt:
-    """A bind with a correct password.
+    """A user's bind.
 
-    `typed`: its whole password field. `method`: the one named there. `is_waiting`: the application still waits.
+    - `typed`: its whole password field. `passcode` and `method` are parts of it.
+    - `send_password`: relays the bind for a DN, and returns why the directory has refused it, or an empty string.
+    - `is_waiting`: the application still waits.
+    - `account`: set once its password is accepted.
     """
 
     application: Application
     remember_s: int
-    account: RightPassword
+    name: str
     typed: bytes
     passcode: str | None
     method: str
+    send_password: Callable[[str], Awaitable[str]]
     is_waiting: Callable[[], bool]
+    account: RightPassword = NO_ACCOUNT
 
 
 class Binds:
@@ -84,14 +112,32 @@ class Binds:
         self._now_s = now_s
         self._waiting: Counter[str] = Counter()  # the binds at this server, by their challenge
 
-    def of(self, application: Application, user: str, proved: Proved) -> SignIn:
+    async def sign_in(self, directory: BindDirectory, attempt: Attempt) -> Outcome | RefusedPassword:
+        """Check the password of the entry whose second factor follows, so the two can't belong to different users.
+
+        Raises UnknownUser, NoDecision, and WatchwordError if the cluster gives no decision.
+        """
+        sign_in = self._of(attempt.application, attempt.name, Proved.NOTHING)
+        try:
+            entry, account = await sign_in.from_directory(directory.account_of(attempt.name))
+        except UnknownUser as unknown:
+            sign_in.refuse(str(unknown))
+            raise
+        if why := await sign_in.from_directory(attempt.send_password(entry), account):
+            sign_in.refuse(why, account)
+            return RefusedPassword(why)
+        try:
+            return await self._check(replace(attempt, account=account))
+        except errors.InvalidArgument:
+            return sign_in.refuse("unusable_name_or_code", account)
+
+    def _of(self, application: Application, user: str, proved: Proved) -> SignIn:
         """A bind has no address, since the application's is not the user's."""
         return SignIn(self._shared, user, application, Address("", ""), proved, Turn())
 
-    async def check(self, attempt: Attempt) -> Outcome:
-        """Raises WatchwordError if the cluster gives no decision."""
+    async def _check(self, attempt: Attempt) -> Outcome:
         account = replace(attempt.account, others=attempt.account.others[:OTHER_NAMES_MAX])
-        dialog = Dialog(self.of(attempt.application, account.name, Proved.PASSWORD), Phones.HOLD, change_pin=False)
+        dialog = Dialog(self._of(attempt.application, account.name, Proved.PASSWORD), Phones.HOLD, change_pin=False)
         if decided := dialog.apply(required := await dialog.sign_in.assess(account)):
             return decided._replace(because="rule") if required.accepted else decided
         attempt = replace(attempt, account=replace(account, name=dialog.sign_in.user))
@@ -110,7 +156,7 @@ class Binds:
     async def service_account(self, directory: BindDirectory, name: str) -> str:
         """The DN of the account with this name. It is empty unless that is known to be no user's."""
         with suppress(AmbiguousName, errors.InvalidArgument):
-            if found := await directory.directory.find_account(name):
+            if found := await directory.find_account(name):
                 entry, account = found
                 if await self._cluster.is_service_account(account.name, account.others, account.directory_id):
                     return entry

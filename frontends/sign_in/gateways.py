@@ -1,4 +1,4 @@
-"""What a RADIUS gateway adds to a dialog: sign-ins without a password, forwarding, and the operator's exceptions.
+"""What a RADIUS gateway adds to a dialog: the password or its absence, forwarding, and the operator's exceptions.
 
 Every acceptance needs a decision of the cluster on this request. There are three exceptions, which an operator has to
 configure (`on_unavailable`, `require_user_match`, `require_token`), and all need a correct password. The last two apply
@@ -10,27 +10,45 @@ load. So the nodes are asked for their status before a user is accepted.
 """
 
 import asyncio
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import Final, NamedTuple
+from enum import Enum, auto
+from typing import Final, NamedTuple, TypeVar
+
+from structlog.typing import FilteringBoundLogger
 
 from frontends.errors import AmbiguousDomain, AmbiguousName, CallEnded, ClusterOverloaded, NoDecision
-from frontends.password.results import RightPassword
+from frontends.names import Domains
+from frontends.password.access import LdapAccess
+from frontends.password.directories import Directories
+from frontends.password.options import LdapOptions
+from frontends.password.results import RefusedPassword, RightPassword
 from frontends.pins import may_be_passcode, without_separators
-from frontends.sign_in.accounts import Accounts
+from frontends.sign_in.accounts import Accounts, PasswordCheck
 from frontends.sign_in.cluster import Standing, WatchwordCluster
 from frontends.sign_in.dialog import Dialog, Phones
-from frontends.sign_in.sign_in import Outcome, Proved, Purpose
+from frontends.sign_in.sign_in import Outcome, Proved, Purpose, SignIn, SignIns
 from frontends.sign_in.steps import Accept, Begin, Verify
 from watchword import errors
 from watchword.access import Requirement
 from watchword.methods import BY_PHONE, OATH_TOKEN, TEXT
 from watchword.ms_chap_calls import MsChapVerification
 
+T = TypeVar("T")
+
 STATUS_S_MAX: Final = 2.0
 BY_EXCEPTION: Final = Accept(Requirement())
 # The logged reason for accepting a user with the password alone, by enrollment status.
 EXEMPT: Final = {Standing.UNKNOWN: "unknown_user", Standing.NEVER_HAD_A_TOKEN: "no_token_yet"}
+
+
+class CheckedBy(Enum):
+    """Who has accepted a password."""
+
+    DIRECTORY = auto()
+    UPSTREAM = auto()
+    GATEWAY = auto()  # Watchword has not seen the password
 
 
 class Gateway(NamedTuple):
@@ -50,18 +68,81 @@ def status_s(timeout_s: float, *, fails_open: bool) -> float:
     return min(STATUS_S_MAX, timeout_s / 5) if fails_open else 0.0
 
 
+class Gateways(SignIns):
+    """What the sign-ins of a RADIUS server share."""
+
+    cluster: WatchwordCluster
+
+    def __init__(
+        self,
+        cluster: WatchwordCluster,
+        accounts: Accounts,
+        directory: PasswordCheck,
+        log: FilteringBoundLogger | None = None,
+    ) -> None:
+        super().__init__(cluster, log)
+        self.domains = accounts.domains
+        self._accounts = accounts
+        self._directory = directory
+
+    @classmethod
+    def of(
+        cls,
+        cluster: WatchwordCluster,
+        domains: Domains,
+        tables: Sequence[LdapOptions],
+        accesses: Sequence[LdapAccess],
+        log: FilteringBoundLogger | None,
+    ) -> "Gateways":
+        """A directory with a service account also looks up the users whose passwords it doesn't check."""
+        directories = Directories(tables, accesses, log)
+        # With several directories, `[domains]` must not turn a name from one of them into that of another one's user.
+        looks_up = len(tables) > 1 or any(each.bind_name for each in tables)
+        return cls(cluster, Accounts(domains, directories if looks_up else None), directories, log)
+
+    def dialog(self, sign_in: SignIn, gateway: Gateway, phones: Phones, *, change_pin: bool) -> "GatewayDialog":
+        return GatewayDialog(
+            sign_in,
+            phones,
+            change_pin,
+            cluster=self.cluster,
+            accounts=self._accounts,
+            directory=self._directory,
+            gateway=gateway,
+        )
+
+
 @dataclass(repr=False, kw_only=True)
 class GatewayDialog(Dialog):
     """A dialog whose turn has a deadline. `has_time`: a timeout can't be blamed on a slow password check."""
 
     cluster: WatchwordCluster
     accounts: Accounts
+    directory: PasswordCheck
     gateway: Gateway
     has_time: bool = True
 
+    async def ask_directory(self, typed: str, password: str) -> RightPassword | RefusedPassword:
+        """Check a password at the directory. `typed` is the name as the user gave it."""
+        found = await self.sign_in.from_directory(self.directory.check(self.sign_in.user, password, typed))
+        if isinstance(found, RefusedPassword):
+            self.sign_in.refuse(found.because, found.account)
+        return found
+
+    async def ask_upstream(self, exchange: Callable[[], Awaitable[T]], *, is_forwarded: bool = False) -> T:
+        """Have another RADIUS server check the user. The protocol's `exchange` may return a RefusedPassword."""
+        try:
+            found = await self.sign_in.in_time(exchange())
+        except NoDecision:
+            self.sign_in.refuse("no_previous_server" if is_forwarded else "no_upstream_server")
+            raise
+        if isinstance(found, RefusedPassword):
+            self.sign_in.refuse("refused_by_previous_server" if is_forwarded else found.because)
+        return found
+
     async def resolve(self, typed: str) -> None:
         """Take the user's name in the cluster, if a directory knows it. This is for sign-ins without a password."""
-        found = await self.sign_in.in_time(self.accounts.look_up(typed))
+        found = await self.sign_in.from_directory(self.accounts.look_up(typed))
         self.sign_in = self.sign_in.named(found.name)
         if found.directory_id:
             origin = self.sign_in.origin("resolve")
@@ -114,11 +195,18 @@ class GatewayDialog(Dialog):
             return None
         return Accept(required) if required.kind == "FORWARD" else None
 
-    async def after_password(self, account: RightPassword, *, is_checked_here: bool) -> Outcome | None:
-        """Return the outcome if no second factor follows. `is_checked_here`: not only the gateway saw the password."""
+    async def after_password(self, typed: str, checked: RightPassword, by: CheckedBy, obstacle: str) -> Outcome | None:
+        """Return the outcome if no second factor follows.
+
+        `obstacle` says why the protocol could not deliver an acceptance. It ends the sign-in before a code is wasted.
+        """
+        identifying = self.accounts.identify(typed, checked, by_directory=by is CheckedBy.DIRECTORY)
+        account = await self.sign_in.from_directory(identifying)
+        if obstacle:
+            return self.sign_in.refuse(obstacle, account)
         self.has_time = self._left_s() >= self.gateway.timeout_s / 4
         self.sign_in = self.sign_in.named(account.name)
-        because = await self._exception(account, account.name) if is_checked_here else ""
+        because = await self._exception(account, account.name) if by is not CheckedBy.GATEWAY else ""
         required = await self._required(account, is_excepted=bool(because))
         if required is None:  # exemptions are looked up by name, which may belong to another account
             return self.apply(Requirement(disputed=bool(account.directory_id)))

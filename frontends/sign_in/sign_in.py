@@ -7,6 +7,7 @@ from typing import Any, Literal, NamedTuple, TypeVar, assert_never
 
 from structlog.typing import FilteringBoundLogger
 
+from frontends.errors import BindUnanswered, NoDecision
 from frontends.password.results import NO_ACCOUNT, RightPassword
 from frontends.sign_in.cluster import WatchwordCluster, await_until
 from frontends.sign_in.refusals import Refusals
@@ -155,6 +156,14 @@ class SignIn:
         )
         return Outcome(Reject(), why)
 
+    async def from_directory(self, answer: Awaitable[T], account: RightPassword = NO_ACCOUNT) -> T:
+        """Await a directory's answer about this user. An outage is recorded in the user's history, and raised."""
+        try:
+            return await self.in_time(answer)
+        except NoDecision as error:
+            self.refuse(outage_of(error), account)
+            raise
+
     async def assess(
         self, account: RightPassword, *, only_by_rule: bool = False, after_failure: bool = False
     ) -> Requirement:
@@ -243,6 +252,11 @@ class SignIn:
             if error.reason != "PIN_USED_BEFORE":
                 raise
         return Problem.PIN_REFUSED
+
+
+def outage_of(error: NoDecision) -> str:
+    """The cause to record when a directory gives no answer."""
+    return "bind_not_answered" if isinstance(error, BindUnanswered) else "no_directory"
 
 
 def exempted(step: Accept) -> Outcome:

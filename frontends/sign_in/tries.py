@@ -15,9 +15,10 @@ import asyncio
 from typing import Final, Protocol
 from uuid import uuid4
 
-from frontends.errors import AmbiguousName, BindUnanswered, NoDecision
+from frontends.errors import AmbiguousName, NoDecision
 from frontends.password.directories import Directories
 from frontends.password.results import NO_ACCOUNT, PASSWORD_MAX, RefusedPassword, RightPassword
+from frontends.sign_in.sign_in import outage_of
 
 REFUSED_AFTER_S = 2.0  # no password is refused sooner, so that timing doesn't reveal who exists
 _SLOW_KEPT_S: Final = 15 * 60
@@ -61,7 +62,7 @@ async def try_password(
     except AmbiguousName:
         found = RefusedPassword("ambiguous_name")
     except NoDecision as error:
-        allowance.refuse("bind_not_answered" if isinstance(error, BindUnanswered) else "no_directory", tried)
+        allowance.refuse(outage_of(error), tried)
         raise
     if isinstance(found, RefusedPassword):
         allowance.refuse(found.because, found.account)

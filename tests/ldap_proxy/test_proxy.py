@@ -194,6 +194,22 @@ async def test_without_the_cluster_only_service_accounts_bind(proxy, node):
     assert await application.bind(SERVICE, SERVICE_PASSWORD) == 0
 
 
+async def test_an_outage_of_the_directory_is_in_the_users_history(start, operator, monkeypatch):
+    async def notes(count):
+        async with asyncio.timeout(WAIT_S):
+            while len(attempts := (await operator.get_user("alice")).attempts) < count:  # noqa: ASYNC110
+                await asyncio.sleep(0.02)
+        return [each.note for each in attempts]
+
+    async with start(ldap={"servers": ["ldaps://127.0.0.1:1"]}) as proxy:
+        assert await proxy.bind("alice", PASSWORD + code(0)) == Code.UNAVAILABLE
+        assert await notes(1) == ["no_directory"]
+    async with start() as proxy:
+        monkeypatch.setattr("frontends.ldap_proxy.connection.BIND_S", 0)
+        assert await proxy.bind(ALICE, PASSWORD + code(0)) == Code.UNAVAILABLE
+        assert await notes(2) == ["bind_not_answered", "no_directory"]
+
+
 async def test_a_bind_is_remembered_briefly_for_its_application_and_password_field(start, node):
     typed = f"{PASSWORD},{code(0)}"
     async with start(remember_s=30) as one, start(remember_s=30) as other, start(remember_s=30, name="git") as git:

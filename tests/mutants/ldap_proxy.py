@@ -19,17 +19,17 @@ def _of(test, *rows, file="ldap_proxy/test_proxy"):
     return [Mutant(f"ldap-{name}", GUARDS, editing(*edit), caught_by, complaint) for name, *edit, complaint in rows]
 
 
-_bind_user, _check, _find = Connection._bind_user, Binds.check, Directory.find_account
+_bind_user, _check, _find = Connection._bind_user, Binds._check, Directory.find_account
 
 # fmt: off
 LDAP_PROXY = (
     *_of("ldapsearch_needs_the_password_and_a_new_code",
          ("no-factor", _bind_user, "steps.Accept", "object", "the password alone was accepted"),
          ("any-code", _check, 'because="code"', "step=steps.Accept(required)", "a used code was accepted"),
-         ("factor-first", _bind_user, "if result.code:", "if False:", "a wrong password used up the code")),
+         ("factor-first", _bind_user, "return result.why", "return ''", "a wrong password used up the code")),
     *_of("a_refused_bind_leaves_the_connection_anonymous",
          ("stays-bound", Connection._handle, "request.tag == Operation.BIND", "False", "left the connection bound"),
-         ("used-early", _bind_user, "attempt = Attempt(", "self._use(upstream); attempt = Attempt(",
+         ("used-early", _bind_user, "return result.why", "self._use(upstream); return result.why",
           "left the connection bound")),
     *_of("only_listed_service_accounts_need_no_factor",
          ("any-service", Application.service_account, "_comparable(each) == _comparable(name)", "True",
@@ -49,7 +49,7 @@ LDAP_PROXY = (
          ("write", requests._is_of_passwords, "attributes <= PASS", "attributes & PASS", "a write was passed on")),
     *_of("a_name_must_lead_to_exactly_one_user_of_this_directory",
          ("namesake", _find, "len(namesakes) > 1", "False", "a namesake"),
-         ("by-email", running._Server.__init__, "login_attributes=BIND_ATTRIBUTES", "", "an email address"),
+         ("by-email", BindDirectory.all_of, "login_attributes=BIND_ATTRIBUTES", "", "an email address"),
          ("outside-base", _find, "if namesakes == [entry.name]", "if True", "outside of base"),
          ("other-domain", BindDirectory.account_of, "not self.owns(found[1].name)", "False", "another domain")),
     *_of("bad_frames_and_other_addresses_end_only_their_connection",

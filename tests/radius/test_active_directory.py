@@ -14,12 +14,9 @@ from frontends.password.directory import Directory
 from frontends.password.options import LdapOptions
 from frontends.password.refusals import INVALID_CREDENTIALS, refusal_of
 from frontends.password.results import RefusedPassword, RightPassword
-from frontends.radius import packets
-from frontends.radius.first_factor import Authenticated, DirectoryCheck, Refused
 from frontends.radius.typed import Typed
 from tests.support.directory import samba
 from tests.support.directory.servers import ldif, modification
-from tests.support.radius.asking import SECRET, access_request
 from tests.support.radius.in_process import written
 
 STAFF = f"OU=Staff,{samba.BASE}"
@@ -79,10 +76,10 @@ def domain(tmp_path_factory: pytest.TempPathFactory) -> Iterator[samba.Domain]:
 
 
 @pytest.fixture
-def directory(domain: samba.Domain) -> DirectoryCheck:
+def directory(domain: samba.Domain) -> Directory:
     options = LdapOptions(servers=(domain.url,), bind_name=samba.READER, base=samba.BASE)
     options = replace(options, login_attributes=(*options.login_attributes, "proxyAddresses"))
-    return DirectoryCheck(Directory(options, LdapAccess(domain.ca_file, samba.READER_PASSWORD)))
+    return Directory(options, LdapAccess(domain.ca_file, samba.READER_PASSWORD))
 
 
 async def test_the_global_catalog_needs_no_base(domain: samba.Domain, tmp_path: Path) -> None:
@@ -100,33 +97,32 @@ async def test_the_global_catalog_needs_no_base(domain: samba.Domain, tmp_path: 
         assert await forest.check(typed, PASSWORD) == found, typed
 
 
-async def test_names_and_refusals_of_active_directory(directory: DirectoryCheck) -> None:
-    request = packets.read(access_request("-", "-").RequestPacket(), SECRET.encode())
+async def test_names_and_refusals_of_active_directory(directory: Directory) -> None:
     for typed, found in {
-        "jmueller": Authenticated(JMUELLER),
-        "EXAMPLE\\jmueller": Authenticated(JMUELLER),
-        "example/JMueller": Authenticated(JMUELLER),
-        "jmueller@example.test": Authenticated(JMUELLER),
-        "jmueller@EXAMPLE": Authenticated(JMUELLER),
-        "example.test\\jmueller": Authenticated(JMUELLER),
-        "Jörg.Müller@example.test": Authenticated(JMUELLER),
-        "jo\u0308rg.mu\u0308ller@example.test": Authenticated(JMUELLER),
-        "jm@mail.test": Authenticated(JMUELLER),
-        "alias@mail.test": Authenticated(JMUELLER),
-        "alİas@mail.test": Authenticated(JMUELLER),
-        "without-upn": Authenticated("without-upn"),
-        "OTHER\\jmueller": Refused("not_in_directory"),
-        "jmueller@other.test": Refused("not_in_directory"),
-        "new": Refused("password_must_be_changed"),
-        "disabled": Refused("account_disabled"),
-        "left": Refused("account_expired"),
+        "jmueller": RightPassword(JMUELLER),
+        "EXAMPLE\\jmueller": RightPassword(JMUELLER),
+        "example/JMueller": RightPassword(JMUELLER),
+        "jmueller@example.test": RightPassword(JMUELLER),
+        "jmueller@EXAMPLE": RightPassword(JMUELLER),
+        "example.test\\jmueller": RightPassword(JMUELLER),
+        "Jörg.Müller@example.test": RightPassword(JMUELLER),
+        "jo\u0308rg.mu\u0308ller@example.test": RightPassword(JMUELLER),
+        "jm@mail.test": RightPassword(JMUELLER),
+        "alias@mail.test": RightPassword(JMUELLER),
+        "alİas@mail.test": RightPassword(JMUELLER),
+        "without-upn": RightPassword("without-upn"),
+        "OTHER\\jmueller": RefusedPassword("not_in_directory"),
+        "jmueller@other.test": RefusedPassword("not_in_directory"),
+        "new": RefusedPassword("password_must_be_changed"),
+        "disabled": RefusedPassword("account_disabled"),
+        "left": RefusedPassword("account_expired"),
     }.items():
-        assert await directory.check(typed, Typed(PASSWORD.encode("latin-1")), request) == found, typed
-    assert await directory.check("jmueller", Typed(b"wrong"), request) == Refused("wrong_password")
-    await directory.check("locked", Typed(b"wrong"), request)
-    assert await directory.check("locked", Typed(PASSWORD.encode()), request) == Refused("account_locked")
-    found = await directory.check(JMUELLER, Typed(PASSWORD.encode()), request)
-    assert isinstance(found, Authenticated)
+        assert await directory.check(typed, Typed(PASSWORD.encode("latin-1")).text) == found, typed
+    assert await directory.check("jmueller", "wrong") == RefusedPassword("wrong_password")
+    await directory.check("locked", "wrong")
+    assert await directory.check("locked", PASSWORD) == RefusedPassword("account_locked")
+    found = await directory.check(JMUELLER, PASSWORD)
+    assert isinstance(found, RightPassword)
     assert {"jmueller", "jmueller@example.test", "jm@mail.test"} <= {*found.others}
     found = await directory.look_up("EXAMPLE\\jmueller")
     assert (found.name, len(bytes.fromhex(found.directory_id))) == (JMUELLER, 16)

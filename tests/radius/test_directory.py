@@ -14,14 +14,12 @@ from frontends.password.access import LdapAccess
 from frontends.password.directory import Directory
 from frontends.password.options import LdapOptions
 from frontends.password.results import RefusedPassword, RightPassword
-from frontends.radius import packets
 from frontends.radius.errors import Discarded
-from frontends.radius.first_factor import Authenticated, DirectoryCheck, Refused
 from frontends.radius.typed import Typed
 from tests.support.directory.openldap import BASE, READER_PASSWORD, Slapd
 from tests.support.directory.scripted_ldap import answering, scripted_server
 from tests.support.peers import Fault, faulty_peer
-from tests.support.radius.asking import ACCEPT, CHALLENGE, REJECT, SECRET, STATE, Gateway, access_request
+from tests.support.radius.asking import ACCEPT, CHALLENGE, REJECT, STATE, Gateway
 from tests.support.radius.freeradius import PASSWORD
 from tests.support.radius.in_process import FakeCluster, client, serving
 from tests.support.radius.openldap import OpenLdap
@@ -37,14 +35,13 @@ def ldap(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OpenLdap]:
     started.close()
 
 
-def directory(ldap: OpenLdap, *servers: str, ca_file: Path | None = None, **options: object) -> DirectoryCheck:
+def directory(ldap: OpenLdap, *servers: str, ca_file: Path | None = None, **options: object) -> Directory:
     found = LdapOptions(servers=servers, bind_as="uid={user},dc=example", **options)  # type: ignore[arg-type]
-    return DirectoryCheck(Directory(found, LdapAccess(ca_file or ldap.ca_file)))
+    return Directory(found, LdapAccess(ca_file or ldap.ca_file))
 
 
-async def is_right(directory: DirectoryCheck, user: str, password: str) -> bool:
-    request = packets.read(access_request(user, password).RequestPacket(), SECRET.encode())
-    return isinstance(await directory.check(user, Typed(password.encode()), request), Authenticated)
+async def is_right(directory: Directory, user: str, password: str) -> bool:
+    return isinstance(await directory.check(user, Typed(password.encode()).text), RightPassword)
 
 
 async def test_a_password_then_a_code(tmp_path: Path, ldap: OpenLdap) -> None:
@@ -165,8 +162,7 @@ async def test_a_directory_without_a_trusted_certificate_gets_no_password(tmp_pa
 async def test_a_password_that_must_be_changed_is_no_outage(ldap: OpenLdap) -> None:
     """OpenLDAP lets the person in, and then refuses every search."""
     looked_up = directory(ldap, ldap.tls, base="dc=example", name_attribute="uid")
-    request = packets.read(access_request("reset", PASSWORD).RequestPacket(), SECRET.encode())
-    refused = await looked_up.check("reset", Typed(PASSWORD.encode()), request)
-    assert refused == Refused("password_must_be_changed")
+    refused = await looked_up.check("reset", PASSWORD)
+    assert refused == RefusedPassword("password_must_be_changed")
     bound_only = directory(ldap, ldap.tls)
-    assert await bound_only.check("reset", Typed(PASSWORD.encode()), request) == refused
+    assert await bound_only.check("reset", PASSWORD) == refused

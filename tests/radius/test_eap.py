@@ -13,12 +13,11 @@ from frontends.radius import packets
 from frontends.radius.answers import Accepted, Challenged
 from frontends.radius.eap import GTC, IDENTITY, MS_CHAP, EapSignIn
 from frontends.radius.first_factor import Authenticated
-from frontends.radius.sign_in import AccessRequests
 from tests.radius.eap import connects, eap_request
 from tests.radius.namespaces import may_have_a_network
 from tests.support.debian_packages import packages
 from tests.support.radius.asking import REJECT, SECRET, STATE, Gateway
-from tests.support.radius.in_process import FakeCluster, client, configured, serving
+from tests.support.radius.in_process import FakeCluster, access_requests, client, configured, serving
 
 CODE = "755224"
 UPSTREAM = '[upstream]\nservers = ["127.0.0.1:1"]\nsecret = "file:secret"\n'
@@ -60,7 +59,7 @@ class AnyPassword:
 async def test_a_password_and_then_a_code_are_two_questions(tmp_path: Path) -> None:
     configuration = configured(tmp_path, client('password = "radius"') + UPSTREAM)
     options = configuration.options
-    inner = AccessRequests(FakeCluster(codes={CODE}), SECRET.encode(), options, {"radius": AnyPassword()})
+    inner = access_requests(FakeCluster(codes={CODE}), SECRET.encode(), options, {"radius": AnyPassword()})
     sign_in, questions, state = EapSignIn(inner, SECRET.encode(), 120, "Password:"), [], None
     for kind, typed in ((IDENTITY, b"alice"), (GTC, b"whatever"), (GTC, CODE.encode())):
         request = packets.read(eap_request(kind, typed, state).RequestPacket(), SECRET.encode())

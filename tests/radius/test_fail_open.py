@@ -11,11 +11,10 @@ from frontends.errors import NoDecision
 from frontends.radius import packets
 from frontends.radius.answers import Accepted, Answer
 from frontends.radius.first_factor import Authenticated
-from frontends.radius.sign_in import AccessRequests
 from frontends.sign_in.cluster import WatchwordCluster
 from tests.radius.upstreams import KEY, SlowUpstream, upstream
 from tests.support.radius.asking import access_request
-from tests.support.radius.in_process import UNAVAILABLE, FakeCluster, client, configured
+from tests.support.radius.in_process import UNAVAILABLE, FakeCluster, access_requests, client, configured
 from watchword import errors
 from watchword.v1.cluster_pb2 import GetStatusResponse
 
@@ -27,7 +26,7 @@ FORMS = pytest.mark.parametrize("form", ['code_in_password = "end"', 'phones = "
 async def answer_of(directory: Path, cluster: FakeCluster, form: str) -> Answer:
     options = client('password = "radius"', 'on_unavailable = "accept"', "timeout_s = 1", form) + upstream(1)
     configuration = configured(directory, options)
-    sign_in = AccessRequests(cluster, KEY, configuration.options, {"radius": SlowUpstream(Authenticated())})
+    sign_in = access_requests(cluster, KEY, configuration.options, {"radius": SlowUpstream(Authenticated())})
     request = packets.read(access_request("alice", "password000000").RequestPacket(), KEY)
     return await sign_in.answer(request, configuration.clients[0], "id")
 

@@ -10,14 +10,13 @@ from frontends.errors import ConfigurationError
 from frontends.radius.answers import Accepted
 from frontends.radius.first_factor import Authenticated, Refused
 from frontends.radius.packets import read
-from frontends.radius.sign_in import AccessRequests
 from frontends.radius.upstream import Upstream
 from tests.radius.dialog import rounds
 from tests.radius.phones import APP, ASKS_IN_APP, CALL, CALLING, PRESSED, RINGS, TEXT, TEXTED, UPSTREAM
 from tests.support.api.scripts import client_of
 from tests.support.end_to_end.running import code, enrol
 from tests.support.radius.asking import ACCEPT, CHALLENGE, REJECT, SECRET, Gateway, access_request, accounting_request
-from tests.support.radius.in_process import FakeCluster, client, configured, serving, written
+from tests.support.radius.in_process import FakeCluster, access_requests, client, configured, serving, written
 from tests.support.services.fixtures import authority, node, server
 
 __all__ = ["authority", "node", "server"]
@@ -65,7 +64,7 @@ async def test_a_server_of_release_0_3_0_may_receive_the_same_packet(tmp_path, s
         as_released = partial(cluster.verify, "alice", code(0), application="vpn", address=address, request_id="same")
         if old_is_first:
             await as_released()
-        answer = await AccessRequests(cluster, bytes(32), configuration.options, {}).answer(request, vpn, "same")
+        answer = await access_requests(cluster, bytes(32), configuration.options, {}).answer(request, vpn, "same")
         assert isinstance(answer, Accepted), answer
         assert (await as_released()).accepted
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from pathlib import Path
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -14,10 +16,9 @@ from frontends.radius import packets
 from frontends.radius.answers import Accepted, Answer, Challenged, Rejected
 from frontends.radius.configuration_warnings import warnings_about
 from frontends.radius.first_factor import Authenticated
-from frontends.radius.sign_in import AccessRequests
 from tests.radius.upstreams import KEY, SlowUpstream, upstream
 from tests.support.radius.asking import access_request
-from tests.support.radius.in_process import FakeCluster, client, configured
+from tests.support.radius.in_process import FakeCluster, access_requests, client, configured
 from watchword.verification import Verification
 
 CODE = "755224"
@@ -39,6 +40,12 @@ class Finding:
         return RightPassword(self.name)
 
 
+def accepting(check: str, name: str, others: tuple[str, ...] = ()) -> object:
+    if check == "ldap":
+        return SimpleNamespace(check=AsyncMock(return_value=RightPassword(name, others)))
+    return SlowUpstream(Authenticated(name))
+
+
 async def answer_to(
     directory: Path,
     cluster: FakeCluster,
@@ -52,9 +59,7 @@ async def answer_to(
     options = (WITHOUT_CODE,) if check in {"ldap", "radius"} else ()
     configuration = configured(directory, client(f'password = "{check}"', *options) + TABLES)
     people = None if found is None else Finding(found)
-    sign_in = AccessRequests(
-        cluster, KEY, configuration.options, {check: SlowUpstream(Authenticated(given, others=others))}, people
-    )
+    sign_in = access_requests(cluster, KEY, configuration.options, {check: accepting(check, given, others)}, people)
     state = None
     for each in typed:
         request = packets.read(access_request("alice", each, state=state).RequestPacket(), KEY)
@@ -145,8 +150,8 @@ async def merged_answer(
     with_password = () if check == "passcode" else ('code_in_password = "end"',)
     ldap = '[ldap]\nservers = ["ldaps://127.0.0.1"]\nbind_as = "{user}"\n'
     configuration = configured(directory, client(f'password = "{check}"', *with_password) + tables + ldap + upstream(1))
-    sign_in = AccessRequests(
-        FakeCluster(codes={CODE}), KEY, configuration.options, {check: SlowUpstream(Authenticated(given))}, people
+    sign_in = access_requests(
+        FakeCluster(codes={CODE}), KEY, configuration.options, {check: accepting(check, given)}, people
     )
     request = packets.read(access_request(name, "secret" * bool(with_password) + CODE).RequestPacket(), KEY)
     return await sign_in.answer(request, configuration.clients[0], "id")

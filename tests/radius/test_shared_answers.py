@@ -17,7 +17,7 @@ from frontends.radius.shared_answers import SharedAnswers
 from frontends.radius.sign_in import AccessRequests
 from frontends.radius.typed import Typed
 from tests.support.radius.asking import SECRET, access_request
-from tests.support.radius.in_process import UNAVAILABLE, FakeCluster, client, configured
+from tests.support.radius.in_process import UNAVAILABLE, FakeCluster, access_requests, client, configured
 from watchword import errors
 
 KEY = SECRET.encode()
@@ -45,7 +45,7 @@ def two_servers(
     directory: Path, cluster: FakeCluster, checker: OnceOnly, *options: str
 ) -> tuple[Configuration, AccessRequests, AccessRequests]:
     configuration = configured(directory, client('password = "radius"', *options) + UPSTREAM)
-    first, second = (AccessRequests(cluster, KEY, configuration.options, {"radius": checker}) for _ in range(2))
+    first, second = (access_requests(cluster, KEY, configuration.options, {"radius": checker}) for _ in range(2))
     return configuration, first, second
 
 

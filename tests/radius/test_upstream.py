@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from ipaddress import ip_address
 from pathlib import Path
 from socket import AF_INET, SOCK_DGRAM, socket
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -19,7 +21,6 @@ from frontends.radius.answers import Accepted, Challenged
 from frontends.radius.configuration import UpstreamServers
 from frontends.radius.first_factor import Authenticated, UpstreamChallenge
 from frontends.radius.options import UpstreamOptions
-from frontends.radius.sign_in import AccessRequests
 from frontends.radius.typed import Typed
 from frontends.radius.upstream import Upstream
 from tests.radius.upstreams import KEY, SlowUpstream, upstream
@@ -34,7 +35,7 @@ from tests.support.radius.asking import (
     free_udp_ports,
 )
 from tests.support.radius.freeradius import ANSWER, CLASSES, PASSWORD, FreeRadius
-from tests.support.radius.in_process import UNAVAILABLE, FakeCluster, client, configured, serving
+from tests.support.radius.in_process import UNAVAILABLE, FakeCluster, access_requests, client, configured, serving
 
 FILTER_ID, CLASS, PROMPT = 11, 25, 76
 
@@ -208,11 +209,22 @@ async def test_a_slow_upstream_server_does_not_make_the_cluster_unavailable(tmp_
     options = 'password = "radius"', 'on_unavailable = "accept"', "timeout_s = 0.2", 'code_in_password = "end"'
     configuration = configured(tmp_path, client(*options) + upstream(1))
     late = SlowUpstream(Authenticated(attributes=((CLASS, b"x" * 250),)), after_s=0.18)
-    sign_in = AccessRequests(FakeCluster(fails=UNAVAILABLE), KEY, configuration.options, {"radius": late})
+    sign_in = access_requests(FakeCluster(fails=UNAVAILABLE), KEY, configuration.options, {"radius": late})
     for typed in ("x", "x755224"):
         request = packets.read(access_request("alice", typed).RequestPacket(), KEY)
         with pytest.raises(NoDecision):
             await sign_in.answer(request, configuration.clients[0], typed)
+
+
+async def test_a_silent_upstream_server_is_named_in_the_users_history(tmp_path: Path) -> None:
+    configuration, cluster = configured(tmp_path, client('password = "radius"') + upstream(1)), FakeCluster()
+    silent = SimpleNamespace(check=AsyncMock(side_effect=NoDecision))
+    request = packets.read(access_request("alice", "x").RequestPacket(), KEY)
+    sign_in = access_requests(cluster, KEY, configuration.options, {"radius": silent})
+    with pytest.raises(NoDecision):
+        await sign_in.answer(request, configuration.clients[0], "id")
+    await sign_in._shared.refusals.flush()
+    assert [(each.user_id, each.cause) for each in cluster.refused_sign_ins] == [("alice", "no_upstream_server")]
 
 
 async def test_a_hanging_cluster_is_unavailable_for_both_calls(tmp_path: Path) -> None:
@@ -221,7 +233,7 @@ async def test_a_hanging_cluster_is_unavailable_for_both_calls(tmp_path: Path) -
     configuration = configured(tmp_path, client(*options) + upstream(1))
     known = SlowUpstream(Authenticated("alice", ((CLASS, b"x" * 250),)))
     cluster = FakeCluster(hangs=True)
-    sign_in = AccessRequests(cluster, KEY, configuration.options, {"radius": known})
+    sign_in = access_requests(cluster, KEY, configuration.options, {"radius": known})
     request = packets.read(access_request("alice", "x").RequestPacket(), KEY)
     assert isinstance(await sign_in.answer(request, configuration.clients[0], "id"), Accepted)
 
@@ -229,7 +241,7 @@ async def test_a_hanging_cluster_is_unavailable_for_both_calls(tmp_path: Path) -
 async def test_a_user_without_an_upstream_name_is_asked_for_a_code(tmp_path: Path) -> None:
     """Otherwise a person could avoid the code with another spelling of the name."""
     configuration = configured(tmp_path, client('password = "radius"', "require_user_match = false") + upstream(1))
-    sign_in = AccessRequests(FakeCluster(), KEY, configuration.options, {"radius": SlowUpstream(Authenticated())})
+    sign_in = access_requests(FakeCluster(), KEY, configuration.options, {"radius": SlowUpstream(Authenticated())})
     request = packets.read(access_request("alicé", "x").RequestPacket(), KEY)
     assert isinstance(await sign_in.answer(request, configuration.clients[0], "id"), Challenged)
 

@@ -154,6 +154,8 @@ class _ReasonEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Reason.ValueTy
     """The user is neither synchronized nor marked as local, and so can't sign in without a password."""
     REASON_REQUEST_NOT_MET: _Reason.ValueType  # 71
     """The application has asked for another user or method, or needs an email address that the user lacks."""
+    REASON_UPSTREAM_UNAVAILABLE: _Reason.ValueType  # 72
+    """The upstream or previous RADIUS server did not answer."""
 
 class Reason(_Reason, metaclass=_ReasonEnumTypeWrapper):
     """The reason for a decision. Only operators, the helpdesk and auditors see it; others get REASON_UNSPECIFIED."""
@@ -254,6 +256,8 @@ REASON_USER_UNMATCHED: Reason.ValueType  # 70
 """The user is neither synchronized nor marked as local, and so can't sign in without a password."""
 REASON_REQUEST_NOT_MET: Reason.ValueType  # 71
 """The application has asked for another user or method, or needs an email address that the user lacks."""
+REASON_UPSTREAM_UNAVAILABLE: Reason.ValueType  # 72
+"""The upstream or previous RADIUS server did not answer."""
 Global___Reason: _TypeAlias = Reason  # noqa: Y015
 
 class _Advice:

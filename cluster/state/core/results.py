@@ -84,6 +84,7 @@ class Reason(IntEnum):
     OTHER = 62
     USER_UNMATCHED = 70
     REQUEST_NOT_MET = 71
+    UPSTREAM_UNAVAILABLE = 72
 
 
 # The reasons for which the decision is ACCEPT.

@@ -51,6 +51,7 @@ _CAUSES: Final = {
         *("ambiguous_name", "ambiguous_domain"),
     ),
     Reason.DIRECTORY_UNAVAILABLE: ("bind_not_answered", "directory_error", "no_directory"),
+    Reason.UPSTREAM_UNAVAILABLE: ("no_upstream_server", "no_previous_server"),
     Reason.PASSWORD_NEEDED: ("passkey_not_sufficient", "pin_not_sufficient"),
     Reason.METHOD_NOT_POSSIBLE: ("method_not_possible", "no_code", "pin_needs_pap"),
     Reason.NO_LONGER_VALID: ("no_longer_valid", "phone_too_late"),

@@ -13,11 +13,15 @@ from pathlib import Path
 from cluster.node.logs import make_logger
 from factors.ms_chap import Exchange, authenticator_response, is_response_of, master_key
 from frontends.addresses import Address
+from frontends.names import Domains
 from frontends.radius.configuration import Configuration, load_configuration
 from frontends.radius.running import sign_in_of
 from frontends.radius.server import Server
+from frontends.radius.sign_in import AccessRequests
 from frontends.radius.sockets import listen
+from frontends.sign_in.accounts import Accounts
 from frontends.sign_in.cluster import Standing
+from frontends.sign_in.gateways import Gateways
 from tests.support.radius.asking import SECRET
 from watchword import errors
 from watchword.access import Requirement
@@ -223,3 +227,9 @@ async def serving(
 
 
 UNAVAILABLE = errors.NoQuorum("no majority answers")
+
+
+def access_requests(cluster, key, options, checks, lookup=None) -> AccessRequests:
+    """A request handler. `checks` has substitutes for the password checks, by the value of the option `password`."""
+    accounts = Accounts(Domains(options.domains, options.domain_aliases), lookup)
+    return AccessRequests(Gateways(cluster, accounts, checks.get("ldap")), key, options, checks)
