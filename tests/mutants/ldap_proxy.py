@@ -49,7 +49,7 @@ LDAP_PROXY = (
          ("write", requests._is_of_passwords, "attributes <= PASS", "attributes & PASS", "a write was passed on")),
     *_of("a_name_must_lead_to_exactly_one_user_of_this_directory",
          ("namesake", _find, "len(namesakes) > 1", "False", "a namesake"),
-         ("by-email", BindDirectory.all_of, "login_attributes=BIND_ATTRIBUTES", "", "an email address"),
+         ("by-email", BindDirectory.all_of.__func__, "login_attributes=BIND_ATTRIBUTES", "", "an email address"),
          ("outside-base", _find, "if namesakes == [entry.name]", "if True", "outside of base"),
          ("other-domain", BindDirectory.account_of, "not self.owns(found[1].name)", "False", "another domain")),
     *_of("bad_frames_and_other_addresses_end_only_their_connection",
