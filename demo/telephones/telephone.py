@@ -9,7 +9,7 @@ from typing import Final, cast
 
 from demo.telephones.behavior import Behavior, behavior_of
 from demo.telephones.handset import Handset
-from demo.telephones.sound import PACKET_S, RINGING_TONE, SOUNDS, Sound, answer, key_tones, offered, silence
+from demo.telephones.sound import PACKET_S, RATE_HZ, RINGING_TONE, SOUNDS, Sound, answer, key_tones, offered, silence
 
 RINGS_S: Final = 0.5
 LISTENS_S: Final = 1.0  # the delay between answering and pressing a key
@@ -199,6 +199,10 @@ class Telephones(asyncio.DatagramProtocol):
             return
         await asyncio.sleep(RINGS_S)
         sound = await self._open_sound(call, 200, events)
+        if behaviour.extension:
+            # A switchboard ignores keys during its greeting. That ends by the clock, as a busy machine stretches audio.
+            greeting_s = len(SOUNDS.get(behaviour.sound, b"")) / RATE_HZ
+            asyncio.get_running_loop().call_later(greeting_s, setattr, sound, "keys", "")
         await self._until_acknowledged(call)
         if behaviour.sound:
             await sound.play(SOUNDS[behaviour.sound], to)
@@ -291,8 +295,6 @@ class Telephones(asyncio.DatagramProtocol):
 
 
 async def _until_pressed(sound: Sound, keys: str) -> None:
-    """Wait until the caller presses `keys`. Earlier key presses are discarded, as during a switchboard's greeting."""
-    sound.keys = ""
     while sound.keys != keys:  # noqa: ASYNC110 - packets arrive 50 times per second anyway
         await asyncio.sleep(PACKET_S)
 

@@ -213,7 +213,7 @@ async def test_an_extension_is_dialled_at_a_switchboard(process: SipProcess, pro
     extensions = ("@12*3#", ",,12*3#", "@12,*,3#")
     async with Telephones.open("127.0.0.1", behaviour=lambda _: SWITCHBOARD) as telephones:
         caller = caller_of([trunk_to(telephones)], prompts, process)
-        dialled = [job_to(f"001x{extension}", after_greeting_ms=4_000) for extension in extensions]
+        dialled = [job_to(f"001x{extension}", after_greeting_ms=20_000) for extension in extensions]
         await asyncio.gather(*(caller.carry_out(errand, cluster.report) for errand in dialled))
     assert cluster.reports == [("PRESSED", "", "")] * len(extensions)
 
