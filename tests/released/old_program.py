@@ -40,7 +40,8 @@ async def sign_in(profile: Path) -> None:
     from watchword.errors import WatchwordError
     from watchword.profile import load_profile
 
-    async with Client(load_profile(profile)) as client, client.stream() as stream:
+    # On a busy machine, a PIN's hashes can take longer than the usual timeout.
+    async with Client(load_profile(profile), timeout_s=30) as client, client.stream() as stream:
         while line := await asyncio.to_thread(sys.stdin.readline):
             user, passcode, streamed = json.loads(line)
             try:

@@ -8,8 +8,8 @@ from contextlib import contextmanager
 from tests.sso.apache import apache
 from tests.support.conda_packages import conda_program
 from tests.support.debian_packages import packages
-from tests.support.end_to_end.running import wait_for
-from tests.support.offsite.servers import free_port, listening
+from tests.support.end_to_end.running import free_ports, wait_for
+from tests.support.offsite.servers import listening
 from tests.support.sso.organization import GROUP, LISTED_GROUPS
 
 APACHE = """
@@ -67,7 +67,7 @@ def _environment(organization, directory):
 def mod_auth_openidc(organization, directory, name, more=""):
     """Yields the URL of a page with the user name, the full name, the email address, the groups and `amr`."""
     packages("apache2-bin", "libapache2-mod-auth-openidc")
-    port = free_port()
+    port = free_ports()
     callback = f"https://127.0.0.1:{port}/private/callback"
     text = APACHE.format(**_add(organization, name, callback), callback=callback, ca_file=organization.ca_file)
     shown = [f"OIDC_CLAIM_{each}" for each in ("preferred_username", "name", "email", "groups", "amr")]
@@ -77,7 +77,7 @@ def mod_auth_openidc(organization, directory, name, more=""):
 
 @contextmanager
 def oauth2_proxy(organization, directory):
-    program, port = conda_program("oauth2-proxy", "7.15.1"), free_port()
+    program, port = conda_program("oauth2-proxy", "7.15.1"), free_ports()
     url = f"https://127.0.0.1:{port}"
     added = _add(organization, "proxy", f"{url}/oauth2/callback")
     options = {
@@ -102,7 +102,7 @@ def oauth2_proxy(organization, directory):
 def gitea(organization, directory):
     """The members of GROUP are its administrators."""
     packages("git")
-    port, environment = free_port(), _environment(organization, directory)
+    port, environment = free_ports(), _environment(organization, directory)
     url, file = f"http://127.0.0.1:{port}", directory / "app.ini"
     file.write_text(GITEA.format(port=port))
     program = [conda_program("gitea", "1.25.5"), "--work-path", directory, "--config", file]

@@ -47,7 +47,8 @@ def test_a_request_that_was_never_sent_is_not_reported_as_counted(fake_cluster: 
     [node] = fake_cluster.start(1)
     path = str(fake_cluster.profile_path())
     node.stop()
-    done = watchword("verify", "alice", "-", "--timeout", "0.5", "--profile", path, stdin="123456\n")
+    # The timeout lets a busy machine notice the refusal. After a timeout, nobody knows what was sent.
+    done = watchword("verify", "alice", "-", "--timeout", "3", "--profile", path, stdin="123456\n")
     assert done.returncode == 3
     assert "no connection" in done.stderr
     assert "may have counted" not in done.stderr

@@ -18,15 +18,10 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from agent.offsite.store import Access
 from frontends.site.offsite import OffsiteOptions
 from tests.support.debian_packages import program
-from tests.support.end_to_end.running import wait_for
+from tests.support.end_to_end.running import free_ports, wait_for
 
 MANUAL = (Path(__file__).parents[3] / "docs/offsite.md").read_text()
 USER = "daemon"  # an existing account without privileges; root could overwrite any file
-
-
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        return probe.getsockname()[1]
 
 
 def new_key():
@@ -81,7 +76,7 @@ def sftp_server():
     with tempfile.TemporaryDirectory(prefix="watchword-sftp-") as name:
         top, port, made = (
             Path(name),
-            free_port(),
+            free_ports(),
             {who: new_key() for who in ("writer", "reader", "deleter", "owner", "host")},
         )
         top.chmod(0o755)
@@ -129,6 +124,6 @@ class S3:
 def s3_server(ip="127.0.0.1", inside=()):
     """`inside`: the prefix of a command that runs it in the network namespace that has this address."""
     program("rclone", "rclone")
-    port, environment = free_port(), {"AWS_EC2_METADATA_DISABLED": "true", "MOTO_SERVICE": "s3"}
+    port, environment = free_ports(), {"AWS_EC2_METADATA_DISABLED": "true", "MOTO_SERVICE": "s3"}
     with listening([*inside, sys.executable, "-m", "moto.server", "-H", ip, "-p", str(port)], port, environment, ip):
         yield S3(f"http://{ip}:{port}")
