@@ -15,11 +15,12 @@ import grpc
 import grpc.aio
 from google.protobuf.message import Message
 
+from watchword.batching import CLIENT_SHARE, Batching
 from watchword.grpc_errors import is_nodes_own, local_error, rpc_error_of
 from watchword.incarnation import Metadata
 from watchword.v1.calls_pb2 import CallBatch, CallResult, CallResults, StreamedCall
 from watchword.v1.calls_pb2_grpc import CallsStub
-from watchword.verify_stream import BATCH_BYTES_MAX, END_S_MAX, WRITE_ERRORS
+from watchword.verify_stream import BATCH_BYTES_MAX, END_S_MAX, WRITE_ERRORS, wait_for_change
 
 # The beginnings of the paths that a stream carries. Other methods may have large responses, which would delay sign-ins.
 CARRIED: Final = tuple(
@@ -34,6 +35,8 @@ CARRIED: Final = tuple(
         "Site/CheckServiceAccount",
     )
 )
+# These calls wait for a user, so their number says nothing about how busy the client is.
+LONG_POLLS: Final = frozenset({"/watchword.v1.Challenges/Await", "/watchword.v1.App/GetQuestions"})
 BATCH_CALLS_MAX: Final = 128
 # A stream takes calls for this long. So it never holds on to a connection that the node or a new certificate replaces.
 STREAM_S: Final = 60.0
@@ -117,6 +120,7 @@ class _Stream:
         self._waiting: dict[int, _Pending] = {}
         self._unsent: dict[int, _Pending] = {}
         self._canceled: list[int] = []
+        self._busy = 0  # calls in progress, except for long polls
         self._messages = 0  # received so far
         self._is_silent = False
         self._changed = asyncio.Event()  # wakes the writer
@@ -129,10 +133,13 @@ class _Stream:
         number = call.number = next(self._numbers)
         pending = self._waiting[number] = self._unsent[number] = _Pending(call, deadline, self._loop.create_future())
         timer = self._loop.call_at(deadline, self._expire, pending, self._messages)
+        is_work = call.method not in LONG_POLLS
+        self._busy += is_work
         self._changed.set()
         try:
             return await pending.outcome
         finally:
+            self._busy -= is_work
             timer.cancel()
             was_sent = self._unsent.pop(number, None) is None
             if self._waiting.pop(number, None) and was_sent:
@@ -163,13 +170,18 @@ class _Stream:
             self.reader.cancel()
 
     async def _write(self) -> None:
+        batching = Batching(CLIENT_SHARE)
         with suppress(*WRITE_ERRORS):  # the reader reports the error
             while self._waiting or self._canceled or not self.is_retired:
-                if self._unsent or self._canceled:
-                    await self._call.write(self._next_batch())
+                now = self._loop.time()
+                if not self._unsent and not self._canceled:
+                    await wait_for_change(self._changed, None)
+                elif wait_s := batching.wait_s(now, unsent=len(self._unsent), unanswered=self._busy):
+                    await wait_for_change(self._changed, wait_s)
                 else:
-                    self._changed.clear()
-                    await self._changed.wait()
+                    batch = self._next_batch()
+                    batching.sent(now, unsent=len(self._unsent))
+                    await self._call.write(batch)
             await self._call.done_writing()
 
     def _next_batch(self) -> CallBatch:

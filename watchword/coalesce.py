@@ -1,8 +1,7 @@
 """A verifier for many simultaneous sign-ins. They share one stream, and requests that arrive together share a message.
 
-A request is sent at once if no message is being sent. Requests that arrive while one is being sent share the next
-message. If a node does not answer a request, the next node gets it with the same request id, until the time of the call
-is over.
+A request is sent at once, unless many are in progress: then it waits up to 50 ms for others (`watchword.batching`). If
+a node does not answer a request, the next node gets it with the same request id, until the time of the call is over.
 
     async with Client(load_profile(path)) as client, client.stream() as verifier:
         verification = await verifier.verify("alice", passcode)

@@ -1,4 +1,4 @@
-"""One VerifyStream call to one endpoint. It sends requests as they arrive, and reports their results and its end."""
+"""One VerifyStream call to one endpoint. It sends requests in batches, and reports their results and its end."""
 
 import asyncio
 import contextlib
@@ -11,6 +11,7 @@ import grpc
 import grpc.aio
 
 from watchword import errors
+from watchword.batching import CLIENT_SHARE, Batching
 from watchword.incarnation import Metadata
 from watchword.v1.authentication_pb2 import VerifyBatch, VerifyRequest, VerifyResult, VerifyResults
 from watchword.verification import Verification
@@ -21,6 +22,17 @@ END_S_MAX = 2.0
 WRITE_ERRORS = (grpc.aio.AioRpcError, grpc.aio.InternalError, asyncio.InvalidStateError)  # the stream has ended
 
 Call: TypeAlias = "grpc.aio.StreamStreamCall[VerifyBatch, VerifyResults]"
+
+
+async def wait_for_change(changed: asyncio.Event, timeout_s: float | None) -> None:
+    """Wait until the event is set anew, or the time is over."""
+    changed.clear()
+    timer = None if timeout_s is None else asyncio.get_running_loop().call_later(timeout_s, changed.set)
+    try:
+        await changed.wait()
+    finally:
+        if timer is not None:
+            timer.cancel()
 
 
 @dataclass(slots=True, eq=False)
@@ -83,7 +95,7 @@ class VerifyStream:
         self._reader = self._loop.create_task(self._read())
 
     def send(self, pending: Pending) -> None:
-        """Send the request at once, or in the next message if one is being sent."""
+        """Send the request with the next message."""
         assert not self._finishing, "a stream that is being finished accepts no requests"
         pending.sent_at = self._loop.time()
         self.unanswered.pop(pending.request_id, None)  # a request that is sent again moves to the end
@@ -109,21 +121,18 @@ class VerifyStream:
         self._call.cancel()
 
     async def _write(self) -> None:
-        while True:
-            await self._more.wait()
-            self._more.clear()
-            while self._queue:
-                batch = self._next_batch()
-                if batch is None:
-                    break
-                try:
+        batching = Batching(CLIENT_SHARE)
+        with contextlib.suppress(*WRITE_ERRORS):  # the reader reports the error
+            while self._queue or not self._finishing:
+                now = self._loop.time()
+                if not self._queue:
+                    await wait_for_change(self._more, None)
+                elif wait_s := batching.wait_s(now, unsent=len(self._queue), unanswered=len(self.unanswered)):
+                    await wait_for_change(self._more, wait_s)
+                elif (batch := self._next_batch()) is not None:
+                    batching.sent(now, unsent=len(self._queue))
                     await self._call.write(batch)
-                except WRITE_ERRORS:
-                    return  # the reader reports the error
-            if self._finishing:
-                with contextlib.suppress(*WRITE_ERRORS):
-                    await self._call.done_writing()
-                return
+            await self._call.done_writing()
 
     def _next_batch(self) -> VerifyBatch | None:
         """The waiting requests that fit into one message. Requests whose callers were canceled are dropped."""

@@ -10,6 +10,7 @@ from cluster.node.consensus.proposer import Cause, CommandTooLarge, Proposer, Pr
 from cluster.raft.messages import Group
 from cluster.raft.settings import RaftSettings
 from cluster.state.tokens.commands import ResyncToken
+from watchword.batching import INTERVAL_S
 
 LATE = "late"
 SMALL = ProposerLimits(group_commands_max=4, group_bytes_max=100, group_cost_max=10, queue_commands_max=20)
@@ -373,3 +374,17 @@ def test_a_group_costs_at_most_as_much_as_a_log_entry() -> None:
     engine.submit(b"a", b"b", cost=ResyncToken.COST)  # more than a group may cost: each goes alone
     engine.run_soon()
     assert engine.contents() == [[b"a"], [b"b"]]
+
+
+def test_a_busy_node_collects_commands_until_enough_have_come_or_the_interval_is_over() -> None:
+    engine = ScriptedEngine(ProposerLimits())
+    for number in range(9):
+        engine.submit(*[b"crowd"] * 9)
+        engine.run_soon()
+        engine.apply(number)
+    for command in (b"a", b"b", b"c", b"d"):
+        engine.submit(command)
+        engine.run_soon()
+    assert engine.contents()[9:] == [[b"a", b"b", b"c"]]
+    engine.after(INTERVAL_S)
+    assert engine.contents()[10:] == [[b"d"]]

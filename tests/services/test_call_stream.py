@@ -3,6 +3,7 @@
 import asyncio
 import subprocess
 import sys
+import time
 from collections import Counter
 from contextlib import AsyncExitStack
 from dataclasses import replace
@@ -22,7 +23,7 @@ from tests.support.client.fake_cluster import write_profile
 from tests.support.client.streaming import decided
 from tests.support.services.certificates import client_uri
 from tests.support.services.running_server import Services, field_of, run_server
-from watchword import call_stream, errors, verify_stream
+from watchword import batching, call_stream, errors, verify_stream
 from watchword.client import Client
 from watchword.failover import FailoverPolicy
 from watchword.profile import load_profile
@@ -303,3 +304,25 @@ async def test_closing_waits_until_grpc_has_confirmed_the_last_write(node, clien
     async with client_of(node) as client, client.stream() as verifier:
         await (verifier if coalescing else client).verify("anna", "1")
     assert confirmed
+
+
+async def test_calls_that_wait_for_users_do_not_make_a_client_collect(node, client_of, monkeypatch):
+    monkeypatch.setattr(batching, "INTERVAL_S", 3600)
+    monkeypatch.setattr(call_stream, "LONG_POLLS", {VERIFY})
+    async with client_of(node) as client:
+        waiting = [await slow_call(client, node) for _ in range(10)]
+        node.go_on.set()
+        await asyncio.gather(*waiting)
+
+
+@pytest.mark.parametrize("streamed", [False, True])
+async def test_a_busy_client_collects_calls_for_a_limited_time(node, client_of, streamed):
+    async with client_of(node) as client, client.stream() as verifier:
+        verify = (verifier if streamed else client).verify
+        await verify("first", "1")
+        for _ in range(6):
+            await asyncio.gather(*(verify("crowd", "1") for _ in range(6)))
+        began = time.monotonic()
+        await asyncio.gather(*(verify("crowd", "1") for _ in range(6)))
+        await verify("alone", "1")
+        assert time.monotonic() - began >= batching.INTERVAL_S

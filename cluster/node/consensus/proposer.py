@@ -1,6 +1,6 @@
 """Sends commands of this node to the leader in groups, and answers each command once.
 
-1. Waiting commands are packed into a *group* under a random id.
+1. Waiting commands are packed into a *group* under a random id. A busy node first collects more (`watchword.batching`).
 2. The group is handed to the leader, which puts it into the log.
 3. When this node applies the log entry, it finds its group by the id and answers the commands with their results.
 
@@ -21,6 +21,7 @@ from typing import Generic, NamedTuple, TypeVar
 from cluster.raft.messages import Group
 from cluster.raft.settings import RaftSettings
 from cluster.services.core.ports import Cause, QueueFull, Unavailable
+from watchword.batching import NODE_SHARE, Batching
 
 __all__ = ["Cause", "CommandTooLarge", "Pace", "Proposer", "ProposerLimits", "QueueFull", "Unavailable"]
 
@@ -127,6 +128,7 @@ class Proposer(Generic[R]):
         self._log = log or logging.getLogger(__name__)
         self._waiting: deque[_Command[R]] = deque()
         self._groups: dict[bytes, _InFlight[R]] = {}  # by group id, oldest first
+        self._batching = Batching(NODE_SHARE)
         self._unanswered = 0
         self._held_bytes = 0
         self._earliest_deadline = math.inf  # a lower bound: no unanswered command has an earlier one
@@ -247,9 +249,12 @@ class Proposer(Generic[R]):
 
     def _fill(self, now: float) -> None:
         """Pack waiting commands into groups, up to the number that may be in flight."""
-        while self._waiting and len(self._groups) < self._limits.groups_in_flight_max:
-            commands = self._take()
-            if commands:
+        while self._waiting:
+            collects = self._batching.wait_s(now, unsent=len(self._waiting), unanswered=self._unanswered) > 0
+            if collects or len(self._groups) >= self._limits.groups_in_flight_max:
+                return
+            if commands := self._take():
+                self._batching.sent(now, unsent=len(self._waiting))
                 group_id = self._random_bytes(GROUP_ID_BYTES)
                 assert len(group_id) == GROUP_ID_BYTES, "the source of randomness returned another length"
                 assert group_id not in self._groups, "group ids must be random"
