@@ -29,10 +29,21 @@ from watchword.v1.self_service_pb2_grpc import SelfServiceStub
 from watchword.v1.site_pb2_grpc import SiteStub
 from watchword.v1.store_app_pb2_grpc import StoreAppStub
 
+# A connection that has been silent for the first time is pinged, and closed unless it answers within the second. That
+# ends all its calls and streams, and the next call connects again. Nodes of all releases allow a ping every 5 s.
+PING_AFTER_MS = 5_500
+PING_TIMEOUT_MS = 3_500
+
 CHANNEL_OPTIONS: tuple[tuple[str, int], ...] = (
-    ("grpc.keepalive_time_ms", 30_000),
-    ("grpc.keepalive_timeout_ms", 5_000),
+    ("grpc.keepalive_time_ms", PING_AFTER_MS),
+    ("grpc.keepalive_timeout_ms", 5_000),  # in effect, only for data that TCP does not acknowledge
+    ("grpc.http2.ping_timeout_ms", PING_TIMEOUT_MS),
     ("grpc.keepalive_permit_without_calls", 1),
+    ("grpc.http2.max_pings_without_data", 0),  # no limit: a client that only listens sends no data
+    # gRPC would also ping during a download, to size its window. On a slow link, the answer waits behind the data and
+    # misses the timeout. So the window has a fixed size.
+    ("grpc.http2.bdp_probe", 0),
+    ("grpc.http2.lookahead_bytes", 4 * 1024 * 1024),
     # Retries and waits are the task of `watchword.failover`.
     ("grpc.enable_retries", 0),
     ("grpc.initial_reconnect_backoff_ms", 100),
