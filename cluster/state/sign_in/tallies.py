@@ -61,15 +61,15 @@ def as_step(event: Event) -> Event:
     return StepEvent(**asdict(event)) if event.kind in _STEPS and event.reason in ACCEPTANCES else event
 
 
+def is_sign_in(event: Event) -> bool:
+    """Whether the event decides a sign-in, and is not merely a step of one."""
+    return event.kind in KINDS and event.reason not in _UNCOUNTED and not isinstance(event, StepEvent)
+
+
 def count(counted: Counted, reads: Reads, events: Sequence[Event], version: int) -> None:
     """Count the sign-ins among the events of one command."""
     for event in events:
-        if (
-            event.kind in KINDS
-            and event.reason not in _UNCOUNTED
-            and not isinstance(event, StepEvent)
-            and (event.user_id or version >= features.MONTH_OF_TALLIES)
-        ):
+        if is_sign_in(event) and (event.user_id or version >= features.MONTH_OF_TALLIES):
             if event.reason not in ACCEPTANCES:
                 proof = Proof.NONE
             elif version >= features.MONTH_OF_TALLIES:
