@@ -17,7 +17,8 @@ from cluster.node.metrics.exposition import Exposition, Sources
 from cluster.node.metrics.port import healthz, readyz
 from cluster.node.metrics.responder import Page
 from cluster.services.core.gate import Gate
-from cluster.state.core.results import Code, Reason, Result
+from cluster.state.core.results import Code, Event, Reason, Result
+from cluster.state.sign_in import refusals, tallies
 from datastore.errors import StorageFailed
 from datastore.files import RealFiles
 from tests.node.endpoints import until
@@ -124,10 +125,27 @@ async def test_a_data_file_is_published_after_its_events_are_durable(lone: Lone)
     assert events_in(files, directory) == []
 
 
+async def test_a_sign_in_on_a_page_is_counted_once(lone: Lone) -> None:
+    observation: Observation = lone.consensus.observation
+
+    def answer(reason: Reason, kind: str = "", of_event: Reason = Reason.NONE, *, is_step: bool = False) -> None:
+        event = Event(kind, "client", "request", "anna", "", reason or of_event, "wiki", "")
+        events = (tallies.as_step(event) if is_step else event,) if kind else ()
+        observation.answered(Result(Code.OK, reason, events=events), 0.01)
+
+    answer(Reason.ACCEPTED)  # the password try
+    answer(Reason.ACCEPTED, "verify", is_step=True)
+    answer(Reason.ACCEPTED, tallies.FINISHED)
+    answer(Reason.BLOCKED, refusals.KIND)  # another sign-in ends with a refusal
+    answer(Reason.NONE, refusals.KIND, Reason.WRONG_PASSWORD)  # a front end reports its own
+    assert observation.measures.decisions == {"ACCEPTED": 1, "BLOCKED": 1}
+
+
 async def test_answers_are_counted_by_reason(lone: Lone) -> None:
     observation: Observation = lone.consensus.observation
-    observation.answered(Result(Code.OK, Reason.WRONG), 0.01)
-    observation.answered(Result(Code.OK), 0.01)
+    wrong = Event("verify", "client", "request", "anna", "", Reason.WRONG, "vpn", "")
+    observation.answered(Result(Code.OK, Reason.WRONG, events=(wrong,)), 0.01)
+    observation.answered(Result(Code.OK, Reason.WRONG), 0.01)  # the remembered answer to a repeated request
     observation.answered(Unavailable(Cause.DEADLINE), 1.0)
     assert observation.measures.decisions == {"WRONG": 1}
     assert observation.measures.unanswered == {"deadline": 1}

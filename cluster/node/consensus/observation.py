@@ -18,6 +18,7 @@ from cluster.node.storage.opened_node import OpenedNode
 from cluster.services.challenges.waiting_room import WaitingRoom
 from cluster.state.apply import State, client_prefix
 from cluster.state.core.results import Reason, Result
+from cluster.state.sign_in import refusals, tallies
 from datastore.files import Files
 
 CHALLENGES_OVER = frozenset({"challenge_ended", "challenge_refused"})
@@ -25,7 +26,7 @@ DIGEST_EVENTS = frozenset({"digests_differ", "state_diverged"})
 
 
 class Observation:
-    """Observes consensus. It is called in the event loop forevery entry and answer, so each method must be fast."""
+    """Observes consensus. It is called in the event loop for every entry and answer, so each method must be fast."""
 
     def __init__(
         self, events: EventWriter, measures: Measures, problems: Problems, waiting_room: WaitingRoom | None = None
@@ -62,8 +63,10 @@ class Observation:
             self.measures.unanswered[outcome.cause] += 1
             return
         self.measures.commit_seconds.observe(seconds)
-        if outcome.reason is not Reason.NONE:
-            self.measures.decisions[outcome.reason.name] += 1
+        for event in outcome.events:
+            # A refusal is this cluster's decision only if it is the command's result. Otherwise a front end reports it.
+            if tallies.is_sign_in(event) or (event.kind == refusals.KIND and outcome.reason is not Reason.NONE):
+                self.measures.decisions[event.reason.name] += 1
 
     def saw_term(self, term: int, *, own_vote: bool) -> None:
         """Count elections that this node began: those in whose term it has voted for itself (`own_vote`)."""
