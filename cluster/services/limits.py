@@ -115,7 +115,8 @@ MARGIN_S_MAX: Final = 0.2
 MARGIN_FRACTION: Final = 0.2
 RETRY_AFTER_S: Final = 0.25
 
-# Calls in flight on one node, by service: an overloaded service leaves the others usable.
+# Calls in flight on one node, by service: an overloaded service leaves the others usable. One certificate gets at
+# most three quarters of each limit (cluster.state.core.shares).
 CALLS_IN_FLIGHT_MAX: Final = {
     "watchword.v1.Authentication": 4_096,
     "watchword.v1.Calls": 512,  # streams; the calls on them count for their own services
@@ -124,11 +125,11 @@ CALLS_IN_FLIGHT_MAX: Final = {
     "watchword.v1.Events": 16,
     "watchword.v1.Backup": 8,
     "watchword.v1.People": 16,
-    "watchword.v1.Challenges": 2_048,  # most of them wait
+    "watchword.v1.Challenges": 4_096,  # most of them wait
     "watchword.v1.Errands": 512,
     "watchword.v1.Phones": 16,
     "watchword.v1.SelfService": 512,
-    "watchword.v1.App": 2_048,  # most of them wait
+    "watchword.v1.App": 4_096,  # most of them wait
     "watchword.v1.StoreApp": 128,
     "watchword.v1.Console": 64,
     "watchword.v1.Rules": 32,

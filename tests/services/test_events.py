@@ -226,7 +226,7 @@ async def test_a_client_that_does_not_read_is_disconnected(server: RunningServer
 async def test_too_many_streams_are_refused(server: RunningServer) -> None:
     calls = [
         stub(server).Read(MESSAGE(follow=True), timeout=20)
-        for _ in range(limits.CALLS_IN_FLIGHT_MAX["watchword.v1.Events"])
+        for _ in range(limits.CALLS_IN_FLIGHT_MAX["watchword.v1.Events"] * 3 // 4)
     ]
     for call in calls:
         await call.initial_metadata()

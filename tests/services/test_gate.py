@@ -431,6 +431,30 @@ async def test_calls_beyond_the_limit_are_refused(
     await stub.Verify(authentication_pb2.VerifyRequest())
 
 
+@pytest.mark.parametrize("limit", ["calls", "sign-ins"])
+async def test_one_certificate_leaves_places_for_the_others(
+    authority: Authority, authentication: Authentication, monkeypatch: pytest.MonkeyPatch, limit: str
+) -> None:
+    if limit == "calls":
+        monkeypatch.setitem(limits.CALLS_IN_FLIGHT_MAX, "watchword.v1.Authentication", 8)
+    else:
+        monkeypatch.setattr(gate, "Admission", partial(Admission, answered_max=7, waiting_max=1))
+    services = Services(
+        authentication, administration_pb2_grpc.AdministrationServicer(), cluster_pb2_grpc.ClusterServicer()
+    )
+    async with run_server(authority, lambda _uri: frozenset({Role.FRONTEND}), lambda _gate, _log: services) as server:
+        greedy, other = (authentication_pb2_grpc.AuthenticationStub(server.channel(each)) for each in ("one", "two"))
+        slow, quick = authentication_pb2.VerifyRequest(user_id="wait"), authentication_pb2.VerifyRequest()
+        waiting = [asyncio.ensure_future(greedy.Verify(slow)) for _ in range(6)]
+        for _ in waiting:
+            await authentication.entered.acquire()
+        assert await code_of(greedy.Verify(quick)) is grpc.StatusCode.RESOURCE_EXHAUSTED
+        assert await code_of(other.Verify(quick)) is grpc.StatusCode.OK
+        authentication.go_on.set()
+        await asyncio.gather(*waiting)
+        assert await code_of(greedy.Verify(quick)) is grpc.StatusCode.OK
+
+
 async def test_a_sign_in_that_finds_the_queue_full_is_asked_to_come_again(
     authority: Authority, authentication: Authentication, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -2,15 +2,44 @@
 
 A node handles a fixed number of sign-ins at a time. A fixed number of others may wait for a slot, for a limited time,
 and the rest are refused at once. A short burst is therefore served, and under overload the admitted sign-ins still
-finish within their deadlines.
+finish within their deadlines. No certificate gets all places in the queue.
 """
 
 import asyncio
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Final
 
 from cluster.services import limits
+from cluster.services.errors import CallError, ErrorKind
+from cluster.state.core.shares import is_within_share
 
 SIGN_IN: Final = "/watchword.v1.Authentication/Verify"
+
+
+class Shares:
+    """Counts calls in progress, and limits each certificate to its share of them."""
+
+    def __init__(self, what: str) -> None:
+        self.used = 0
+        self._what = what
+        self._own: Counter[str] = Counter()
+
+    @contextmanager
+    def place(self, certificate: str, limit: int) -> Iterator[None]:
+        """Hold one of `limit` places. Raises CallError if the certificate has its share."""
+        if not is_within_share(self._own[certificate], self.used, limit):
+            raise CallError(ErrorKind.TOO_MANY_CALLS, self._what)
+        self._own[certificate] += 1
+        self.used += 1
+        try:
+            yield
+        finally:
+            self.used -= 1
+            self._own[certificate] -= 1
+            if not self._own[certificate]:
+                del self._own[certificate]
 
 
 class Admission:
@@ -23,6 +52,7 @@ class Admission:
         waiting_max: int = limits.SIGN_INS_WAITING_MAX,
         wait_s_max: float = limits.SIGN_IN_WAIT_S_MAX,
     ) -> None:
+        self.places = answered_max + waiting_max
         self._places = asyncio.Semaphore(answered_max)
         self._waiting = 0
         self._waiting_max = waiting_max

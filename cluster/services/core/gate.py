@@ -7,7 +7,6 @@ from __future__ import annotations  # gRPC's types are generic in their stubs on
 
 import time
 import traceback
-from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -22,7 +21,7 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.services import limits
 from cluster.services.core import fields
-from cluster.services.core.admission import SIGN_IN, Admission
+from cluster.services.core.admission import SIGN_IN, Admission, Shares
 from cluster.services.core.identity import certificate_identity
 from cluster.services.core.ports import SESSION_KEY, UNATTENDED_KEY, ApiKeys, Sessions
 from cluster.services.errors import CallError, ErrorKind, abort
@@ -62,6 +61,7 @@ class Caller:
     identity: str
     method: str
     authorize: Callable[[], object]
+    certificate: str = ""  # its URI, which differs between the servers of one service
 
     @property
     def is_api_key(self) -> bool:
@@ -119,7 +119,8 @@ class Gate(aio.ServerInterceptor):
         self._metadata = ((INCARNATION_KEY, incarnation),) if incarnation else ()
         self._on_call = on_call
         self._monotonic = monotonic
-        self._in_flight: Counter[str] = Counter()
+        self._in_flight = {service: Shares(f"calls of {service}") for service in limits.CALLS_IN_FLIGHT_MAX}
+        self._sign_ins = Shares("sign-ins")
         self._guarded: dict[str, Handler] = {}
         self._admission = Admission()
 
@@ -140,7 +141,7 @@ class Gate(aio.ServerInterceptor):
 
     def in_flight(self, service: str) -> int:
         """Return the number of calls of a service ("package.Service") that are in progress."""
-        return self._in_flight[service]
+        return self._in_flight[service].used
 
     def guard(self, method: str, handler: Handler) -> Handler:
         """Return a handler that lets each call pass the gate before it reaches `handler`."""
@@ -169,12 +170,13 @@ class Gate(aio.ServerInterceptor):
         """Wrap `behaviour` so that it runs only after the sign-in queue has admitted the call."""
 
         async def answer(request: object, context: Context) -> object:
-            if not await self._admission.enter():
-                raise CallError(ErrorKind.TOO_MANY_CALLS, "sign-ins")
-            try:
-                return await behaviour(request, context)
-            finally:
-                self._admission.leave()
+            with self._sign_ins.place(current_caller().certificate, self._admission.places):
+                if not await self._admission.enter():
+                    raise CallError(ErrorKind.TOO_MANY_CALLS, "sign-ins")
+                try:
+                    return await behaviour(request, context)
+                finally:
+                    self._admission.leave()
 
         return answer
 
@@ -247,15 +249,10 @@ class Gate(aio.ServerInterceptor):
         if request is MALFORMED:
             raise CallError(ErrorKind.MALFORMED_MESSAGE)
         service = method[1:].partition("/")[0]
-        if self._in_flight[service] >= limits.CALLS_IN_FLIGHT_MAX[service]:
-            raise CallError(ErrorKind.TOO_MANY_CALLS, f"calls of {service}")
-        self._in_flight[service] += 1
-        # Each call runs in its own task, so the value does not outlive the call.
-        _caller.set(Caller(entered or identity.client, method, authorize))
-        try:
+        with self._in_flight[service].place(certificate := identity.uri, limits.CALLS_IN_FLIGHT_MAX[service]):
+            # Each call runs in its own task, so the value does not outlive the call.
+            _caller.set(Caller(entered or identity.client, method, authorize, certificate))
             yield
-        finally:
-            self._in_flight[service] -= 1
 
     def _entered(
         self, method: str, identity: CertificateIdentity, context: Context
