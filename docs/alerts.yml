@@ -109,6 +109,13 @@ groups:
         annotations:
           summary: The cluster remembers half as many requests as it can, and limits each client to its share.
           action: Find the client that makes so many requests.
+      - alert: WatchwordTableFull
+        expr: watchword_table_records / watchword_table_records_max > 0.7
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The table {{ $labels.table }} is nearly full."
+          action: Find the client that adds so many records. "Table limits" in the manual says what happens at the limit.
       - alert: WatchwordDataFileOld
         expr: watchword_data_file_age_seconds > 3 * 3600 and watchword_applied_index - watchword_data_file_index > 100
         for: 10m

@@ -21,13 +21,11 @@ from grpc import StatusCode, aio
 from cluster.services.limits import RETRY_AFTER_S
 from cluster.state.api_keys import records as api_key_records
 from cluster.state.app import records as app_records
-from cluster.state.challenges import records as challenge_records
 from cluster.state.clients import records as client_records
 from cluster.state.mail import records as mail_records
 from cluster.state.mail.records import MAILS_OF_A_USER_MAX
 from cluster.state.members import records as member_records
 from cluster.state.sessions import records as session_records
-from cluster.state.sign_in import continuations
 from cluster.state.site import records as site_records
 from cluster.state.staff import records as staff_records
 from cluster.state.tokens import records as token_records
@@ -549,13 +547,13 @@ class ErrorKind(Enum):
         "LIMIT_REACHED",
     )
     CONTINUATIONS_MAX = _precondition(
-        f"{continuations.CONTINUATIONS_MAX:,} sign-ins are already waiting for a response, the maximum",
+        "too many sign-ins are already waiting for a response",
         "try again in a few minutes",
         "contents",
         "LIMIT_REACHED",
     )
     CHALLENGES_MAX = _precondition(
-        f"{challenge_records.CHALLENGES_MAX:,} calls and text messages are active or have just ended, the maximum",
+        "too many calls, text messages and approval requests are active or have just ended",
         "try again in a few minutes",
         "user_id",
         "LIMIT_REACHED",

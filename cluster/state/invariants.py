@@ -134,7 +134,7 @@ def _of_the_whole(state: State) -> Iterator[Violation]:
     request_key = state.read(REQUEST_KEY, SINGLE)
     if request_key is None or len(request_key.key) != REQUEST_KEY_BYTES:
         yield Violation(REQUEST_KEY.name, f"the key does not have {REQUEST_KEY_BYTES} bytes")
-    for table, most in _COUNTS:
+    for table, most in RECORDS_MAX:
         if state.count(table) > most:
             yield Violation(table.name, f"the table has more than {most} records")
 
@@ -381,7 +381,7 @@ _CHECKS: Final[tuple[tuple[Table[Any], Callable[[State, bytes, Any], str | None]
     (site.MACHINES, _machine),
     (site.MACHINE_REPORTS, _machine_report),
 )
-_COUNTS: Final[tuple[tuple[Table[Any], int], ...]] = (
+RECORDS_MAX: Final[tuple[tuple[Table[Any], int], ...]] = (
     (MEMBERS, MEMBERS_MAX),
     (FORMER_MEMBERS, FORMER_MEMBERS_KEPT),
     (LEASES, 2 * LEASES_MAX),  # those of nodes are counted separately

@@ -83,6 +83,8 @@ async def test_metrics_show_what_happened_without_names(start: Start) -> None:
     assert total("watchword_decisions_total", decision="ACCEPT", reason="ACCEPTED") == 5
     assert total("watchword_decisions_total", decision="REJECT", reason="REPLAYED") == 1
     assert total("watchword_decisions_total", decision="REJECT", reason="UNKNOWN_USER") == 1
+    assert total("watchword_table_records", table="challenges") == 0
+    assert total("watchword_table_records_max", table="challenges") == 3 * 50_000
     assert total("watchword_role", role="leader") == 1
     assert total("watchword_serving") == total("watchword_quorum") == 3
     assert total("watchword_users") == 3

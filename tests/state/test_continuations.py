@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 from bench.endurance import A_SECOND, MIX
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Result
+from cluster.state.core.shares import is_within_share
 from cluster.state.sign_in import continuations
 from cluster.state.sign_in.commands import PutContinuation, TakeContinuation
 from cluster.state.sign_in.continuations import CONTENTS_BYTES_MAX, OF_USER_MAX, TTL_MS_MAX, continuation_of
@@ -74,11 +75,10 @@ def test_only_a_front_end_stores_data() -> None:
     assert put(Driver(), client=OPERATOR).code is Code.PERMISSION_DENIED
 
 
-def test_one_front_end_cannot_use_up_the_room_of_others(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_one_front_end_cannot_use_up_the_room_of_others_at_version_8(monkeypatch: pytest.MonkeyPatch) -> None:
     """Other people can still sign in if somebody starts sign-ins under thousands of names and never answers."""
-    monkeypatch.setattr(continuations, "OF_CLIENT_MAX", 3)
-    monkeypatch.setattr(continuations, "CONTINUATIONS_MAX", 5)
-    driver = new_driver()
+    monkeypatch.setattr(continuations, "LIMITS_BEFORE_SHARES", (5, 3))
+    driver = Driver(new_state(roles={client: [Role.FRONTEND] for client in (FRONTEND, OTHER)}, command_version=8))
     kept = [put(driver, f"user-{number}", number * MINUTE_MS).token_id for number in range(1, 6)]
     there = [continuation_of(driver.state, FRONTEND, bytes.fromhex(each)) is not None for each in kept]
     assert there == [False] * 2 + [True] * 3
@@ -86,6 +86,33 @@ def test_one_front_end_cannot_use_up_the_room_of_others(monkeypatch: pytest.Monk
     assert codes == [Code.OK] * 2 + [Code.FAILED_PRECONDITION]
     driver.pass_time(120)
     assert put(driver).code is Code.OK, "some are over"
+
+
+def test_two_front_ends_leave_room_for_a_third(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(continuations, "CONTINUATIONS_MAX", 64)
+    third = f"watchword://{CLUSTER_ID}/client/third"
+    driver = Driver(new_state(roles={client: [Role.FRONTEND] for client in (FRONTEND, OTHER, third)}))
+    kept = []
+    for number in range(200):
+        assert put(driver, f"user-{number}", TTL_MS_MAX, client=FRONTEND if number < 70 or number % 2 else OTHER).value
+        if number >= 70 and number % 10 == 0:
+            kept.append(bytes.fromhex(put(driver, f"user-{number}", client=third).token_id))
+    assert sum(continuation_of(driver.state, third, each) is not None for each in kept) >= 8
+    assert driver.state.count(CONTINUATIONS) < 64
+
+
+@pytest.mark.parametrize(("flood_ms", "kept_ms"), [(300_000, 60_000), (60_000, 300_000)])
+def test_a_flood_displaces_no_record_of_another_lifetime(
+    monkeypatch: pytest.MonkeyPatch, flood_ms: int, kept_ms: int
+) -> None:
+    monkeypatch.setattr(continuations, "CONTINUATIONS_MAX", 40)
+    driver = new_driver()
+    for number in range(400):
+        put(driver, f"user-{number}", flood_ms)
+        if number % 50 == 0:
+            kept = bytes.fromhex(put(driver, f"other-{number}", kept_ms).token_id)
+        assert continuation_of(driver.state, FRONTEND, kept)
+        driver.now_ms += 1_000
 
 
 @pytest.mark.parametrize(("version", "kept"), [(7, 5), (8, 8)])
@@ -106,8 +133,7 @@ def test_there_is_room_for_the_endurance_run() -> None:
         "oidc": (questions.VALID_S, oidc_codes.VALID_S),
     }
     needed = [A_SECOND * MIX[kind] / sum(MIX.values()) * sum(s + 60 for s in each) for kind, each in seconds.items()]
-    assert max(needed) < continuations.OF_CLIENT_MAX
-    assert sum(needed) < continuations.CONTINUATIONS_MAX
+    assert is_within_share(int(max(needed)), int(sum(needed)), continuations.CONTINUATIONS_MAX)
 
 
 def test_a_users_next_record_replaces_the_first() -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.state.challenges import challenges
+from cluster.state.challenges import challenge_ends
 from cluster.state.challenges.commands import BeginChallenge
 from cluster.state.challenges.records import Expected
 from cluster.state.core.records import Role
@@ -148,7 +148,7 @@ def test_a_pin_after_the_password_is_outside_the_budget():
 
 
 def test_a_portal_cannot_fill_the_table_of_challenges(monkeypatch):
-    monkeypatch.setattr(challenges, "CHALLENGES_MAX", 2)
+    monkeypatch.setattr(challenge_ends, "EARLIER_CHALLENGES_MAX", 2)
     cluster = with_carla()
     cluster.user("dora", phone=BACKUP, method="2")
     assert cluster.begin("carla").token_id

@@ -3,6 +3,9 @@
 import msgspec
 
 from cluster.state.apply import State
+from cluster.state.challenges.challenge_ends import NEEDED_MS
+from cluster.state.challenges.commands import BeginChallenge, CancelChallenge
+from cluster.state.challenges.records import CHALLENGES, EARLIER_CHALLENGES_MAX
 from cluster.state.clients.commands import AcquireLease
 from cluster.state.clients.leases import ALERTS
 from cluster.state.core.codec import pack
@@ -13,6 +16,7 @@ from cluster.state.rules.records import Action, Rule, Unenrolled
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import continuations, tallies
 from cluster.state.sign_in.commands import PutContinuation
+from cluster.state.sign_in.records import CONTINUATIONS
 from cluster.state.site.commands import AddMachine, ChangeApplication, SetMachine
 from cluster.state.site.records import APPLICATION_INDEX, METHOD_LINE, REVISIONS_KEPT, TURN, Application
 from cluster.state.users.commands import DeleteUser
@@ -21,6 +25,7 @@ from frontends.site import editable, services
 from tests.state.released_logs import Log
 from tests.support.state.accounts import CLIENTS, Accounts, person
 from tests.support.state.fixtures import FRONTEND
+from tests.support.state.phones import BACKUP, PHONE
 from tests.support.state.site import Site, needs_of
 
 SITE_FILE = b"""[directory]
@@ -81,8 +86,7 @@ def a_client_has_too_many_continuations(site):
 def there_are_too_many_tallies(site):
     site.user("anna")
     keys = (tallies.key_of(site.now_ms, Reason.ACCEPTED, Proof.NONE, str(n)) for n in range(tallies.RECENT_TALLIES_MAX))
-    counts = [(tallies.TALLIES.name, key, tallies.TALLIES.encode(1)) for key in keys]
-    site.state, site.log = State.load(site.state.position, sorted([*site.state.records(), *counts])), None
+    _load_more(site, tallies.TALLIES, ((key, 1) for key in keys))
     site.verify("anna", site.code("anna"))
 
 
@@ -126,6 +130,31 @@ def a_user_signs_in_from_an_ipv6_address(site):
     assert site.by_code("anna", "2001:db8::7")
 
 
+def _load_more(site, table, records):
+    more = [(table.name, key, table.encode(record)) for key, record in records]
+    site.state, site.log = State.load(site.state.position, sorted([*site.state.records(), *more])), None
+
+
+def a_client_has_all_continuations_of_version_8(site):
+    key = bytes.fromhex(site.ok(PutContinuation("anna", b"x", 60_000), client=FRONTEND).token_id)
+    others = range(continuations.LIMITS_BEFORE_SHARES[1] - 1)
+    _load_more(site, CONTINUATIONS, ((key[:16] + number.to_bytes(16, "big"), b"x") for number in others))
+    site.ok(PutContinuation("bob", b"x", 60_000), client=FRONTEND)
+
+
+def ended_challenges_fill_the_table(site):
+    site.user("carla", phone=PHONE, method="2")
+    key = bytes.fromhex(site.begin("carla", FRONTEND).token_id)
+    site.ok(CancelChallenge(key), client=FRONTEND)
+    ended, others = site.state.read(CHALLENGES, key), range(EARLIER_CHALLENGES_MAX - 2)
+    site.now_ms += NEEDED_MS
+    _load_more(site, CHALLENGES, ((key[:8] + number.to_bytes(16, "little"), ended) for number in others))
+    site.take_leases()
+    site.user("dora", phone=BACKUP, method="2")
+    assert site.begin("carla", FRONTEND).token_id
+    site.run(BeginChallenge("dora", bytes(16)), client=FRONTEND, generated=site.network.facts("dora"))
+
+
 SCENARIOS = {  # by the version of the cluster in which they run
     7: (
         a_machine_without_services_takes_the_turn,
@@ -138,7 +167,11 @@ SCENARIOS = {  # by the version of the cluster in which they run
         similar_names_are_forwarded,
         the_console_changes_an_application_many_times,
     ),
-    8: (a_user_signs_in_from_an_ipv6_address,),
+    8: (
+        a_user_signs_in_from_an_ipv6_address,
+        a_client_has_all_continuations_of_version_8,
+        ended_challenges_fill_the_table,
+    ),
 }
 
 

@@ -29,6 +29,7 @@ from cluster.state.challenges.records import HOUR_MS, LEASE_OF
 from cluster.state.core.results import Decision, Reason, decision_of
 from cluster.state.members.key_rotation import behind, rotation
 from cluster.state.sign_in import failure_budget
+from cluster.state.table_limits import table_limits
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.records import USERS, Method
 from watchword.problems import severity_of
@@ -102,7 +103,7 @@ class Exposition(Collector):
         measures = self._measures
         yield counters(
             "decisions",
-            "Sign-ins that this node answered, by decision and reason.",
+            "Sign-ins that this node decided, by decision and reason.",
             ("decision", "reason"),
             [
                 ((decision_of(reason).name, reason.name), measures.decisions[reason.name])
@@ -330,6 +331,11 @@ def _state(consensus: Consensus) -> Iterator[Metric]:
     yield gauge("tokens", state.count(TOKENS), "Tokens.")
     yield gauge("request_ids", state.requests_remembered, "Requests that are remembered.")
     yield gauge("request_ids_max", state.settings.request_ids_max, "Requests that may be remembered.")
+    most = table_limits(state.identity.command_version)
+    counts = [((table.name,), state.count(table)) for table in most]
+    yield gauges("table_records", "Records in a replicated table that has a limit.", ("table",), counts)
+    limits = [((table.name,), limit) for table, limit in most.items()]
+    yield gauges("table_records_max", "Records that a replicated table may hold.", ("table",), limits)
 
 
 def _events(consensus: Consensus) -> Iterator[Metric]:

@@ -7,7 +7,10 @@ from msgspec.structs import replace
 
 from cluster.state.challenges import rate_limits
 from cluster.state.challenges.records import (
+    ACCEPTANCE_TOLD_MS,
     CHALLENGES,
+    CHALLENGES_MAX,
+    EARLIER_CHALLENGES_MAX,
     HELPDESK_APPLICATION,
     KEPT_MS,
     LEASE_OF,
@@ -15,8 +18,10 @@ from cluster.state.challenges.records import (
     Challenge,
 )
 from cluster.state.clients.records import LEASES
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ChangeEvent, Event, Reason
+from cluster.state.core.shares import is_within_share
 from cluster.state.core.store import Store, Transaction
 from cluster.state.rules import enforcement
 from cluster.state.rules.deciding import NO_VERDICT, Verdict
@@ -28,6 +33,10 @@ from factors.challenge import Outcome, State, step
 MINUTE_MS: Final = 60_000
 MINUTE_BYTES: Final = 8
 FORGOTTEN_MAX: Final = 64  # with each log entry
+# In a table with this many challenges, each new one examines some others, and deletes those that ended long enough ago.
+CROWDED: Final = 2_000
+EXAMINED: Final = 16
+NEEDED_MS: Final = 2 * ACCEPTANCE_TOLD_MS
 CALLS: Final = frozenset({State.CALLING, State.CALLING_BACKUP})
 
 
@@ -123,11 +132,38 @@ def drop(transaction: Transaction, key: bytes) -> None:
         transaction.delete(CHALLENGES, own.latest)
 
 
-def forget(store: Store, now_ms: int) -> None:
-    """Delete old challenges, up to FORGOTTEN_MAX at a time. Called with each log entry.
+def challenges_max(version: int) -> int:
+    return CHALLENGES_MAX if version >= features.SHARED_TABLES else EARLIER_CHALLENGES_MAX
 
-    A text message whose code was never typed counts against its country, because that is a sign of SMS pumping.
+
+def has_room(transaction: Transaction, context: Context, *, is_minor: bool) -> bool:
+    """Whether this client may add a challenge. Minor ones leave half of the table to sign-ins with a first factor."""
+    used, most = transaction.count(CHALLENGES), challenges_max(context.command_version)
+    if used >= (most // 2 if is_minor else most):
+        return False
+    own = transaction.count_before(CHALLENGES, context.client_short.encode())
+    return context.command_version < features.SHARED_TABLES or is_within_share(own, used, most)
+
+
+def make_room(transaction: Transaction, context: Context, random: bytes) -> None:
+    """Delete some ended challenges early, so that the size of the table does not limit the rate of sign-ins.
+
+    The search begins at a random place, because open text messages may fill the oldest places for ten minutes.
     """
+    order = transaction.before(CHALLENGES)
+    if context.command_version < features.SHARED_TABLES or len(order) < CROWDED:
+        return
+    first = int.from_bytes(random, "big") % len(order)
+    for key in order[first : first + EXAMINED]:
+        challenge = transaction.read(CHALLENGES, key)
+        if challenge is None or end_of(transaction, challenge, context.now_ms) is Reason.NONE:
+            continue
+        if context.now_ms >= ended_ms(transaction, challenge) + NEEDED_MS:
+            _delete(transaction, key, challenge, context.now_ms)
+
+
+def forget(store: Store, now_ms: int) -> None:
+    """Delete old challenges, up to FORGOTTEN_MAX at a time. Called with each log entry."""
     order = store.ordered(CHALLENGES)
     oldest = ((now_ms - KEPT_MS) // MINUTE_MS).to_bytes(MINUTE_BYTES, "big")
     if not order or order[0] >= oldest:
@@ -136,11 +172,16 @@ def forget(store: Store, now_ms: int) -> None:
     for key in order[: min(FORGOTTEN_MAX, bisect_left(order, oldest))]:
         challenge = store.read(CHALLENGES, key)
         assert challenge is not None, "every key of the table has a record"
-        if challenge.state is State.TEXTED and challenge.user_id:
-            rate_limits.count(transaction, now_ms, challenge.user_id, challenge.phone, missed=1, apart=challenge.apart)
-            rate_limits.count_outcome(transaction, now_ms, challenge, Outcome.NO_ACTION)
-        transaction.delete(CHALLENGES, key)
+        _delete(transaction, key, challenge, now_ms)
     store.commit(transaction.writes)
+
+
+def _delete(transaction: Transaction, key: bytes, challenge: Challenge, now_ms: int) -> None:
+    """A text message whose code was never typed counts against its country, because that is a sign of SMS pumping."""
+    if challenge.state is State.TEXTED and challenge.user_id:
+        rate_limits.count(transaction, now_ms, challenge.user_id, challenge.phone, missed=1, apart=challenge.apart)
+        rate_limits.count_outcome(transaction, now_ms, challenge, Outcome.NO_ACTION)
+    transaction.delete(CHALLENGES, key)
 
 
 def event_of(challenge: Challenge, kind: str, context: Context, challenge_id: bytes) -> Event:

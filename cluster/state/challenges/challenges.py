@@ -26,6 +26,8 @@ from cluster.state.challenges.challenge_ends import (
     end_of,
     ended_ms,
     event_of,
+    has_room,
+    make_room,
     verdict_of,
 )
 from cluster.state.challenges.commands import (
@@ -39,7 +41,6 @@ from cluster.state.challenges.commands import (
 from cluster.state.challenges.records import (
     ACCEPTANCE_TOLD_MS,
     CHALLENGES,
-    CHALLENGES_MAX,
     CODE_DIGITS,
     CONTESTED_MS,
     HELPDESK_APPLICATION,
@@ -481,9 +482,8 @@ def _started(
 ) -> tuple[bytes, tuple[Event, ...]]:
     """Store a new challenge, and return its id and events. `code` is an earlier challenge whose SMS code is kept."""
     now_ms, method = context.now_ms, wanted.method
-    if transaction.count(CHALLENGES) >= (
-        CHALLENGES_MAX // 2 if wanted.apart else CHALLENGES_MAX
-    ):  # reserve capacity for other challenges
+    make_room(transaction, context, facts.random[: ID_BYTES - MINUTE_BYTES])
+    if not has_room(transaction, context, is_minor=wanted.apart):
         raise Refused(Code.FAILED_PRECONDITION, "challenges_max")
     is_quiet = code is not None and now_ms < code.sent_ms + RESEND_MS  # the text message has just been sent
     phones, epoch = wanted.phones, 0

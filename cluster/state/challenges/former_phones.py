@@ -2,9 +2,9 @@
 
 from msgspec.structs import replace
 
-from cluster.state.challenges import challenges
+from cluster.state.challenges import challenge_ends, challenges
 from cluster.state.challenges.commands import TellFormerPhone, TryPhone
-from cluster.state.challenges.records import CHALLENGES, CHALLENGES_MAX
+from cluster.state.challenges.records import CHALLENGES
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Result
 from cluster.state.core.store import Transaction
@@ -17,7 +17,7 @@ def tell_former_phone(transaction: Transaction, command: TellFormerPhone, contex
     """Send an SMS to the number that is still in effect. Rate limits apply, and half the table is kept for sign-ins."""
     details = transaction.read(USER_DETAILS, command.user_id.encode()) or NOBODY
     former = next((phone for phone in details.phones_before if phone in details.phones_at(context.now_ms)), "")
-    if not former or transaction.count(CHALLENGES) >= CHALLENGES_MAX // 2:
+    if not former or not challenge_ends.has_room(transaction, context, is_minor=True):
         return Result(Code.OK)
     begun = challenges.try_phone(transaction, TryPhone(former, Method.TEXT_MESSAGE, details.language), context)
     if key := TryPhone.ANSWER.of(begun):

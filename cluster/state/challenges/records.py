@@ -11,7 +11,8 @@ from cluster.state.sessions.records import Proof
 from cluster.state.users.records import Method
 from factors.challenge import State
 
-CHALLENGES_MAX: Final = 10_000
+CHALLENGES_MAX: Final = 50_000
+EARLIER_CHALLENGES_MAX: Final = 10_000  # before features.SHARED_TABLES
 KEPT_MS: Final = 11 * 60 * 1000  # from the beginning of a challenge, which lasts 10 minutes at most
 ACCEPTANCE_TOLD_MS: Final = 60_000
 RESEND_MS: Final = 60_000  # between two text messages with the same code
@@ -151,7 +152,11 @@ class Country(Record, frozen=True):
     closed_ms: int = 0  # when it was closed automatically
 
 
-CHALLENGES: Final = Table("challenges", Challenge, later_fields=3)  # by id
+def _client(_key: bytes, packed: bytes) -> tuple[bytes]:
+    return (CHALLENGES.decode(packed).client.encode(),)
+
+
+CHALLENGES: Final[Table[Challenge]] = Table("challenges", Challenge, later_fields=3, terms=_client)  # by id
 USER_CHALLENGES: Final = Table("user_challenges", UserChallenges, of_user=True)  # by user id
 REACHED: Final = Table("reached", Reached)  # by hour and user, number or country
 COUNTRIES: Final = Table("countries", Country)  # the countries that were opened, by code

@@ -75,4 +75,5 @@ LINKED_PASSKEYS: Final = 9  # a passkey records the account with whose password 
 PAGE_ACCESS: Final = 9  # the envelope of a sign-in on a page has the application's methods
 PHISHABLE_PASSKEYS: Final = 9  # a passkey records whether a proof that can be phished has added it
 RESUMABLE_PAGES: Final = 9  # sign-in pages redirect after each form, and offer to verify a code before the password
+SHARED_TABLES: Final = 9  # clients get shares of more challenges and continuations, and ended challenges make room
 SITE_OPTIONS_AFTER_0_4: Final = 9  # the site file may have options that release 0.4.0 doesn't know

@@ -101,6 +101,10 @@ class Store:
         """The sorted keys of the records that have this term."""
         return self._indexes[table.name].find(term)
 
+    def count_of(self, table: Table[Any], term: bytes) -> int:
+        """The number of records that have this term."""
+        return self._indexes[table.name].count(term)
+
     def single(self, table: Table[R]) -> R:
         """The record of a table that has exactly one record."""
         packed = self._tables[table.name].get(SINGLE)
@@ -200,6 +204,10 @@ class Transaction:
             if name == table.name:
                 (keys.add if packed is not None and term in table.terms(key, packed) else keys.discard)(key)
         return sorted(keys)
+
+    def count_before(self, table: Table[Any], term: bytes) -> int:
+        """The number of records that have this term, without this transaction's changes."""
+        return self._store.count_of(table, term)
 
     def before(self, table: Table[Any]) -> Sequence[bytes]:
         """Return the sorted keys of a large table, without this transaction's changes. Use them immediately."""

@@ -18,6 +18,10 @@ class TermIndex:
         found = self._keys.get(term, ())
         return [found] if isinstance(found, bytes) else sorted(found)
 
+    def count(self, term: bytes) -> int:
+        found = self._keys.get(term, ())
+        return 1 if isinstance(found, bytes) else len(found)
+
     def add(self, key: bytes, packed: bytes) -> None:
         for term in self._terms(key, packed):
             if isinstance(found := self._keys.get(term), set):

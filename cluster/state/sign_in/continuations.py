@@ -5,13 +5,15 @@ followed by its client and user. So expired records sort first, and those of one
 """
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from hashlib import blake2b
+from itertools import chain, islice
 from typing import Final
 
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused, Result
+from cluster.state.core.shares import is_within_share
 from cluster.state.core.store import Store, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in.commands import PutContinuation, TakeContinuation
@@ -19,12 +21,14 @@ from cluster.state.sign_in.records import CONTINUATIONS
 
 CONTENTS_BYTES_MAX: Final = 4_608  # a RADIUS packet has 4,096
 TTL_MS_MAX: Final = 660_000
-CONTINUATIONS_MAX: Final = 32_768  # of all clients: 151 MB at most, but most records have under 300 bytes
-# Above these limits a new record replaces the one that expires first, because anyone can start sign-ins and never
+# Each sign-in a second takes up to 180 records with RADIUS, 360 with SAML, and 480 with OpenID Connect.
+CONTINUATIONS_MAX: Final = 65_536  # of all clients: 302 MB at most, but most records have under 300 bytes
+# Above this limit or a client's share, a new record replaces another, because anyone can start sign-ins and never
 # answer.
-OF_CLIENT_MAX: Final = 16_384  # each sign-in a second takes 180 with RADIUS, 360 with SAML, 480 with OpenID Connect
 OF_USER_MAX: Final = 8  # at one client
-EARLIER_LIMITS: Final = (8_192, 4_096)  # of all clients, and of one
+# The limits of all clients, and of one.
+LIMITS_BEFORE_SHARES: Final = (32_768, 16_384)
+EARLIER_LIMITS: Final = (8_192, 4_096)  # before features.MORE_CONTINUATIONS
 FORGOTTEN_MAX: Final = 256  # with each log entry, which takes about a millisecond
 
 # The key consists of the expiry minute (8 bytes), client, user, milliseconds in that minute (2 bytes), and request.
@@ -44,13 +48,8 @@ def put_continuation(transaction: Transaction, command: PutContinuation, context
         raise Refused(Code.INVALID_ARGUMENT, "seconds")
     order = transaction.before(CONTINUATIONS)
     client = _short(context.client, _OWNER_BYTES)
-    of_client = [places for places in _places(order, client, context.now_ms) if places]
-    is_larger = context.command_version >= features.MORE_CONTINUATIONS
-    of_all_max, of_client_max = (CONTINUATIONS_MAX, OF_CLIENT_MAX) if is_larger else EARLIER_LIMITS
-    if sum(map(len, of_client)) >= of_client_max:
-        transaction.delete(CONTINUATIONS, order[of_client[0][0]])
-    elif len(order) >= of_all_max:
-        raise Refused(Code.FAILED_PRECONDITION, "continuations_max")
+    for place in _replaced(list(_places(order, client, context.now_ms)), len(order), context.command_version):
+        transaction.delete(CONTINUATIONS, order[place])
     owner = client + _short(command.user_id, _OWNER_BYTES)
     of_user = [order[place] for places in _places(order, owner, context.now_ms) for place in places]
     for key in of_user[: max(0, len(of_user) + 1 - OF_USER_MAX)]:
@@ -60,6 +59,31 @@ def put_continuation(transaction: Transaction, command: PutContinuation, context
     key = minute.to_bytes(_MINUTE_BYTES, "big") + owner + rest_ms.to_bytes(2, "big") + request
     transaction.write(CONTINUATIONS, key, command.contents)
     return Result(Code.OK, value=command.ANSWER.encode(key))
+
+
+def limits_at(version: int) -> tuple[int, int]:
+    """The most records of all clients, and of one."""
+    if version >= features.SHARED_TABLES:
+        return CONTINUATIONS_MAX, CONTINUATIONS_MAX * 3 // 4
+    return LIMITS_BEFORE_SHARES if version >= features.MORE_CONTINUATIONS else EARLIER_LIMITS
+
+
+def _replaced(of_client: list[range], used: int, version: int) -> Iterable[int]:
+    """The places of the client's records that a new one replaces. Raises Refused if there is no room for it."""
+    own, (of_all_max, of_client_max) = sum(map(len, of_client)), limits_at(version)
+    if version < features.SHARED_TABLES:
+        if own >= of_client_max:
+            return islice(chain(*of_client), 1)
+        if used < of_all_max:
+            return ()
+    elif is_within_share(own, used, of_all_max):
+        return ()
+    elif own:
+        # A record that lasts a minute, such as an authorization code, expires in this minute or the next. Longer-lived
+        # records must not displace it, nor the reverse, so the larger group yields. Two go, so that a share can shrink.
+        larger = max(of_client[2:], of_client[:2], key=lambda minutes: sum(map(len, minutes)))
+        return islice(chain(*larger), 2)
+    raise Refused(Code.FAILED_PRECONDITION, "continuations_max")
 
 
 @handles(TakeContinuation)
