@@ -4,8 +4,9 @@
     python -m bench --only calls --rounds 1    one part
     python -m bench --quick                    ratios alone, a JSON object each, in a few minutes
     python -m bench --quick --only front-ends  some of them: pin, calls, front-ends, sign-ins or data-files
-    python -m bench --targets                  the same against the previous release and etcd
-    python -m bench --targets --only radius    some of them: radius, first-pin or library
+    python -m bench --targets                  storms, the previous release and etcd, and then a table of the targets
+    python -m bench --targets --hour           the same with the endurance run
+    python -m bench --targets --only flood     some of them: flood, slow-directory, cost, first-pin or library
 
 headline         a busy minute behind HAProxy, with data files written and the leader killed
 calls            fdatasync, an empty gRPC call, sign-ins
@@ -67,11 +68,13 @@ from bench import (
     slow_disk,
     start_up,
     stream,
+    targets,
     user_changes,
 )
 from bench.cluster_under_test import ClusterUnderTest, running
 from bench.expectations import expectations
 from bench.figures import StolenTime, median, medians
+from bench.rounds import Figure
 
 PARTS = (
     "headline",
@@ -257,8 +260,9 @@ async def measure_slow_disk(directory: Path) -> dict[str, Any]:
     return {"slow_disk": await slow_disk.measure_new(directory / "slow-disk")}
 
 
-async def measure_endurance(directory: Path, seconds: float, a_second: float, plain_ldap: bool) -> dict[str, Any]:
-    print(f"  {a_second:.0f} sign-ins a second for {seconds:.0f} s", flush=True)
+async def measure_endurance(
+    directory: Path, seconds: float, a_second: float | None, plain_ldap: bool
+) -> dict[str, Any]:
     return {"endurance": await endurance.measure_new(directory / "endurance", seconds, a_second, plain_ldap)}
 
 
@@ -306,17 +310,30 @@ async def measure(options: argparse.Namespace, directory: Path) -> dict[str, Any
     return results
 
 
-async def print_ratios(directory: Path, rounds: int, parts: Sequence[str]) -> None:
-    """A part that fails does not keep the others from running."""
+async def print_ratios(directory: Path, rounds: int, parts: Sequence[str], figures: list[Figure]) -> None:
+    """Print the figures, and add them to `figures`. A part that fails does not keep the others from running."""
     errors = []
     for part in parts:
         try:
             async for figure in quick.measure(directory, rounds, part):
                 print(json.dumps(figure), flush=True)
+                figures.append(figure)
         except Exception as error:  # noqa: BLE001 - it is raised at the end
             errors.append(error)
     if errors:
         raise ExceptionGroup("some parts have failed; is the machine idle?", errors)
+
+
+def measure_ratios(directory: Path, options: argparse.Namespace, parts: Sequence[str]) -> None:
+    """Exit with 1 if a required target was measured and missed."""
+    figures: list[Figure] = []
+    try:
+        asyncio.run(print_ratios(directory, options.rounds, parts, figures))
+    finally:
+        if options.targets:
+            print("", *targets.table(figures), sep="\n")
+    if targets.misses_required(figures):
+        raise SystemExit(1)
 
 
 def main() -> None:
@@ -325,7 +342,8 @@ def main() -> None:
     )
     parser.add_argument("--only", action="append", metavar="PART", help="run this part; may be repeated")
     parser.add_argument("--quick", action="store_true", help="print a few ratios only, as JSON lines")
-    parser.add_argument("--targets", action="store_true", help="like --quick, against the previous release and etcd")
+    parser.add_argument("--targets", action="store_true", help="like --quick, for the figures that have targets")
+    parser.add_argument("--hour", action="store_true", help="add the endurance run to --targets")
     parser.add_argument(
         "--rounds", type=int, help=f"rounds of calls, streams and pin (default {ROUNDS}; {quick.ROUNDS} with --quick)"
     )
@@ -348,7 +366,9 @@ def main() -> None:
         help=f"length of the endurance (default {endurance.SECONDS:.0f})",
     )
     parser.add_argument(
-        "--endurance-rate", type=float, default=endurance.A_SECOND, help="its sign-ins a second (default %(default).0f)"
+        "--endurance-rate",
+        type=float,
+        help=f"its sign-ins a second (default {endurance.A_SECOND:.0f}, or {endurance.CAPACITY_SHARE} of the capacity)",
     )
     parser.add_argument("--plain-ldap", action="store_true", help="the endurance run asks its directory without TLS")
     parser.add_argument("--kills", type=int, default=KILLS, help=f"times that the leader is killed (default {KILLS})")
@@ -362,7 +382,7 @@ def main() -> None:
     options.rounds = options.rounds or (quick.ROUNDS if ratios else ROUNDS)
     with tempfile.TemporaryDirectory(prefix="watchword-bench-", dir=options.dir) as directory:
         if ratios:
-            asyncio.run(print_ratios(Path(directory).resolve(), options.rounds, options.only or ratios))
+            measure_ratios(Path(directory).resolve(), options, [*(options.only or ratios), *["hour"] * options.hour])
             return
         results = asyncio.run(measure(options, Path(directory).resolve()))
     print(*report.lines(results), sep="\n")

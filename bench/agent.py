@@ -1,4 +1,4 @@
-"""An agent beside the first node of a cluster, which runs the services of a site file on loopback."""
+"""An agent of the cluster's release beside its first node, which runs the services of a site file on loopback."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ async def running(
         for name, value in secrets.items():
             await changes.store_secret(operator, name, value)
         await changes.activate(operator, dumped(dict(tables)), 0)
-        async with program(own / "log", *words) as process:
+        async with program(own / "log", *words, source=cluster.source) as process:
             await _until_taken(operator, process, own / "log")
             yield Agent(process.pid, radius_port)
 

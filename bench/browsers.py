@@ -1,7 +1,8 @@
 """Load generators that sign users in by SAML and OpenID Connect: the first page, the password, and then a code.
 
 Each sign-in has a new TLS connection, and the next of many loopback addresses. Styles and scripts count as cached.
-Requests are built by hand, as in `callers`, and signatures are left to the tests.
+Cookies are kept, and redirects between pages are followed. Requests are built by hand, as in `callers`, and signatures
+are left to the tests.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ import re
 import secrets
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, closing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import cycle
 from urllib.parse import unquote, urlencode
 
@@ -40,11 +41,14 @@ class Connection:
     port: int
     reader: asyncio.StreamReader
     writer: asyncio.StreamWriter
+    cookies: dict[str, str] = field(default_factory=dict)
 
     async def ask(self, path: str, form: Mapping[str, str] | None = None) -> str:
         """Get a page, or post a form. Returns the response with its head."""
         body = urlencode(form or {})
         head = f"{'POST' if form else 'GET'} {path} HTTP/1.1\r\nHost: localhost:{self.port}\r\nUser-Agent: bench\r\n"
+        if self.cookies:
+            head += f"Cookie: {'; '.join(f'{name}={value}' for name, value in self.cookies.items())}\r\n"
         if form:
             head += "Sec-Fetch-Site: same-origin\r\nContent-Type: application/x-www-form-urlencoded\r\n"
             head += f"Content-Length: {len(body)}\r\n"
@@ -52,7 +56,14 @@ class Connection:
         answer = await self.reader.readuntil(b"\r\n\r\n")
         length = CONTENT_LENGTH.search(answer)
         assert length is not None, f"a response has no length: {answer.splitlines()[0].decode()}"
-        return (answer + await self.reader.readexactly(int(length[1]))).decode()
+        fields, body = answer.decode(), (await self.reader.readexactly(int(length[1]))).decode()
+        for name, value, attributes in re.findall(r"(?im)^set-cookie: *([^=]+)=([^;]*)(.*)", fields):
+            self.cookies[name] = value
+            if "max-age=0" in attributes.lower():
+                del self.cookies[name]
+        if own_page := re.search(r"(?im)^location: *(/\S*)", fields):
+            return await self.ask(own_page[1])
+        return fields + body
 
 
 def _found(pattern: str, response: str, after: str) -> str:

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
+import ssl
 import subprocess
-from collections.abc import Iterable
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager, closing, suppress
 from pathlib import Path
 from typing import Any
 
 from bench.population import PASSWORD, user_id
+from bench.ports import LOOPBACK
 from tests.support.debian_packages import program
 from tests.support.radius.openldap import PEOPLE, SERVICE_PASSWORD, OpenLdap
 
@@ -22,6 +26,36 @@ mail: {user}
 userPassword: {password}
 """
 CHANGE = "dn: uid={user},dc=example\nchangetype: modify\nreplace: cn\ncn: {name}\n\n"
+
+
+class SlowRelay:
+    """Stands before a directory at `url`. After the TLS handshake, each answer comes `delay_s` after its request."""
+
+    def __init__(self, port: int) -> None:
+        self.url = ""
+        self.delay_s = 0.0
+        self.connections: set[asyncio.Task[None]] = set()
+        self._port = port
+
+    def accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self.connections.add(task := asyncio.create_task(self._serve(reader, writer)))
+        task.add_done_callback(self.connections.discard)
+
+    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        loop, due = asyncio.get_running_loop(), 0.0
+
+        async def copy(source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
+            nonlocal due
+            with suppress(OSError), closing(sink):
+                while data := await source.read(65_536):
+                    if source is reader:
+                        due = loop.time() + self.delay_s
+                    else:
+                        await asyncio.sleep(due - loop.time())
+                    sink.write(data)
+
+        answers, requests = await asyncio.open_connection(LOOPBACK, self._port)
+        await asyncio.gather(copy(reader, requests), copy(answers, writer))
 
 
 class Directory(OpenLdap):
@@ -39,6 +73,17 @@ class Directory(OpenLdap):
             "items": [{"name": "Users", "filter": "(sn=bench)"}],
         }
         self.secrets = {"directory": SERVICE_PASSWORD.encode(), "directory-ca": self.ca_file.read_bytes()}
+
+    @asynccontextmanager
+    async def slow_relay(self) -> AsyncIterator[SlowRelay]:
+        relay, tls = SlowRelay(int(self.plain.rpartition(":")[2])), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(self.ca_file.with_name("server.pem"), self.ca_file.with_name("server.key"))
+        with closing(await asyncio.start_server(relay.accept, LOOPBACK, 0, ssl=tls)) as server:
+            relay.url = f"ldaps://{LOOPBACK}:{server.sockets[0].getsockname()[1]}"
+            try:
+                yield relay
+            finally:
+                await asyncio.gather(*[each for each in relay.connections if each.cancel()], return_exceptions=True)
 
     def set_display_names(self, numbers: Iterable[int], name: str) -> None:
         changes = "".join(CHANGE.format(user=user_id(number), name=name) for number in numbers)

@@ -31,12 +31,14 @@ import psutil
 from bench import callers, front_ends, open_loop, organization, rules
 from bench.cluster_under_test import ClusterUnderTest, running
 from bench.figures import median, pace_ms, percentile, processor_time_s
+from bench.load import CAPACITY_CALLERS, CAPACITY_S, closed_loop
 from bench.open_loop import Call
 from bench.overload import MIB
 from watchword.errors import WatchwordError
 
 SECONDS = 3_600.0
 A_SECOND = 100.0
+CAPACITY_SHARE = 0.8
 MIX = {"password-and-code": 80, "code": 10, "saml": 5, "oidc": 5}
 # Each user signs in this often. That is longer than any sign-in waits, so one user is always idle, and short enough
 # that each user's recent attempts are complete in the first half of the run.
@@ -76,11 +78,11 @@ def sample(pid: int) -> Sample:
     return Sample(process.memory_info().rss / MIB, process.num_fds(), processor_time_s(pid))
 
 
-async def measure_new(directory: Path, seconds: float, a_second: float, plain_ldap: bool) -> dict[str, Any]:
-    """Measure a new cluster."""
+async def measure_new(directory: Path, seconds: float, a_second: float | None, plain_ldap: bool) -> dict[str, Any]:
+    """Measure a new cluster. By default the rate is A_SECOND, or a share of the mix's capacity if that is less."""
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (min(most, 65_536), most))  # each waiting sign-in has a socket
-    users = round(a_second * EVERY_S)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (min(most, 65_536), most))  # each waiting browser has a socket
+    users = round((a_second or A_SECOND) * EVERY_S)
     cluster = await asyncio.to_thread(
         ClusterUnderTest.make, directory, users, snapshots=SNAPSHOTS, backups=BACKUPS, scrub=SCRUB
     )
@@ -88,7 +90,21 @@ async def measure_new(directory: Path, seconds: float, a_second: float, plain_ld
     async with running(cluster), organization.running(cluster, users, plain_ldap) as site:
         await site.operator.replace_rules(rules.rule_file() + LAST_RULES, (await site.operator.get_rules()).revision)
         await front_ends.until_leader_is_known(site.sign_ins.values())
-        return await Run(cluster, site, seconds, a_second).measure() | {"plain_ldap": plain_ldap}
+        if a_second is None:
+            capacity = await _capacity(site)
+            a_second = min(A_SECOND, CAPACITY_SHARE * capacity)
+            print(f"  the capacity for this mix is {capacity:.0f} a second", flush=True)
+        print(f"  {a_second:.0f} sign-ins a second for {seconds:.0f} s", flush=True)
+        return await Run(cluster, site, seconds, a_second).measure() | {"plain_ldap": plain_ldap, "a_second": a_second}
+
+
+async def _capacity(site: organization.Organization) -> float:
+    source = random.Random(SEED)
+
+    async def sign_in(caller: int) -> None:
+        await site.sign_ins[source.choices(list(MIX), list(MIX.values()))[0]](caller)
+
+    return (await closed_loop(CAPACITY_CALLERS, CAPACITY_S, sign_in, ())).a_second
 
 
 class Run:

@@ -17,7 +17,6 @@ from pathlib import Path
 from agent.machine.client_files import making_files
 from bench import callers
 from bench.cluster_under_test import POLL_S, READY_S, SOURCE, ClusterUnderTest
-from bench.directory import Directory
 from bench.figures import CpuMeter
 from bench.load import closed_loop
 from bench.population import IdleUsers
@@ -25,7 +24,6 @@ from bench.ports import LOOPBACK, free_ports
 from bench.rounds import Load, Round, one_round
 from bench.stream import profile_of
 from datastore.private_files import replace_file
-from frontends.site.texts import dumped
 from frontends.web.signing import new_key_file
 from watchword.client import Client
 from watchword.v1.administration_pb2 import ROLE_FRONTEND
@@ -39,12 +37,6 @@ state_key = "file:state.key"
 name = "bench"
 addresses = ["{host}"]
 secret = "file:secret"
-"""
-VPN = f"""[[clients]]
-name = "vpn"
-addresses = ["{callers.VPN_ADDRESS}"]
-secret = "file:secret"
-password = "ldap"
 """
 WEB = """listen = ["{host}:{port}"]
 base = "https://localhost:{port}"
@@ -102,23 +94,6 @@ async def running(cluster: ClusterUnderTest, people: IdleUsers) -> AsyncIterator
         )
 
 
-@asynccontextmanager
-async def radius(
-    cluster: ClusterUnderTest, people: IdleUsers, nodes: Sequence[str], ldap: Directory
-) -> AsyncIterator[tuple[FrontEnd, FrontEnd]]:
-    """Run a RADIUS server of the cluster's release. Yields the sign-in by code, and that by password and code."""
-    (own, secret), (port,) = await _client_files(cluster, nodes), free_ports(1)
-    table = dumped({"ldap": ldap.connection | {"ca_file": str(ldap.ca_file), "password": "file:directory"}})
-    replace_file(own / "radius.toml", (RADIUS.format(host=LOOPBACK, port=port) + VPN + table).encode())
-    replace_file(own / "directory", ldap.secrets["directory"])
-    async with (
-        _listening(own, "radius", cluster.source) as pids,
-        callers.by_radius(people, port, secret) as code,
-        callers.by_radius(people, port, secret, password=True) as both,
-    ):
-        yield FrontEnd(code, pids), FrontEnd(both, pids)
-
-
 async def until_leader_is_known(sign_ins: Collection[callers.SignIn]) -> None:
     """Warm front ends up. They move to the leader a few seconds after their first call."""
     for _ in range(LEADER_KNOWN_S):
@@ -138,10 +113,10 @@ async def _client_files(cluster: ClusterUnderTest, nodes: Sequence[str]) -> tupl
 
 
 @asynccontextmanager
-async def _listening(directory: Path, command: str, source: Path = SOURCE) -> AsyncIterator[list[int]]:
+async def _listening(directory: Path, command: str) -> AsyncIterator[list[int]]:
     """Run a program from the moment when it listens. Yields its process ids."""
     log = directory / f"{command}.log"
-    async with program(log, command, "--config", str(directory / f"{command}.toml"), source=source) as process:
+    async with program(log, command, "--config", str(directory / f"{command}.toml")) as process:
         async with asyncio.timeout(READY_S):
             while b'"listening"' not in log.read_bytes():
                 assert process.returncode is None, f"watchword {command} has ended: {log.read_text()}"

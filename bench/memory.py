@@ -93,11 +93,12 @@ async def _until_imported(cluster: ClusterUnderTest) -> None:
 async def _use(port: int, radius_port: int, secret: bytes) -> None:
     """Make each front end load what it needs for requests. The users have no second factor yet, so none is accepted."""
     async with httpx.AsyncClient(base_url=f"https://localhost:{port}", verify=False, timeout=READY_S) as browser:
-        with callers.gateway_to(radius_port) as gateway:
+        with closing(callers.Gateway(radius_port, secret.decode(), LOOPBACK)) as gateway:
             for number in range(VISITS):
                 for path in ("/", "/console"):
                     (await browser.get(path, follow_redirects=True)).raise_for_status()
-                await callers.answer_to(gateway, callers.access_request(user_id(number), PASSWORD, secret), secret)
+                code, _ = await gateway.ask(user_id(number), PASSWORD)
+                assert code, "the RADIUS server did not answer"
 
 
 def _sizes(pids: list[int]) -> dict[str, float]:

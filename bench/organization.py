@@ -12,7 +12,7 @@ from typing import Any
 
 from bench import agent, browsers, callers
 from bench.cluster_under_test import ClusterUnderTest
-from bench.directory import Directory
+from bench.directory import Directory, SlowRelay
 from bench.population import IdleUsers
 from bench.ports import LOOPBACK, free_ports
 from bench.stream import profile_of
@@ -23,10 +23,16 @@ from watchword.client import Client
 
 LEASE = "directory"
 SYNCHRONIZED_S = 600.0
-APPLICATIONS = {
+APPLICATIONS: dict[str, dict[str, Any]] = {
     "bench": {"kind": "radius", "addresses": [callers.VPN_ADDRESS], "secret": "secret:bench", "password": "ldap"},
     "codes": {"kind": "radius", "addresses": [LOOPBACK], "secret": "secret:codes"},
     **browsers.APPLICATIONS,
+}
+# The addresses of VPN gateways, by their `on_unavailable`.
+GATEWAYS = {"silent": callers.VPN_ADDRESS, "reject": "127.0.0.3", "accept": "127.0.0.4"}
+APPLICATIONS |= {
+    name: APPLICATIONS["bench"] | {"addresses": [GATEWAYS[name]], "secret": f"secret:{name}", "on_unavailable": name}
+    for name in ("reject", "accept")
 }
 
 
@@ -39,11 +45,18 @@ class Organization:
     directory: Directory
     operator: Client
     users: int
+    secret: str  # of all applications
+    relay: SlowRelay | None
 
 
 @asynccontextmanager
-async def running(cluster: ClusterUnderTest, users: int, plain_ldap: bool = False) -> AsyncIterator[Organization]:
-    """Run the services from the end of the first synchronization. Later ones happen only on request."""
+async def running(
+    cluster: ClusterUnderTest, users: int, plain_ldap: bool = False, *, relayed: bool = False
+) -> AsyncIterator[Organization]:
+    """Run the services from the end of the first synchronization. Later ones happen only on request.
+
+    `relayed`: they reach the directory through a relay that can delay its answers.
+    """
     program("haproxy", "haproxy")
     async with AsyncExitStack() as stack:
         enter = stack.enter_async_context
@@ -57,7 +70,9 @@ async def running(cluster: ClusterUnderTest, users: int, plain_ldap: bool = Fals
         }
         if plain_ldap:
             tables["directory"] |= {"servers": [ldap.plain], "allow_plain": True}
-        stored = ldap.secrets | dict.fromkeys(("bench", "codes", "wiki"), secret.encode())
+        if relay := await enter(ldap.slow_relay()) if relayed else None:
+            tables["directory"] |= {"servers": [relay.url]}
+        stored = ldap.secrets | dict.fromkeys(("bench", "codes", "wiki", "reject", "accept"), secret.encode())
         stored |= dict.fromkeys(("web", "web-key"), new_key_file("localhost", datetime.now(UTC)))
         machine = await enter(agent.running(cluster, tables, stored, haproxy=True, web_listen=[f"{LOOPBACK}:{port}"]))
         profile = replace(profile_of(cluster, agent.MACHINE), endpoints=tuple(cluster.endpoints.values()))
@@ -71,7 +86,7 @@ async def running(cluster: ClusterUnderTest, users: int, plain_ldap: bool = Fals
             "saml": pages.by_saml,
             "oidc": pages.by_oidc,
         }
-        yield Organization(sign_ins, machine, ldap, operator, users)
+        yield Organization(sign_ins, machine, ldap, operator, users, secret, relay)
 
 
 async def synchronized(operator: Client, after_ms: float) -> Memory:

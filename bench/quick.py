@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from pathlib import Path
 
-from bench import data_files, empty_call, front_ends, organization, pin, stream, targets
+from bench import data_files, empty_call, front_ends, organization, pin, storm, stream, targets
 from bench.cluster_under_test import NO_DATA_FILES, ClusterUnderTest, running
 from bench.population import IdleUsers
 from bench.rounds import Figure, Round, alternate, one_round, summary
@@ -18,20 +18,18 @@ from cluster.state.sign_in.records import PinHash
 from watchword.client import Client
 
 PARTS = ("pin", "calls", "front-ends", "sign-ins", "data-files")
-TARGET_PARTS = ("radius", "first-pin", "library")
+TARGET_PARTS = ("flood", "slow-directory", "cost", "first-pin", "library")
 ROUNDS = 9
 DATA_FILE_ROUNDS = 5
 USERS_WITH_PINS = 900
 HASHES_S = 1.0
 FRONT_END_CALLS = 1_600
-BROWSER_CALLS = 128
-DIRECTORY_USERS = 500
 
 
 async def measure(directory: Path, rounds: int, part: str) -> AsyncIterator[Figure]:
     own = (_pins, _calls, _front_ends, _sign_ins, _data_files)
-    compared = (targets.radius, targets.first_pins, targets.client_library)
-    measuring = dict(zip(PARTS + TARGET_PARTS, own + compared, strict=True))[part]
+    compared = (storm.flood, storm.slow_directory, targets.cost, targets.first_pins, targets.client_library)
+    measuring = dict(zip(PARTS + TARGET_PARTS, own + compared, strict=True)).get(part, targets.hour)
     async for figures in measuring(directory / part, rounds):
         for figure in figures:
             yield targets.judged(figure)
@@ -98,10 +96,11 @@ async def _sign_ins(directory: Path, rounds: int) -> AsyncIterator[list[Figure]]
     calls = {
         "code": targets.CODES,
         "password-and-code": targets.PASSWORDS,
-        "saml": BROWSER_CALLS,
-        "oidc": BROWSER_CALLS,
+        "saml": targets.BROWSERS,
+        "oidc": targets.BROWSERS,
     }
-    async with _cluster(directory, DIRECTORY_USERS) as cluster, organization.running(cluster, DIRECTORY_USERS) as site:
+    users = targets.DIRECTORY_USERS
+    async with _cluster(directory, users) as cluster, organization.running(cluster, users) as site:
         pids = [pid for each in site.machine.programs().values() for pid in each]
         loads = {
             f"{kind}/code": front_ends.FrontEnd(sign_in, pids).load(cluster, targets.CALLERS, calls[kind])

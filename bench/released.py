@@ -15,7 +15,7 @@ from bench import pin
 from bench.cluster_under_test import NO_DATA_FILES, ClusterUnderTest
 from cluster.node import bootstrap
 
-VERSION = "0.3.0"
+VERSION = "0.4.0"
 
 
 def make(source: Path, directory: Path, users: int, with_pins: bool) -> ClusterUnderTest:

@@ -158,7 +158,7 @@ def _slow_disk(slow_disk: dict[str, Any]) -> Iterator[str]:
 def _endurance(endurance: dict[str, Any]) -> Iterator[str]:
     if not endurance:
         return
-    yield f"\n{endurance['seconds']:.0f} s: {described(endurance['all'])}"
+    yield f"\n{endurance['seconds']:.0f} s at {endurance['a_second']:.0f} a second: {described(endurance['all'])}"
     yield f"  the directory was asked {'without' if endurance['plain_ldap'] else 'with'} TLS"
     for kind, calls in endurance["kinds"].items():
         yield f"  {kind}: {described(calls)}"

@@ -1,85 +1,143 @@
-"""The usual sign-ins, compared with the previous release and with etcd. Both releases run side by side, and take turns.
+"""The targets for overload and cost, and the comparisons with earlier releases and etcd that some of them need.
 
-A RADIUS server of the previous release stays with whichever node it happens to choose. Here it asks a follower, as two
-of three do. One caller is also compared with a server that asks the leader.
+Two releases run side by side, and take turns.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, closing
+import time
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import AsyncExitStack
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
-from bench import etcd, front_ends, library, pin, released
+from bench import endurance, etcd, front_ends, library, open_loop, organization, pin, released
 from bench.cluster_under_test import SOURCE, ClusterUnderTest, running
-from bench.directory import Directory
-from bench.expectations import Expectation
-from bench.population import IdleUsers
-from bench.rounds import Figure, alternate, one_round
+from bench.expectations import ENDURANCE_MEMORY_RATIO_MAX, Expectation
+from bench.figures import CpuMeter, median
+from bench.rounds import Figure, Load, Round, alternate, one_round
 from bench.sign_ins import USERS
 from tests.released.releases import HERE, extract
 
 CALLERS = 16
-CODES, PASSWORDS, ALONE, FIRST_PINS = 1_600, 320, 60, 90  # sign-ins in a round
-OLD = released.VERSION
-# For a figure: the ratio that has a target, the target, and whether that is a minimum.
+CODES, PASSWORDS, BROWSERS, ALONE, FIRST_PINS = 1_600, 320, 128, 60, 90  # sign-ins in a round
+STEADY_A_SECOND, STEADY_S = 60, 4.0
+DIRECTORY_USERS = 500
+OLD, OLDER = released.VERSION, "0.3.0"
+
+
+class Target(NamedTuple):
+    """The target for the value `key` of a figure."""
+
+    title: str
+    key: str
+    limit: float
+    at_least: bool = True
+    required: bool = False
+
+
 TARGETS = {
-    f"password-and-code/{OLD}": ("cpu_ratio", 0.4, False),
-    "password-and-code/code": ("cpu_ratio", 4.0, False),
-    f"one-caller/{OLD}": ("p50_ratio", 0.7, False),
-    f"first-pin/{OLD}": ("ratio", 1.4, True),
-    "library/etcd": ("ratio", 1.0, True),
+    "unknown-names": Target("users in within 5 s, beside unknown names at 4x", "share", 0.95, required=True),
+    "reconnect": Target("of 5,000 who reconnect, in after 90 s", "share", 0.99, required=True),
+    "slow-directory": Target("successes, of what a slow directory can answer", "share", 0.8, required=True),
+    "hour": Target("failures in the hour", "failed", 0, at_least=False, required=True),
+    "hour-memory": Target("memory in its last quarter, of the third", "ratio", ENDURANCE_MEMORY_RATIO_MAX, False, True),
+    "failed-open": Target("accepted without a code during overload", "count", 0, at_least=False, required=True),
+    **{
+        f"overload-{name}": Target(f'successes at 4x, of the capacity, "{name}"', "share", 0.5)
+        for name in organization.GATEWAYS
+    },
+    f"steady/{OLD}": Target(f"processor time at 60 a second, of {OLD}", "cpu_ratio", 0.5, at_least=False),
+    f"saml/{OLD}": Target(f"SAML sign-ins a second, of {OLD}", "ratio", 1.3),
+    f"one-caller/{OLD}": Target(f"one caller's median, of {OLD}", "p50_ratio", 1.1, at_least=False),
+    "library/etcd": Target("the client library, of etcd's puts", "ratio", 1.0),
+    "password-and-code/code": Target("nodes' time for a VPN sign-in, of a code's", "cpu_ratio", 4.0, at_least=False),
+    f"first-pin/{OLDER}": Target(f"first PINs a second, of {OLDER}", "ratio", 1.4),
 }
 
 
 def judged(figure: Figure) -> Figure:
     """Add the target to a figure that has one."""
-    if figure["figure"] not in TARGETS:
+    if (target := TARGETS.get(figure["figure"])) is None:
         return figure
-    ratio, target, at_least = TARGETS[figure["figure"]]
-    return figure | {"target": Expectation(ratio, figure[ratio], target, at_least).as_figures()}
+    return figure | {"target": Expectation(target.key, figure[target.key], target.limit, target.at_least).as_figures()}
 
 
-async def _both(stack: AsyncExitStack, directory: Path, users: int, with_pins: bool = False) -> list[ClusterUnderTest]:
-    """Run a cluster of the previous release, and one of this checkout."""
-    await asyncio.to_thread(extract, HERE / OLD / "program.tar.xz", directory / OLD)
+def table(figures: Sequence[Figure]) -> Iterator[str]:
+    """A row for each target, also for those that were not measured."""
+    found = {each["figure"]: each["target"] for each in figures if "target" in each}
+    yield f"{'':54}{'target':>8} {'measured':>9}"
+    for name, target in TARGETS.items():
+        own = found.get(name)
+        result = f"{own['measured']:9g} {'holds' if own['holds'] else 'MISSED'}" if own else f"{'-':>9}"
+        limit = f"{'>=' if target.at_least else '<='} {target.limit:g}"
+        yield f"{'must: ' * target.required + target.title:54}{limit:>8} {result}"
+
+
+def misses_required(figures: Sequence[Figure]) -> bool:
+    return any(TARGETS[each["figure"]].required and not each["target"]["holds"] for each in figures if "target" in each)
+
+
+async def _both(
+    stack: AsyncExitStack, directory: Path, users: int, with_pins: bool = False, old: str = OLD
+) -> list[ClusterUnderTest]:
+    """Run a cluster of an earlier release, and one of this checkout."""
+    await asyncio.to_thread(extract, HERE / old / "program.tar.xz", directory / old)
     clusters = []
-    for name, source in (("old", directory / OLD), ("new", SOURCE)):
+    for name, source in (("old", directory / old), ("new", SOURCE)):
         clusters.append(await asyncio.to_thread(released.make, source, directory / name, users, with_pins))
         await stack.enter_async_context(running(clusters[-1]))
     return clusters
 
 
-async def radius(directory: Path, rounds: int) -> AsyncIterator[list[Figure]]:
+async def _steady(vpn: front_ends.FrontEnd, cluster: ClusterUnderTest) -> Round:
+    """Sign-ins at a fixed rate. The processor time is that of the nodes, the agent and all its programs."""
+    due = open_loop.arrivals(STEADY_A_SECOND, STEADY_S, seed=1)
+    meter, began = CpuMeter([*cluster.pids(), *vpn.pids]), time.perf_counter()
+    took_s = [each.took_s for each in await open_loop.run(due, vpn.sign_in)]
+    return Round(len(due) / (time.perf_counter() - began), meter.used_s() * 1e3 / len(due), median(took_s) * 1e3)
+
+
+async def cost(directory: Path, rounds: int) -> AsyncIterator[list[Figure]]:
+    async def loads_of(cluster: ClusterUnderTest) -> dict[str, Load]:
+        site = await stack.enter_async_context(organization.running(cluster, DIRECTORY_USERS))
+        await front_ends.until_leader_is_known(site.sign_ins.values())
+        pids = [pid for each in site.machine.programs().values() for pid in each]
+        code, vpn, saml = (front_ends.FrontEnd(site.sign_ins[k], pids) for k in ("code", "password-and-code", "saml"))
+        return {
+            "one-caller": vpn.load(cluster, 1, ALONE),
+            "steady": partial(_steady, vpn, cluster),
+            "password-and-code": vpn.load(cluster, CALLERS, PASSWORDS),
+            "saml": saml.load(cluster, CALLERS, BROWSERS),
+            "code": code.load(cluster, CALLERS, CODES),
+        }
+
     async with AsyncExitStack() as stack:
-        enter = stack.enter_async_context
-        old, new = await _both(stack, directory, USERS)
-        ldap = stack.enter_context(closing(await asyncio.to_thread(Directory, directory / "ldap", USERS)))
-        leader, old_users = await old.leader(), IdleUsers(USERS)
-        follower = next(name for name in old.endpoints if name != leader)
-        _, before = await enter(front_ends.radius(old, old_users, [follower], ldap))
-        _, at_leader = await enter(front_ends.radius(old, old_users, [leader], ldap))
-        code, now = await enter(front_ends.radius(new, IdleUsers(USERS), list(new.endpoints), ldap))
-        await front_ends.until_leader_is_known([now.sign_in])
-        many, one = now.load(new, CALLERS, PASSWORDS), now.load(new, 1, ALONE)
-        yield await alternate(before.load(old, CALLERS, PASSWORDS), {f"password-and-code/{OLD}": many}, rounds)
-        yield await alternate(code.load(new, CALLERS, CODES), {"password-and-code/code": many}, rounds)
-        yield await alternate(before.load(old, 1, ALONE), {f"one-caller/{OLD}": one}, rounds)
-        yield await alternate(at_leader.load(old, 1, ALONE), {f"one-caller/{OLD}-at-leader": one}, rounds)
-        assert await old.leader() == leader, "the leader has changed, so the last figures compare the wrong nodes"
+        old, new = [await loads_of(each) for each in await _both(stack, directory, DIRECTORY_USERS)]
+        for name in ("one-caller", "steady", "password-and-code", "saml"):
+            yield await alternate(old[name], {f"{name}/{OLD}": new[name]}, rounds)
+        yield await alternate(new["code"], {"password-and-code/code": new["password-and-code"]}, rounds)
+
+
+async def hour(directory: Path, _rounds: int) -> AsyncIterator[list[Figure]]:
+    found = await endurance.measure_new(directory, endurance.SECONDS, None, plain_ldap=False)
+    yield [
+        {"figure": "hour", "a_second": found["a_second"], **found["all"], "problems": found["problems"]},
+        {"figure": "hour-memory", "ratio": found["memory_ratio"], "processes": found["processes"]},
+    ]
 
 
 async def first_pins(directory: Path, rounds: int) -> AsyncIterator[list[Figure]]:
     users, loads = FIRST_PINS * (rounds + 2), []
     async with AsyncExitStack() as stack:
-        for cluster in await _both(stack, directory, users, with_pins=True):
+        for cluster in await _both(stack, directory, users, with_pins=True, old=OLDER):
             office = pin.Office(cluster, users)
             stack.push_async_callback(office.close)
             await office.require_pins()
             loads.append(partial(one_round, office.arriving(), pin.FIRST_IN_FLIGHT, FIRST_PINS, cluster.pids()))
-        yield await alternate(loads[0], {f"first-pin/{OLD}": loads[1]}, rounds)
+        yield await alternate(loads[0], {f"first-pin/{OLDER}": loads[1]}, rounds)
 
 
 async def client_library(directory: Path, rounds: int) -> AsyncIterator[list[Figure]]:
