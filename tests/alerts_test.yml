@@ -28,6 +28,8 @@ tests:
       - { series: 'watchword_sync_seconds_bucket{job="watchword",instance="a",le="+Inf"}', values: "0+10x60" }
       - { series: 'watchword_leader_changes_total{job="watchword",instance="a"}', values: "0+1x60" }
       - { series: 'watchword_peer_lag_entries{job="watchword",instance="a",peer="b"}', values: "20000x60" }
+      - { series: 'watchword_table_records{job="watchword",instance="a",table="challenges"}', values: "37500x60" }
+      - { series: 'watchword_table_records_max{job="watchword",instance="a",table="challenges"}', values: "50000x60" }
       - { series: 'watchword_commands_unanswered{job="watchword",instance="a"}', values: "6000x60" }
       - { series: 'watchword_request_ids{job="watchword",instance="a"}', values: "600x60" }
       - { series: 'watchword_request_ids_max{job="watchword",instance="a"}', values: "1000x60" }
@@ -86,6 +88,7 @@ tests:
           - { labels: '{alertname="WatchwordSiteProblem"}', value: 1 }
           - { labels: '{alertname="WatchwordSlowCommit"}', value: 1 }
           - { labels: '{alertname="WatchwordSlowDisk"}', value: 1 }
+          - { labels: '{alertname="WatchwordTableFull"}', value: 1 }
           - { labels: '{alertname="WatchwordUnanswered"}', value: 1 }
 
       - expr: count by (alertname) (ALERTS{alertstate="firing",alertname="WatchwordNotReadBack"})

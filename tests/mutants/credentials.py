@@ -287,7 +287,7 @@ CREDENTIALS = (
     _row(
         "let_a_portal_fill_the_challenges",
         PORTAL,
-        editing(challenges._started, "if wanted.apart else", "if False else"),
+        editing(challenges._started, "is_minor=wanted.apart", "is_minor=False"),
         "portal_limits.py::test_a_portal_cannot_fill_the_table_of_challenges",
         "took the last place",
     ),

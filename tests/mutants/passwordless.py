@@ -49,7 +49,7 @@ _ROWS = {
         ("command_marks_leaver", passwordless._check_directories, "if await", "if False and await"),
     ],
     "a_sign_in_is_counted_once_and_as_successful_only_with_an_acceptance": [
-        ("steps_counted", tallies.count, "isinstance(event, StepEvent)", "False"),
+        ("steps_counted", tallies.is_sign_in, "isinstance(event, StepEvent)", "False"),
         ("steps_listed", history.sign_ins_among, "event.step", "False"),
         ("call_counted", challenge_ends.decision_event, "challenge.on_page", "False"),
         ("repeat_counted", finishing._record, "command.sign_in_id in finished", "False"),

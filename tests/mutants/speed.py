@@ -2,7 +2,7 @@
 
 from cluster.node.backup.directory import BackupDirectory
 from cluster.raft.follower import Follower
-from cluster.state.sign_in.continuations import put_continuation
+from cluster.state.sign_in.continuations import limits_at
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 
@@ -44,7 +44,7 @@ MUTANTS = (
     Mutant(
         "more_continuations_in_released_logs",
         "released logs replay to the same digests",
-        editing(put_continuation, ">= features.MORE_CONTINUATIONS", ">= 0"),
+        editing(limits_at, ">= features.MORE_CONTINUATIONS", ">= 0"),
         Test("tests/state/test_continuations.py::test_the_larger_limits_begin_with_version_8"),
         "the limits of another version apply",
     ),
