@@ -77,6 +77,8 @@ class Gateway:
         request = access_request(slot[1], user, typed, self._secret, state)
         self._waiting[slot] = request, answer
 
+        timer: asyncio.TimerHandle | None = None
+
         def send(left: int) -> None:
             nonlocal timer
             if left:
@@ -86,12 +88,12 @@ class Gateway:
             elif not answer.done():
                 answer.set_result(bytes(20))
 
-        timer: asyncio.TimerHandle
         send(self._sends)
         try:
             data = await answer
         finally:
-            timer.cancel()
+            if timer is not None:
+                timer.cancel()
             del self._waiting[slot]
             self._free.append(slot)
         return data[0], dict(attributes_of(data[20:])).get(STATE, b"")
