@@ -30,11 +30,15 @@ class Batching:
         self._concurrency = 0.0  # the estimate
         self._peak = 0  # the most requests in progress since the previous message
         self._peaks: deque[int] = deque(maxlen=RECENT)
+        self._unsent = 0  # at the previous call
         self._due_at = -math.inf
 
     def wait_s(self, now: float, *, unsent: int, unanswered: int) -> float:
         """Return how long the `unsent` requests should wait for others, or 0. `unanswered` includes them."""
-        self._peak = max(self._peak, unanswered)
+        if (arrived := unsent - self._unsent) > 0:
+            # Requests that arrive together while no others are in progress count as one caller's.
+            self._peak = max(self._peak, unanswered if unanswered > arrived else 1)
+        self._unsent = unsent
         if unsent >= min(int(self._concurrency * self._share), ENOUGH):
             return 0.0
         return max(0.0, self._due_at - now)
@@ -45,5 +49,5 @@ class Batching:
         # It rises one step at a time, so that a single burst does not make the callers after it wait.
         risen = min(self._concurrency + 1, self._peak)
         self._concurrency = min(max(self._concurrency * FADING, risen), 2 * max(self._peaks))
-        self._peak = 0
+        self._peak, self._unsent = 0, unsent
         self._due_at = now if unsent else now + INTERVAL_S

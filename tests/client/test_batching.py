@@ -83,18 +83,20 @@ def test_one_or_two_callers_never_wait(callers: int) -> None:
     assert max(sender.waits_s) == 0
 
 
-def test_an_import_never_waits() -> None:
+def test_an_import_never_waits_whatever_the_sizes_of_its_batches() -> None:
     sender = Sender(Clock(), NODE_SHARE)
-    for _ in range(100):
-        sender.call_in_a_loop(120, pause_s=0)
-    sender.clock.run()
+    for size in (100, 7, 60, 1) * 30:
+        for _ in range(size):
+            sender.ask()
+        sender.clock.run()
     assert (sender.messages, max(sender.waits_s)) == (120, 0)
 
 
 def test_one_burst_does_not_delay_the_caller_after_it() -> None:
     sender = Sender(Clock())
+    sender.ask()
     for _ in range(100):
-        sender.ask()
+        sender.clock.later(0.001, sender.ask)
     sender.clock.run()
     sender.call_in_a_loop(20)
     sender.clock.run()
@@ -135,7 +137,7 @@ def test_a_client_and_a_node_never_hold_back_all_callers(callers: int) -> None:
 def test_requests_that_did_not_fit_into_a_message_wait_no_longer() -> None:
     batching = Batching(CLIENT_SHARE)
     for _ in range(30):
-        batching.wait_s(0, unsent=30, unanswered=30)
+        batching.wait_s(0, unsent=20, unanswered=30)
         batching.sent(0, unsent=0)
     assert batching.wait_s(0, unsent=1, unanswered=30) == INTERVAL_S
     batching.sent(0, unsent=1)

@@ -378,13 +378,16 @@ def test_a_group_costs_at_most_as_much_as_a_log_entry() -> None:
 
 def test_a_busy_node_collects_commands_until_enough_have_come_or_the_interval_is_over() -> None:
     engine = ScriptedEngine(ProposerLimits())
-    for number in range(9):
-        engine.submit(*[b"crowd"] * 9)
+    engine.submit(*[b"crowd"] * 5)
+    engine.run_soon()
+    for number in range(12):  # two groups of five are in flight at once
+        engine.submit(*[b"crowd"] * 5)
         engine.run_soon()
         engine.apply(number)
+    engine.apply(12)
     for command in (b"a", b"b", b"c", b"d"):
         engine.submit(command)
         engine.run_soon()
-    assert engine.contents()[9:] == [[b"a", b"b", b"c"]]
+    assert engine.contents()[13:] == [[b"a", b"b", b"c"]]
     engine.after(INTERVAL_S)
-    assert engine.contents()[10:] == [[b"d"]]
+    assert engine.contents()[14:] == [[b"d"]]

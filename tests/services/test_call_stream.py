@@ -61,7 +61,8 @@ class Node(AuthenticationServicer):
 
     async def VerifyStream(self, batches, context):  # noqa: N802 - named as in the contract
         async for batch in batches:
-            await context.write(VerifyResults(results=map(decided, batch.requests)))
+            quick = [each for each in batch.requests if each.user_id != "slow"]
+            await context.write(VerifyResults(results=map(decided, quick)))
 
     def services(self, gate, _log):
         gate._on_call = lambda method, status, _seconds: self.ended.update([(method, status)])
@@ -319,10 +320,11 @@ async def test_calls_that_wait_for_users_do_not_make_a_client_collect(node, clie
 async def test_a_busy_client_collects_calls_for_a_limited_time(node, client_of, streamed):
     async with client_of(node) as client, client.stream() as verifier:
         verify = (verifier if streamed else client).verify
-        await verify("first", "1")
-        for _ in range(6):
+        slow = asyncio.create_task(verify("slow", "1"))  # so the others are not taken for one caller's
+        for _ in range(8):
             await asyncio.gather(*(verify("crowd", "1") for _ in range(6)))
         began = time.monotonic()
         await asyncio.gather(*(verify("crowd", "1") for _ in range(6)))
         await verify("alone", "1")
         assert time.monotonic() - began >= batching.INTERVAL_S
+        slow.cancel()
