@@ -329,12 +329,14 @@ class Client(
             for endpoint, (answer, metadata) in zip(self._endpoints, answers, strict=True)
         }
 
-    async def report_failed_servers(self, reporter: str, servers: Iterable[cluster.FailedServer]) -> None:
+    async def report_failed_servers(
+        self, reporter: str, servers: Iterable[cluster.FailedServer], load: cluster.FrontEndLoad | None = None
+    ) -> None:
         """Tell each node which of this program's outside servers have failed. Nodes show the report for 90 s.
 
         Each node is asked once. Errors are ignored, since a node may be offline or too old to have this call.
         """
-        request = cluster.ReportFailedServersRequest(reporter=reporter, servers=servers)
+        request = cluster.ReportFailedServersRequest(reporter=reporter, servers=servers, load=load)
 
         async def tell(stubs: Stubs) -> None:
             with suppress(grpc.aio.AioRpcError):

@@ -429,6 +429,7 @@ class GetStatusResponse(_message.Message):
     LOCATIONS_FIELD_NUMBER: _builtins.int
     PREFERRED_LOCATION_FIELD_NUMBER: _builtins.int
     PINS_REQUIRED_FIELD_NUMBER: _builtins.int
+    LOADS_FIELD_NUMBER: _builtins.int
     cluster_id: _builtins.str
     quorum: _builtins.bool
     """Whether the responding node is, or follows, a leader that a majority supports."""
@@ -485,6 +486,10 @@ class GetStatusResponse(_message.Message):
     def locations(self) -> _containers.RepeatedCompositeFieldContainer[Global___LocationStatus]:
         """Ordered by name. Empty if no voter has a location."""
 
+    @_builtins.property
+    def loads(self) -> _containers.RepeatedCompositeFieldContainer[Global___FrontEndLoad]:
+        """What front ends have reported to this node in the last 90 seconds, for each client. Only for operators and auditors."""
+
     def __init__(
         self,
         *,
@@ -508,10 +513,11 @@ class GetStatusResponse(_message.Message):
         locations: _abc.Iterable[Global___LocationStatus] | None = ...,
         preferred_location: _builtins.str = ...,
         pins_required: _builtins.bool | None = ...,
+        loads: _abc.Iterable[Global___FrontEndLoad] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "_pins_required", b"_pins_required", "failure_tolerance", b"failure_tolerance", "incarnation", b"incarnation", "keys", b"keys", "last_backup", b"last_backup", "node", b"node", "pins_required", b"pins_required"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "_pins_required", b"_pins_required", "cluster_id", b"cluster_id", "command_version", b"command_version", "failed_servers", b"failed_servers", "failure_tolerance", b"failure_tolerance", "has_sign_ins", b"has_sign_ins", "incarnation", b"incarnation", "keys", b"keys", "last_backup", b"last_backup", "leader", b"leader", "leader_member_id", b"leader_member_id", "leases", b"leases", "locations", b"locations", "node", b"node", "peers", b"peers", "pins_required", b"pins_required", "preferred_location", b"preferred_location", "quorum", b"quorum", "unsafe_settings", b"unsafe_settings", "waiting_changes", b"waiting_changes", "wall_ms", b"wall_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "_pins_required", b"_pins_required", "cluster_id", b"cluster_id", "command_version", b"command_version", "failed_servers", b"failed_servers", "failure_tolerance", b"failure_tolerance", "has_sign_ins", b"has_sign_ins", "incarnation", b"incarnation", "keys", b"keys", "last_backup", b"last_backup", "leader", b"leader", "leader_member_id", b"leader_member_id", "leases", b"leases", "loads", b"loads", "locations", b"locations", "node", b"node", "peers", b"peers", "pins_required", b"pins_required", "preferred_location", b"preferred_location", "quorum", b"quorum", "unsafe_settings", b"unsafe_settings", "waiting_changes", b"waiting_changes", "wall_ms", b"wall_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__failure_tolerance: _TypeAlias = _typing.Literal["failure_tolerance"]  # noqa: Y015
     _WhichOneofArgType__failure_tolerance: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance"]  # noqa: Y015
@@ -563,26 +569,90 @@ class FailedServer(_message.Message):
 Global___FailedServer: _TypeAlias = FailedServer  # noqa: Y015
 
 @_typing.final
+class FrontEndLoad(_message.Message):
+    """How busy a front end is."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class UsedRatiosEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.float
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.float = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    OVERLOADED_FIELD_NUMBER: _builtins.int
+    USED_RATIOS_FIELD_NUMBER: _builtins.int
+    CLIENT_FIELD_NUMBER: _builtins.int
+    SINCE_MS_FIELD_NUMBER: _builtins.int
+    client: _builtins.str
+    """Set by the node: the name of the client that reported it."""
+    since_ms: _builtins.int
+    """Set by the node: when the overload was first reported, as Unix time in milliseconds."""
+    @_builtins.property
+    def overloaded(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The applications whose sign-ins it keeps turning away: at most 32, each of at most 300 bytes."""
+
+    @_builtins.property
+    def used_ratios(self) -> _containers.ScalarMap[_builtins.str, _builtins.float]:
+        """How full its tables have been lately, from 0 to 1: at most 16, named by stable words of up to 32 characters."""
+
+    def __init__(
+        self,
+        *,
+        overloaded: _abc.Iterable[_builtins.str] | None = ...,
+        used_ratios: _abc.Mapping[_builtins.str, _builtins.float] | None = ...,
+        client: _builtins.str = ...,
+        since_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "overloaded", b"overloaded", "since_ms", b"since_ms", "used_ratios", b"used_ratios"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___FrontEndLoad: _TypeAlias = FrontEndLoad  # noqa: Y015
+
+@_typing.final
 class ReportFailedServersRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     REPORTER_FIELD_NUMBER: _builtins.int
     SERVERS_FIELD_NUMBER: _builtins.int
+    LOAD_FIELD_NUMBER: _builtins.int
     reporter: _builtins.str
     """Distinguishes processes that share a certificate: 1 to 32 visible ASCII characters, chosen at random at startup."""
     @_builtins.property
     def servers(self) -> _containers.RepeatedCompositeFieldContainer[Global___FailedServer]:
         """At most 32. An empty list withdraws the previous report."""
 
+    @_builtins.property
+    def load(self) -> Global___FrontEndLoad:
+        """Only from front ends. It is withdrawn in the same way."""
+
     def __init__(
         self,
         *,
         reporter: _builtins.str = ...,
         servers: _abc.Iterable[Global___FailedServer] | None = ...,
+        load: Global___FrontEndLoad | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["load", b"load"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["reporter", b"reporter", "servers", b"servers"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["load", b"load", "reporter", b"reporter", "servers", b"servers"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
