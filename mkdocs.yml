@@ -153,6 +153,7 @@ nav:
       - Release notes: project/CHANGELOG.md
   - Explanation:
       - architecture.md
+      - overload.md
       - sign-in-page.md
       - portal-security.md
       - Security: project/SECURITY.md

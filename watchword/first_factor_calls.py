@@ -10,6 +10,8 @@ from watchword.v1.authentication_pb2 import IdentifyByCodeRequest, IdentifyByPas
 from watchword.verification import describe_client, name_of, text
 
 REFUSALS_MAX: Final = 64  # in one call
+NAMES_MAX: Final = 256  # in one call of FindKnownNames
+NAME_BYTES_MAX: Final = 128
 
 
 class CodeIdentity(NamedTuple):
@@ -64,6 +66,12 @@ class FirstFactorCalls(Calls):
         request = messages.RecordRefusalsRequest(request_id=self._request_id(None), refusals=refusals)
         with newer_call():
             await self._call(lambda stubs: stubs.authentication.RecordRefusals, request)
+
+    async def find_known_names(self, names: Sequence[str]) -> list[bool]:
+        """For each of up to 256 typed names, whether it has signed in before."""
+        request = messages.FindKnownNamesRequest(names=[text("names", each) for each in names])
+        with newer_call():
+            return [*(await self._call(lambda stubs: stubs.authentication.FindKnownNames, request)).known]
 
     async def identify_by_passkey(
         self, sign_in: SignIn, passkey: str, *, request_id: str | None = None

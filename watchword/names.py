@@ -22,3 +22,9 @@ def is_visible(text: str) -> bool:
     return text.isprintable() or all(
         character in _ALLOWED or unicodedata.category(character) not in _INVISIBLE for character in text
     )
+
+
+def bare_name(name: str) -> str:
+    r"""Return `alice` for `CORP\Alice`, `alice@corp.example` and `uid=alice,dc=example`. It never identifies a user."""
+    own = name.partition(",")[0].rpartition("=")[2].replace("/", "\\").rpartition("\\")[2].partition("@")[0]
+    return normalised_name(own.strip())

@@ -111,6 +111,7 @@ def of_cluster(answers: Answers) -> Iterator[SiteProblem]:
         elif all(peer.address != at for peer in best.peers):
             yield warning("endpoint_failed", str(answer), subject=at)
     yield from _of_servers(statuses.values())
+    yield from _of_loads(statuses.values())
 
 
 def _why_away(peer: NodeStatus, answer: GetStatusResponse | WatchwordError | None, *, is_explained: bool) -> str:
@@ -134,6 +135,16 @@ def _of_servers(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
         text = f"client {client} can't use {cause}; {advice}"
         since_ms = max(each.since_ms for each in own.values())  # so that an acknowledgment covers no further server
         yield level("server_failed", text, subject=client, since_ms=since_ms, cause=cause)
+
+
+def _of_loads(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
+    for each in sorted((each for status in statuses for each in status.loads), key=lambda each: each.since_ms):
+        if cause := ", ".join(each.overloaded):
+            text = (
+                f"client {each.client} keeps turning away sign-ins to {cause}; check for a slow directory, and for a"
+                " flood of unknown names with `watchword events`"
+            )
+            yield warning("overloaded", text, subject=each.client, since_ms=each.since_ms, cause=cause)
 
 
 def of_node(node: NodeStatus) -> Iterator[SiteProblem]:

@@ -200,6 +200,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "RecordRefusals": RecordRefusals.ACCESS,
         "IdentifyByCode": IdentifyByCode.ACCESS,
         "IdentifyByPasskey": IdentifyByPasskey.ACCESS,
+        "FindKnownNames": allow(Role.FRONTEND),
         "RecheckFirstFactor": allow(Role.FRONTEND),
         "GetPermanentId": allow(Role.FRONTEND),
         "GetAcrRules": allow(Role.FRONTEND),

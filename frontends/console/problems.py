@@ -77,6 +77,10 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         ),
     ),
     "server_failed": Plain(said("%(subject)s can’t use one of its servers."), said("Reason: “%(text)s”.")),
+    "overloaded": Plain(
+        said("%(subject)s gets more sign-ins than it can finish."),
+        said("Users have to wait or try again. The cause may be a slow directory, or an attack."),
+    ),
     "unsafe_setting": Plain(said("The setting %(subject)s has an unsafe value.")),
     "certificate_ends": Plain(
         said("The certificate of %(subject)s expires %(until)s."),

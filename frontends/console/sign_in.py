@@ -46,18 +46,19 @@ class SignIn:
         user, code = form.get("user", "").strip(), without_separators(form.get("code", ""))
         if not user or not code:
             return self.console.go(SIGN_IN, visit.but(notice="no_code"))
-        account = await self.console.passwords.account_of(user) if self.console.passwords else NO_ACCOUNT
-        try:
-            opened = await self.console.client.sign_in_staff(
-                user,
-                passcode=code,
-                account_name=account.name,
-                directory_id=account.directory_id,
-                **origin_at(APPLICATION, request),
-                request_id=self.console.request_id(form, user, code),
-            )
-        except errors.InvalidArgument:  # too long, or with control characters
-            return self.console.go(SIGN_IN, visit.but(notice="try_again"))
+        async with self.console.site.admitted(request, APPLICATION, user):
+            account = await self.console.passwords.account_of(user) if self.console.passwords else NO_ACCOUNT
+            try:
+                opened = await self.console.client.sign_in_staff(
+                    user,
+                    passcode=code,
+                    account_name=account.name,
+                    directory_id=account.directory_id,
+                    **origin_at(APPLICATION, request),
+                    request_id=self.console.request_id(form, user, code),
+                )
+            except errors.InvalidArgument:  # too long, or with control characters
+                return self.console.go(SIGN_IN, visit.but(notice="try_again"))
         return await self.open(opened, visit, "try_again")
 
     async def console_passkey_options(self, _: Request, _visit: Visit) -> Response:
@@ -84,6 +85,7 @@ class SignIn:
         if opened.decision != DECISION_ACCEPT:
             notice = "no_role" if opened.no_role else "not_approved" if opened.not_approved else problem
             return self.console.go(SIGN_IN, visit.but(notice=notice))
+        self.console.site.sign_ins.admission.note_accepted(opened.user_id)
         if visit.session:
             await self.console.client.close_session(visit.session)
         if not opened.confirmed and (self.console.passwords is None or opened.local):

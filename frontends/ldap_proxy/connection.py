@@ -28,6 +28,7 @@ from frontends.password.results import RefusedPassword
 from frontends.radius.errors import Discarded
 from frontends.radius.typed import Typed
 from frontends.sign_in import sign_in, steps
+from frontends.sign_in.admission import WAIT_S, Arrival, within
 from frontends.sign_in.binds import Attempt, BindDirectory, Binds, UnknownUser
 from watchword import errors
 from watchword.methods import APP, CALL, CODE, FALLBACKS, TEXT
@@ -146,8 +147,19 @@ class Connection:
     async def _bind(self, request: Message, bind: Bind) -> bytes:
         """Return the response: the directory's own, unless the name, the password or the second factor is wrong."""
         self._note_activity(self._context.application.options.timeout_s)
+        options, listed = self._context.application.options, self._context.application.service_account(bind.name)
+        is_own = not bind.name or bool(listed) or self._context.application.is_checked_account(bind.name)
+        # An application searches with its own account for known users, too, so that bind must not wait behind others.
+        arrival = Arrival(options.name, bind.name, within(WAIT_S), has_begun=is_own, has_left=self._has_left)
+        async with self._context.binds.admission.enter(arrival):
+            return await self._bind_admitted(request, bind, listed)
+
+    async def _has_left(self) -> bool:
+        return self._client.has_ended
+
+    async def _bind_admitted(self, request: Message, bind: Bind, listed: str) -> bytes:
         try:
-            listed = self._context.application.service_account(bind.name) or await self._checked_account(bind.name)
+            listed = listed or await self._checked_account(bind.name)
             if bind.name and not listed:
                 return await self._bind_user(request, bind)
             upstream, result = await self._try_password(request, listed, bind.password)
@@ -215,6 +227,7 @@ class Connection:
             if not isinstance(outcome.step, steps.Accept):  # a bind can neither ask nor tell anything
                 raise Refused(outcome.because)
             self._log.info("ldap_bind", accepted=True, because=outcome.because)
+            self._context.binds.admission.note_accepted(bind.name)
             self._use(upstream, is_bound=True)
             self._bound_password = BoundPassword(bind.password, fields.password)
         finally:

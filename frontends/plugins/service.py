@@ -93,6 +93,7 @@ class Calls:
                     Address(address_of_user(fields, address), trusted),
                     fields.get("transaction_id") or fields.get("state", ""),
                     tuple(sorted(spellings(user, self._domains.table))),
+                    request.is_disconnected,
                 )
                 if not attempt.user:
                     return answers.failed(400, "the field `user` is missing")

@@ -1,6 +1,7 @@
 """Translates between a dialog and the calls of plug-ins. The transaction ID holds the progress between them."""
 
 import os
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import assert_never
 
@@ -13,6 +14,7 @@ from frontends.plugins.clients import PluginClient
 from frontends.plugins.options import PluginPrompts
 from frontends.plugins.transactions import Progress, Transactions
 from frontends.sign_in import steps
+from frontends.sign_in.admission import WAIT_S, Arrival, within
 from frontends.sign_in.dialog import Dialog, Phones
 from frontends.sign_in.sign_in import Address, Application, Outcome, Proved, Screen, SignIn, SignIns, Turn
 from frontends.sign_in.steps import Stage
@@ -31,6 +33,7 @@ class Attempt:
     address: Address
     transaction_id: str
     other_names: tuple[str, ...]
+    has_left: Callable[[], Awaitable[bool]]
 
 
 class PluginRequests:
@@ -47,9 +50,10 @@ class PluginRequests:
         passcode = typed if may_be_passcode(typed) and not triggers else None
         method = "" if passcode else self.prompts.words.get(typed.strip().casefold(), "")
         if triggers or not attempt.transaction_id:
-            return self._render(
-                attempt, await dialog.start(RightPassword(others=attempt.other_names), passcode, method)
-            )
+            arrival = Arrival(attempt.client.options.name, attempt.user, within(WAIT_S), has_left=attempt.has_left)
+            async with self._shared.admission.enter(arrival):
+                outcome = await dialog.start(RightPassword(others=attempt.other_names), passcode, method)
+            return self._render(attempt, outcome)
         progress = self._transactions.open(attempt.transaction_id, attempt.client.options.name, attempt.user)
         if progress is None:
             return rejected(self.prompts.expired)
@@ -94,6 +98,7 @@ class PluginRequests:
     def _render(self, attempt: Attempt, outcome: Outcome) -> Response:
         match step := outcome.step:
             case steps.Accept():
+                self._shared.admission.note_accepted(attempt.user)
                 return accepted("accepted", step.result.token_id)
             case steps.Reject():
                 return rejected(self.prompts.rejected)

@@ -56,10 +56,11 @@ class PhoneSignIn:
         form = await form_of(request)
         if not visit.user:
             return self.portal.go("/phone", visit)
-        began_s = asyncio.get_running_loop().time()
-        if (called := await self._call(request, form, visit)) is not None:
-            return self.portal.go("/phone/answer" if called.call else "/phone", called)
-        await self.pace.wait(began_s)
+        async with self.portal.site.admitted(request, APPLICATION, visit.user, has_begun=visit.pin_due):
+            began_s = asyncio.get_running_loop().time()
+            if (called := await self._call(request, form, visit)) is not None:
+                return self.portal.go("/phone/answer" if called.call else "/phone", called)
+            await self.pace.wait(began_s, self.portal.site.sign_ins.admission)
         return self.portal.go("/phone", visit.but(notice="not_reached"))
 
     async def _call(self, request: Request, form: Mapping[str, str], visit: Visit) -> Visit | None:

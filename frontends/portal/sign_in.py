@@ -52,18 +52,19 @@ class SignIn:
         code = without_separators(form.get("code", "") or form.get("other", ""))
         if not code or not visit.user:
             return self.portal.go("/code", visit.but(notice="no_code"))
-        account = await self.portal.passwords.account_of(visit.user) if self.portal.passwords else NO_ACCOUNT
-        try:
-            opened = await self.portal.cluster.open_session(
-                visit.user,
-                passcode=code,
-                account_name=account.name,
-                directory_id=account.directory_id,
-                **origin_at(APPLICATION, request),
-                request_id=self.portal.request_id(form, visit.user, code),
-            )
-        except errors.InvalidArgument:  # no passcode at all, or no name: too long, or with control characters
-            return self.portal.go("/code", visit.but(notice="try_again"))
+        async with self.portal.site.admitted(request, APPLICATION, visit.user, has_begun=visit.by_text):
+            account = await self.portal.passwords.account_of(visit.user) if self.portal.passwords else NO_ACCOUNT
+            try:
+                opened = await self.portal.cluster.open_session(
+                    visit.user,
+                    passcode=code,
+                    account_name=account.name,
+                    directory_id=account.directory_id,
+                    **origin_at(APPLICATION, request),
+                    request_id=self.portal.request_id(form, visit.user, code),
+                )
+            except errors.InvalidArgument:  # no passcode at all, or no name: too long, or with control characters
+                return self.portal.go("/code", visit.but(notice="try_again"))
         again = "/phone/answer" if visit.by_text else "/code"
         notice = "text_wrong" if visit.by_text else "not_confirmed" if visit.by_fallback else "try_again"
         return await self.open(opened, has_password=visit.has_password) or self.portal.go(
@@ -98,6 +99,7 @@ class SignIn:
         """Continue with a new session. Returns None if the sign-in was rejected."""
         if opened.decision != DECISION_ACCEPT:
             return None
+        self.portal.site.sign_ins.admission.note_accepted(opened.user_id)
         due = self.portal.passwords is not None and not opened.local and (opened.needs_password or not opened.confirmed)
         if due and has_password and self.portal.passwords is not None:
             due = not await self.portal.passwords.confirm(opened.session)

@@ -11,7 +11,7 @@ Two methods are supported, and both are converted to an ordinary sign-in:
 import os
 import time
 from dataclasses import replace
-from typing import Final, Protocol
+from typing import Final
 
 import msgspec
 
@@ -20,7 +20,9 @@ from frontends.radius.answers import Accepted, Answer, Challenged, Rejected
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.errors import Discarded
 from frontends.radius.packets import VALUE_BYTES_MAX, Attribute, Request, Type, vendor_attributes
+from frontends.radius.sign_in import AccessRequests
 from frontends.sealing import seal, unseal
+from frontends.sign_in.admission import Admission
 
 PURPOSE = b"watchword radius eap 1"
 REQUEST, RESPONSE, SUCCESS, FAILURE = 1, 2, 3, 4  # codes
@@ -30,17 +32,6 @@ BEFORE_IDENTITY = b"-"  # the State of the request for the name
 HEADER_BYTES = 4
 RESPONSE_BYTES = 54  # of an EAP-MSCHAPv2 response, before the name
 SERVER_NAME: Final = b"watchword"
-
-
-class SignIns(Protocol):
-    """Decides on requests without EAP."""
-
-    async def answer(self, request: Request, client: RadiusClient, request_id: str) -> Answer: ...
-
-    async def serves(self) -> bool: ...
-
-    @property
-    def held(self) -> int: ...
 
 
 class Message(msgspec.Struct, frozen=True):
@@ -85,7 +76,7 @@ def message_of(request: Request) -> Message | None:
 class EapSignIn:
     """Decides on the requests of all clients, with EAP and without."""
 
-    def __init__(self, sign_in: SignIns, state_key: bytes, valid_s: int, prompt: str) -> None:
+    def __init__(self, sign_in: AccessRequests, state_key: bytes, valid_s: int, prompt: str) -> None:
         self._sign_in = sign_in
         self._state_key = state_key
         self._valid_s = valid_s
@@ -97,6 +88,19 @@ class EapSignIn:
     @property
     def held(self) -> int:
         return self._sign_in.held
+
+    @property
+    def admission(self) -> Admission:
+        return self._sign_in.admission
+
+    def has_begun(self, request: Request, client: RadiusClient) -> bool:
+        """Anyone gets the State of the first EAP rounds, so it counts only after the cluster has accepted a code."""
+        if (state := request.value(Type.STATE)) is None:
+            return False
+        if self._sign_in.has_begun(request, client):
+            return True
+        step = self._opened(state, _bound_to(request, client))
+        return step is not None and bool(step.request_id)
 
     async def answer(self, request: Request, client: RadiusClient, request_id: str) -> Answer:
         """Answer a request as `AccessRequests.answer` does, unwrapping EAP if it is present."""
@@ -117,7 +121,7 @@ class EapSignIn:
         following = (message.ident + 1) % 256
         if not message.kind:
             return Challenged(Message(REQUEST, following, IDENTITY).attributes(), BEFORE_IDENTITY, "eap")
-        bound_to = client.options.name.encode() + b"\0" + (request.value(Type.USER_NAME) or b"")
+        bound_to = _bound_to(request, client)
         if message.kind == IDENTITY:
             method = MS_CHAP if client.options.password == "passcode" else GTC  # noqa: S105  # the option's value
             return self._begin(method, following, bound_to)
@@ -167,6 +171,10 @@ class EapSignIn:
         text = unseal(self._state_key, PURPOSE, state, bound_to)
         step = None if text is None else msgspec.msgpack.decode(text, type=_Step)
         return step if step is not None and time.time() < step.until_s else None
+
+
+def _bound_to(request: Request, client: RadiusClient) -> bytes:
+    return client.options.name.encode() + b"\0" + (request.value(Type.USER_NAME) or b"")
 
 
 def _response_in(data: bytes) -> bytes:

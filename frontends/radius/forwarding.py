@@ -19,6 +19,7 @@ from frontends.radius.packets import Request, Type, attribute_bytes, attributes_
 from frontends.radius.shared_answers import SharedAnswers
 from frontends.radius.sign_in import AccessRequests
 from frontends.radius.state import Progress, StateSealer
+from frontends.sign_in.admission import Admission
 from frontends.sign_in.cluster import Storage, await_until
 from frontends.sign_in.sign_in import Purpose
 from frontends.sign_in.steps import Accept, Stage
@@ -51,6 +52,13 @@ class Forwarding:
     @property
     def held(self) -> int:
         return self._handler.held
+
+    @property
+    def admission(self) -> Admission:
+        return self._handler.admission
+
+    def has_begun(self, request: Request, client: RadiusClient) -> bool:
+        return self._handler.has_begun(request, client) or self._states.is_valid(request, client)
 
     async def answer(self, request: Request, client: RadiusClient, request_id: str) -> Answer:
         """Answer a request as `AccessRequests.answer` does."""

@@ -7,8 +7,11 @@ import msgspec
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
+from frontends.radius.configuration import RadiusClient
 from frontends.radius.errors import StateTooLarge
+from frontends.radius.packets import Request, Type
 from frontends.radius.state import Progress, SplitProgress, StateSealer
+from frontends.radius.typed import name_of
 from frontends.sealing import NONCE
 from frontends.sign_in.cluster import Storage
 from watchword import errors
@@ -52,6 +55,13 @@ class LargeStateSealer:
             raise StateTooLarge(f"{too_large}, and the cluster can't store the rest: {error.message}") from error
         rest = msgspec.structs.replace(progress, attributes=b"", user="", group="")
         return self._sealer.seal(SplitProgress(rest, continuation_id, key), client, name)
+
+    def is_valid(self, request: Request, client: RadiusClient) -> bool:
+        """Whether the request has a State of this sealer, for its user and client. This needs no call."""
+        if (state := request.value(Type.STATE)) is None:
+            return False
+        name = name_of(request.value(Type.USER_NAME) or b"", client.options.encoding)
+        return self._sealer.open(state, client.options.name, name) is not None
 
     async def open(self, state: bytes, client: str, name: str) -> Progress | None:
         """Open a State. Returns None where `StateSealer.open` does, or if the cluster no longer has its part."""

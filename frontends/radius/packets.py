@@ -73,11 +73,12 @@ class Hop:
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A packet whose sender has the client's secret."""
+    """A packet whose sender has the client's secret. It `arrived` at the socket at this time of the event loop."""
 
     code: Code
     attributes: tuple[Attribute, ...]
     _packet: Any = field(repr=False, compare=False)
+    arrived: float | None = field(default=None, compare=False)
 
     @property
     def identifier(self) -> int:

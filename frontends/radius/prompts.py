@@ -37,7 +37,6 @@ CHOICES_MAX = 5  # challenges in one sign-in; some gateways answer every prompt 
 WAIT_S = 1.3  # for the end of a call, before the next prompt
 LOOK_S = 1.0  # for the list of the user's methods; without it, the prompt asks only for a code
 LAST_LOOK_S = 1.0  # the client library may poll once more after its timeout
-HELD_MAX = 2_000
 OBSTACLES = {Obstacle.DENY: "denied_by_rule", Obstacle.LOCKED: "locked"}  # the logged reasons
 
 
@@ -115,8 +114,6 @@ class Prompter:
 
     async def hold(self, attempt: Attempt, dialog: Dialog, progress: Progress) -> Answer:
         """Wait for the end of the challenge. Raises NoDecision if it is still open at the packet's deadline."""
-        if self.held >= HELD_MAX:
-            raise NoDecision("too many packets wait for phones")
         self.held += 1
         try:
             left_s = attempt.deadline - asyncio.get_running_loop().time() - LAST_LOOK_S

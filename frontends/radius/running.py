@@ -33,22 +33,19 @@ async def run(
         ConfigurationError: the server can't listen on an address.
         watchword.errors.ProfileError: the profile can't be used.
     """
-    async with (
-        cluster_client(configuration.profile, timeout_s=TIMEOUT_S_MAX, prefer_leader=True) as client,
-        reporting(client),
-    ):
-        verifier = client.stream()
-        sign_in = sign_in_of(configuration, WatchwordCluster(client, verifier), log)
+    async with cluster_client(configuration.profile, timeout_s=TIMEOUT_S_MAX, prefer_leader=True) as client:
+        sign_in = sign_in_of(configuration, WatchwordCluster(client, client.stream()), log)
         server = Server(configuration, sign_in, log)
-        sockets = listen_on_all(server.receive, configuration.listen)
-        log.info("listening", addresses=list(configuration.options.listen), clients=len(configuration.clients))
-        for warning in warnings_about(configuration):
-            log.warning(warning.event, **warning.fields)
-        ready()
-        await stop.wait()
-        await server.drain()
-        for each in sockets:
-            each.close()
+        async with reporting(client, server.load), sign_in.admission.asking(client):
+            sockets = listen_on_all(server.receive, configuration.listen)
+            log.info("listening", addresses=list(configuration.options.listen), clients=len(configuration.clients))
+            for warning in warnings_about(configuration):
+                log.warning(warning.event, **warning.fields)
+            ready()
+            await stop.wait()
+            await server.drain()
+            for each in sockets:
+                each.close()
 
 
 def sign_in_of(

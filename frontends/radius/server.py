@@ -5,9 +5,9 @@ or at another server, it gets the same decision because the cluster remembers th
 """
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from ipaddress import IPv6Address, ip_address
 from typing import Protocol
 
@@ -17,6 +17,7 @@ from frontends.addresses import Host, ip_address_in
 from frontends.errors import NoDecision
 from frontends.radius import packets
 from frontends.radius.accounting import Accounting
+from frontends.radius.answered import Answered
 from frontends.radius.answers import Accepted, Answer, Challenged, Rejected
 from frontends.radius.attribute_encryption import Encryption, encrypted
 from frontends.radius.configuration import ClientTable, Configuration, RadiusClient
@@ -24,29 +25,35 @@ from frontends.radius.discards import DiscardLog
 from frontends.radius.errors import Discarded, StateTooLarge
 from frontends.radius.packets import Code, Request, Type
 from frontends.radius.sockets import Sender
+from frontends.radius.typed import name_of
 from frontends.radius.user_address import user_address
+from frontends.sign_in.admission import WAIT_S, Admission, Arrival, TurnedAway
 from watchword.errors import WatchwordError
+from watchword.v1.cluster_pb2 import FrontEndLoad
 
-IN_FLIGHT_MAX = 4_096
-ANSWERS_MAX = 50_000
-# Much longer than a gateway retransmits a packet. Otherwise an attacker could record packets and replay them after the
-# cluster has forgotten their ids: each would count as a failed attempt, until the user is locked out.
-ANSWER_KEPT_S = 3600.0
+IN_FLIGHT_MAX = 1_024  # Status-Server and accounting. Admission limits the sign-ins.
+# Work begins only within this share of a client's `timeout_s`. A later step needs just one call.
+NEW_SHARE, BEGUN_SHARE, WAIT_S_MIN = 0.4, 0.8, 1.0
 DRAIN_LOOK_S = 0.1
 # These acceptances are not in the cluster's audit trail, so they are logged as warnings.
 WITHOUT_CODE = frozenset({"unavailable", "unknown_user", "no_token_yet"})
 
 
 class RequestHandler(Protocol):
-    """Decides on requests. The implementation is `frontends.radius.sign_in.SignIn`."""
+    """Decides on requests. The implementation is `frontends.radius.sign_in.AccessRequests`."""
 
     async def answer(self, request: Request, client: RadiusClient, request_id: str) -> Answer: ...
 
     async def serves(self) -> bool: ...
 
+    def has_begun(self, request: Request, client: RadiusClient) -> bool: ...
+
+    @property
+    def admission(self) -> Admission: ...
+
     @property
     def held(self) -> int:
-        """The number of requests that wait for a phone. They have their own limit."""
+        """The number of requests that wait for a phone."""
         ...
 
 
@@ -69,8 +76,15 @@ class Server:
         self._without_address: set[str] = set()
         # By the packets' hashes:
         self._in_progress: dict[bytes, set[Sender]] = {}
-        self._answered: OrderedDict[bytes, tuple[float, bytes]] = OrderedDict()
+        self._answered = Answered()
+        self._others = 0  # the requests in progress that are no sign-ins
         self._tasks: set[asyncio.Task[None]] = set()
+
+    def load(self) -> FrontEndLoad:
+        load = self._sign_in.admission.load()
+        load.used_ratios.update(self._answered.used_ratios(asyncio.get_running_loop().time()))
+        load.used_ratios["other_requests"] = self._others / IN_FLIGHT_MAX
+        return load
 
     def receive(self, data: bytes, sender: Sender) -> None:
         host = ip_address(sender.address[0])
@@ -105,13 +119,22 @@ class Server:
             if len(senders) < SENDERS_MAX:
                 senders.add(sender)
             return
-        until, answer = self._answered.get(packet_hash, (0.0, b""))
-        if asyncio.get_running_loop().time() < until:
+        now = asyncio.get_running_loop().time()
+        if (answer := self._answered.answer_to(packet_hash, now)) is not None:
             sender.answer(answer)
             return
-        if self._stopping or len(self._in_progress) - self._sign_in.held >= IN_FLIGHT_MAX:
-            raise Discarded("stopping, or too many requests in progress")
+        if self._stopping:
+            raise Discarded("stopping")
         request = packets.read(data, client.secret, required=client.options.require_message_authenticator)
+        if request.code != Code.ACCESS_REQUEST:
+            if self._others >= IN_FLIGHT_MAX:
+                raise Discarded("too many requests in progress")
+            self._others += 1
+        elif self._answered.has_seen(packet_hash, now):
+            if (answer := _without_decision(request, client)) is not None:
+                sender.answer(answer)
+            raise Discarded("a replay of an earlier packet")
+        request = replace(request, arrived=now - sender.waited_s)
         self._in_progress[packet_hash] = {sender}
         task = asyncio.get_running_loop().create_task(self._serve(request, client, packet_hash, sender.address))
         self._tasks.add(task)
@@ -124,11 +147,14 @@ class Server:
                 data = await self._answer_status(request, client)
             elif request.code == Code.ACCOUNTING_REQUEST:
                 data = await self._accounting.answer(request, client)
-            elif data := await self._answer_request(request, client, packets.request_id(packet_hash, addr[1])):
-                self._keep(packet_hash, data)
+            elif data := await self._answer_in_turn(request, client, packets.request_id(packet_hash, addr[1])):
+                self._answered.keep(packet_hash, data, asyncio.get_running_loop().time())
+        except TurnedAway:
+            data = _without_decision(request, client)
         except Discarded as why:
             self._discards.add(str(why), client.options.name, addr[0])
         finally:
+            self._others -= request.code != Code.ACCESS_REQUEST
             senders = self._in_progress.pop(packet_hash)
         if data is not None:
             for sender in senders:
@@ -138,6 +164,20 @@ class Server:
         """Answer Status-Server only if an Access-Request would be answered now, so that clients fail over."""
         serves = client.options.on_unavailable != "silent" or await self._sign_in.serves()
         return packets.reply(request, Code.ACCESS_ACCEPT) if serves else None
+
+    async def _answer_in_turn(self, request: Request, client: RadiusClient, request_id: str) -> bytes | None:
+        """Raises TurnedAway."""
+        options, admission, name = client.options, self._sign_in.admission, ""
+        with suppress(Discarded):  # the request is rejected in its turn
+            name = name_of(request.value(Type.USER_NAME) or b"", options.encoding)
+        has_begun = bool(name) and self._sign_in.has_begun(request, client)
+        wait_s = options.timeout_s * BEGUN_SHARE if has_begun else min(WAIT_S, options.timeout_s * NEW_SHARE)
+        assert request.arrived is not None
+        async with admission.enter(Arrival(options.name, name, request.arrived + max(WAIT_S_MIN, wait_s), has_begun)):
+            data = await self._answer_request(request, client, request_id)
+        if data is not None and data[0] == Code.ACCESS_ACCEPT:
+            admission.note_accepted(name)
+        return data
 
     async def _answer_request(self, request: Request, client: RadiusClient, request_id: str) -> bytes | None:
         loop = asyncio.get_running_loop()
@@ -194,11 +234,6 @@ class Server:
             log.warning("refused", why=error.reason, advice=error.advice)
             return Rejected("refused") if client.options.on_unavailable == "reject" else None
 
-    def _keep(self, packet_hash: bytes, data: bytes) -> None:
-        self._answered[packet_hash] = asyncio.get_running_loop().time() + ANSWER_KEPT_S, data
-        if len(self._answered) > ANSWERS_MAX:
-            self._answered.popitem(last=False)
-
     async def drain(self) -> None:
         """Finish the requests in progress, and accept no new ones.
 
@@ -211,6 +246,11 @@ class Server:
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
+
+
+def _without_decision(request: Request, client: RadiusClient) -> bytes | None:
+    """Some gateways accept users if they get no answer. Others ask again, here or at another server."""
+    return packets.reply(request, Code.ACCESS_REJECT) if client.options.on_unavailable == "reject" else None
 
 
 def _names_of(clients: Sequence[RadiusClient]) -> str:

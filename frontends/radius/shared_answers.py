@@ -1,6 +1,6 @@
-"""Lets several servers that receive the same packet check its password only once, and give the same answer.
+"""Lets several servers that receive the same packet ask an upstream server only once, and give the same answer.
 
-A directory counts wrong passwords, and an upstream server may accept a password only once. Therefore:
+An upstream server may accept a password only once, or call the user. Therefore:
 
 1. The first server that receives a packet takes turn 0 in the cluster, checks the password, and stores its answer.
 2. Other servers that receive the packet wait for the stored answer.

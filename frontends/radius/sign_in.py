@@ -35,6 +35,7 @@ from frontends.radius.typed import (
     static_challenge,
 )
 from frontends.radius.user_address import user_address, written_address
+from frontends.sign_in.admission import Admission
 from frontends.sign_in.cluster import await_until
 from frontends.sign_in.dialog import Phones
 from frontends.sign_in.gateways import CheckedBy, GatewayDialog, Gateways, status_s
@@ -114,13 +115,21 @@ class AccessRequests:
             address=address if matches_calls else written_address(request, client.address_attribute),
             user_address=address,
             request_id=request_id,
-            deadline=asyncio.get_running_loop().time() + options.timeout_s - reserved_s,
+            deadline=(request.arrived or asyncio.get_running_loop().time()) + options.timeout_s - reserved_s,
         )
 
     def dialog(self, attempt: Attempt) -> GatewayDialog:
         options = attempt.client.options
         sign_in = attempt.sign_in(self._shared, self._state_key)
         return self._shared.dialog(sign_in, attempt.gateway, Phones(options.phones), change_pin=options.change_pin)
+
+    def has_begun(self, request: Request, client: RadiusClient) -> bool:
+        """Whether the request answers one of our challenges. This asks nobody."""
+        return self._states.is_valid(request, client)
+
+    @property
+    def admission(self) -> Admission:
+        return self._shared.admission
 
     @property
     def held(self) -> int:
@@ -144,7 +153,13 @@ class AccessRequests:
         attempt = replace(attempt, typed=replace(typed, raw=fields.password), code=code, method=fields.method)
         if options.password == "ignored":  # noqa: S105  # the option's value
             return await self._after_password(attempt, NO_ACCOUNT, CheckedBy.GATEWAY)
-        return await self._check_once(attempt)
+        if options.password != "ldap":  # noqa: S105  # the option's value
+            return await self._check_once(attempt)
+        # Unlike an upstream server, a directory can be asked twice. That costs less than sharing each answer.
+        found = await self.dialog(attempt).ask_directory(attempt.name, attempt.typed.text)
+        if isinstance(found, RefusedPassword):
+            return Rejected(found.because)
+        return await self._after_password(attempt, found, CheckedBy.DIRECTORY)
 
     async def _verify_hidden(self, attempt: Attempt, response: ms_chap.Response) -> Answer:
         await (dialog := self.dialog(attempt)).resolve(attempt.name)
@@ -163,7 +178,7 @@ class AccessRequests:
         return Progress(Stage.CODE, attributes, user="" if is_typed else user, without_codes=without_codes)
 
     async def _check_once(self, attempt: Attempt, challenge: UpstreamChallenge | None = None) -> Answer:
-        """Check the password, unless another server has already done so for the same packet."""
+        """Ask the upstream servers, unless another server has already done so for the same packet."""
         options = attempt.client.options
         # With on_unavailable = "accept", time must be left for the password check if the cluster does not answer.
         alone_after_s = options.timeout_s / 4 if options.on_unavailable == "accept" else None
@@ -174,11 +189,6 @@ class AccessRequests:
 
     async def _check(self, attempt: Attempt, challenge: UpstreamChallenge | None) -> Answer:
         dialog, by = self.dialog(attempt), attempt.client.options.password
-        if by == "ldap":
-            found = await dialog.ask_directory(attempt.name, attempt.typed.text)
-            if isinstance(found, RefusedPassword):
-                return Rejected(found.because)
-            return await self._after_password(attempt, found, CheckedBy.DIRECTORY)
         exchange = partial(self._upstreams[by].check, attempt.user, attempt.typed, attempt.request, challenge)
         match await dialog.ask_upstream(exchange):
             case Refused() as refused:

@@ -7,6 +7,7 @@ could choose another one of them, and the gateway would ignore the response.
 import asyncio
 import socket
 import struct
+import time
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -17,10 +18,13 @@ from frontends.errors import ConfigurationError
 
 RECEIVE_BYTES = 4 << 20
 DATAGRAM_BYTES_MAX = 65_535
-DATAGRAMS_AT_ONCE = 64  # before other work of the process has its turn
+DATAGRAMS_AT_ONCE = 1_024  # enough to empty the socket, in which codes would wait behind new sign-ins
 IP_PKTINFO = getattr(socket, "IP_PKTINFO", 8)  # Python 3.11 does not name Linux's number
+SO_TIMESTAMP = getattr(socket, "SO_TIMESTAMP", 29)
+_TIME = struct.Struct("@ll")  # timeval: seconds, microseconds
 _INFO_4 = struct.Struct("=i4s4s")  # in_pktinfo: interface, the local address, the packet's destination
 _INFO_6 = struct.Struct("=16si")  # in6_pktinfo: the packet's destination, interface
+_INFO_BYTES = socket.CMSG_SPACE(_INFO_6.size) + socket.CMSG_SPACE(_TIME.size)
 _LINK_LOCAL = b"\xfe\x80"
 
 Ancillary = tuple[tuple[int, int, bytes], ...]
@@ -28,11 +32,15 @@ Ancillary = tuple[tuple[int, int, bytes], ...]
 
 @dataclass(frozen=True, slots=True)
 class Sender:
-    """Where a packet came from, and the socket and the local address that received it."""
+    """Where a packet came from, and the socket and the local address that received it.
+
+    `waited_s` is the time that the packet has spent in the socket's buffer.
+    """
 
     via: socket.socket = field(repr=False)
     address: Any
     local: Ancillary = ()
+    waited_s: float = field(default=0.0, compare=False)
 
     def answer(self, data: bytes) -> None:
         """Send a response. If the socket is closed or full, it is dropped, and the gateway retransmits."""
@@ -61,10 +69,18 @@ class Socket:
     def _read(self) -> None:
         for _ in range(DATAGRAMS_AT_ONCE):
             try:
-                data, info, _flags, address = self._socket.recvmsg(DATAGRAM_BYTES_MAX, socket.CMSG_SPACE(_INFO_6.size))
+                data, info, _flags, address = self._socket.recvmsg(DATAGRAM_BYTES_MAX, _INFO_BYTES)
             except OSError:  # nothing is left to read, or an earlier answer could not be delivered
                 return
-            self._receive(data, Sender(self._socket, address, answered_from(info)))
+            self._receive(data, Sender(self._socket, address, answered_from(info), _waited_s(info)))
+
+
+def _waited_s(info: list[tuple[int, int, bytes]]) -> float:
+    for level, kind, value in info:
+        if (level, kind) == (socket.SOL_SOCKET, SO_TIMESTAMP):
+            seconds, microseconds = _TIME.unpack(value[: _TIME.size])
+            return max(0.0, time.time() - int(seconds) - int(microseconds) / 1e6)
+    return 0.0
 
 
 def answered_from(info: list[tuple[int, int, bytes]]) -> Ancillary:
@@ -104,6 +120,7 @@ def listen(receive: Callable[[bytes, Sender], object], address: Address, beside:
             opened.setsockopt(socket.IPPROTO_IP, IP_PKTINFO, 1)
         # Clients repeat a packet that didn't fit into this buffer only seconds later. The kernel may grant less.
         opened.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BYTES)
+        opened.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMP, 1)
         opened.bind((str(address.host), address.port))
     except OSError as error:
         opened.close()

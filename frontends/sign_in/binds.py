@@ -26,6 +26,7 @@ from frontends.password.domains import responsible
 from frontends.password.options import LdapOptions
 from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPassword
 from frontends.sign_in import steps
+from frontends.sign_in.admission import Admission
 from frontends.sign_in.dialog import NOT_POSSIBLE, Dialog, Phones
 from frontends.sign_in.sign_in import Address, Application, Outcome, Proved, Purpose, SignIn, SignIns, Turn
 from watchword import errors
@@ -105,9 +106,12 @@ class Attempt:
 class Binds:
     """`key` is the same on all servers, and keys the hash by which a bind is remembered."""
 
-    def __init__(self, cluster: Client, key: bytes, now_s: Callable[[], float], log: FilteringBoundLogger) -> None:
+    def __init__(
+        self, cluster: Client, key: bytes, now_s: Callable[[], float], log: FilteringBoundLogger, admission: Admission
+    ) -> None:
         self._cluster = cluster
-        self._shared = SignIns(cluster, log)
+        self._shared = SignIns(cluster, log, admission)
+        self.admission = admission
         self._key = key
         self._now_s = now_s
         self._waiting: Counter[str] = Counter()  # the binds at this server, by their challenge

@@ -6,7 +6,8 @@ only where no access rule matches.
 
 `on_unavailable = "accept"` applies only if the cluster has lost its quorum or can't be reached. A call that timed out
 doesn't prove that: it may have waited behind other requests, and anonymous requests to public pages can cause such a
-load. So the nodes are asked for their status before a user is accepted.
+load. So the nodes are asked for their status before a user is accepted, and their silence counts only if this server
+was listening, and no other call was answered meanwhile.
 """
 
 import asyncio
@@ -14,6 +15,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from enum import Enum, auto
+from math import inf
 from typing import Final, NamedTuple, TypeVar
 
 from structlog.typing import FilteringBoundLogger
@@ -26,6 +28,7 @@ from frontends.password.options import LdapOptions
 from frontends.password.results import RefusedPassword, RightPassword
 from frontends.pins import may_be_passcode, without_separators
 from frontends.sign_in.accounts import Accounts, PasswordCheck
+from frontends.sign_in.admission import Admission
 from frontends.sign_in.cluster import Standing, WatchwordCluster
 from frontends.sign_in.dialog import Dialog, Phones
 from frontends.sign_in.sign_in import Outcome, Proved, Purpose, SignIn, SignIns
@@ -38,6 +41,9 @@ from watchword.ms_chap_calls import MsChapVerification
 T = TypeVar("T")
 
 STATUS_S_MAX: Final = 2.0
+TICK_S: Final = 0.1  # a server that misses half of its ticks is too busy to tell whether the nodes are silent
+OUTAGE_S: Final = 30.0  # how long a confirmed outage is assumed to last, for admission only
+UPSTREAM_S: Final = 0.5  # an upstream server that takes longer may be calling the user
 BY_EXCEPTION: Final = Accept(Requirement())
 # The logged reason for accepting a user with the password alone, by enrollment status.
 EXEMPT: Final = {Standing.UNKNOWN: "unknown_user", Standing.NEVER_HAD_A_TOKEN: "no_token_yet"}
@@ -68,6 +74,35 @@ def status_s(timeout_s: float, *, fails_open: bool) -> float:
     return min(STATUS_S_MAX, timeout_s / 5) if fails_open else 0.0
 
 
+class Outage:
+    """What a server knows of the cluster's health, for `on_unavailable = "accept"`."""
+
+    def __init__(self) -> None:
+        self._answered_at = self._confirmed_at = -inf
+
+    def note_answer(self) -> None:
+        self._answered_at = asyncio.get_running_loop().time()
+
+    @property
+    def is_likely(self) -> bool:
+        return self._confirmed_at > max(self._answered_at, asyncio.get_running_loop().time() - OUTAGE_S)
+
+    async def confirm(self, cluster: WatchwordCluster, timeout_s: float) -> bool:
+        """Whether the cluster is down, as opposed to busy. No earlier result counts."""
+        now = asyncio.get_running_loop().time
+        began, ticks, asking = now(), 0, asyncio.create_task(cluster.is_down(timeout_s))
+        try:
+            while not asking.done():
+                await asyncio.wait([asking], timeout=TICK_S)
+                ticks += 1
+        finally:
+            asking.cancel()
+        was_listening = now() - began < 2 * TICK_S * (ticks + 1)
+        if is_down := asking.result() and was_listening and self._answered_at < began:
+            self._confirmed_at = now()
+        return is_down
+
+
 class Gateways(SignIns):
     """What the sign-ins of a RADIUS server share."""
 
@@ -79,8 +114,10 @@ class Gateways(SignIns):
         accounts: Accounts,
         directory: PasswordCheck,
         log: FilteringBoundLogger | None = None,
+        admission: Admission | None = None,
     ) -> None:
-        super().__init__(cluster, log)
+        super().__init__(cluster, log, admission)
+        self._outage = Outage()
         self.domains = accounts.domains
         self._accounts = accounts
         self._directory = directory
@@ -98,7 +135,9 @@ class Gateways(SignIns):
         directories = Directories(tables, accesses, log)
         # With several directories, `[domains]` must not turn a name from one of them into that of another one's user.
         looks_up = len(tables) > 1 or any(each.bind_name for each in tables)
-        return cls(cluster, Accounts(domains, directories if looks_up else None), directories, log)
+        return cls(
+            cluster, Accounts(domains, directories if looks_up else None), directories, log, Admission(log, tables)
+        )
 
     def dialog(self, sign_in: SignIn, gateway: Gateway, phones: Phones, *, change_pin: bool) -> "GatewayDialog":
         return GatewayDialog(
@@ -108,6 +147,7 @@ class Gateways(SignIns):
             cluster=self.cluster,
             accounts=self._accounts,
             directory=self._directory,
+            outage=self._outage,
             gateway=gateway,
         )
 
@@ -119,6 +159,7 @@ class GatewayDialog(Dialog):
     cluster: WatchwordCluster
     accounts: Accounts
     directory: PasswordCheck
+    outage: Outage
     gateway: Gateway
     has_time: bool = True
 
@@ -132,7 +173,8 @@ class GatewayDialog(Dialog):
     async def ask_upstream(self, exchange: Callable[[], Awaitable[T]], *, is_forwarded: bool = False) -> T:
         """Have another RADIUS server check the user. The protocol's `exchange` may return a RefusedPassword."""
         try:
-            found = await self.sign_in.in_time(exchange())
+            with self.sign_in.shared.admission.stepping_aside(UPSTREAM_S):
+                found = await self.sign_in.in_time(exchange())
         except NoDecision:
             self.sign_in.refuse("no_previous_server" if is_forwarded else "no_upstream_server")
             raise
@@ -204,10 +246,12 @@ class GatewayDialog(Dialog):
         account = await self.sign_in.from_directory(identifying)
         if obstacle:
             return self.sign_in.refuse(obstacle, account)
+        if self.gateway.fails_open and self.outage.is_likely:  # the calls will only wait for their timeouts
+            self.sign_in.shared.admission.step_aside()
         self.has_time = self._left_s() >= self.gateway.timeout_s / 4
         self.sign_in = self.sign_in.named(account.name)
         because = await self._exception(account, account.name) if by is not CheckedBy.GATEWAY else ""
-        required = await self._required(account, is_excepted=bool(because))
+        required = await self._required(account, by, is_excepted=bool(because))
         if required is None:  # exemptions are looked up by name, which may belong to another account
             return self.apply(Requirement(disputed=bool(account.directory_id)))
         if because and required.user_id:
@@ -220,7 +264,7 @@ class GatewayDialog(Dialog):
         """Accept a user with a correct password if `on_unavailable` says so. Otherwise raise the error again."""
         if not (self.gateway.fails_open and self.has_time) or isinstance(why, CallEnded | ClusterOverloaded):
             raise why
-        if not await self.cluster.is_down(status_s(self.gateway.timeout_s, fails_open=True)):
+        if not await self.outage.confirm(self.cluster, status_s(self.gateway.timeout_s, fails_open=True)):
             raise why
         return Outcome(BY_EXCEPTION, "unavailable")
 
@@ -228,15 +272,21 @@ class GatewayDialog(Dialog):
         assert self.sign_in.turn.deadline is not None
         return self.sign_in.turn.deadline - asyncio.get_running_loop().time()
 
-    async def _required(self, account: RightPassword, *, is_excepted: bool) -> Requirement | None:
-        """None if the cluster doesn't answer in half the time. It enforces the rules with the second factor, too."""
-        sooner = self.sign_in.until(asyncio.get_running_loop().time() + self._left_s() / 2)
+    async def _required(self, account: RightPassword, by: CheckedBy, *, is_excepted: bool) -> Requirement | None:
+        """None if the cluster doesn't answer in half the time. It enforces the rules with the second factor, too.
+
+        After a directory's check this is the first call. A server that is cut off then leaves the user to another one.
+        """
+        is_needed = (is_excepted or by is CheckedBy.DIRECTORY) and not self.gateway.fails_open
+        asking = self.sign_in.until(asyncio.get_running_loop().time() + self._left_s() / (1 if is_needed else 2))
         try:
-            return await sooner.assess(account, only_by_rule=is_excepted or self.gateway.is_exempt_network)
+            required = await asking.assess(account, only_by_rule=is_excepted or self.gateway.is_exempt_network)
         except NoDecision:
-            if is_excepted and not self.gateway.fails_open:
+            if is_needed:
                 raise
             return None
+        self.outage.note_answer()
+        return required
 
     async def _exception(self, account: RightPassword, name: str) -> str:
         """Return the reason why the gateway's options need no code from this user, or an empty string.
@@ -266,9 +316,11 @@ class GatewayDialog(Dialog):
 
     async def _verify(self, step: Verify) -> Outcome:
         try:
-            return await self.sign_in.take(step)
+            outcome = await self.sign_in.take(step)
         except NoDecision as why:
             return await self.without_decision(why)
+        self.outage.note_answer()
+        return outcome
 
     async def _exempt(self) -> Outcome | None:
         in_network, remembered_s = self.gateway.is_exempt_network, self.gateway.remember_call_s

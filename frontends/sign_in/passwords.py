@@ -60,11 +60,11 @@ class PagePasswords:
             sign_in.shared.log.warning("no_directory", why=str(error))
             found = RefusedPassword("bind_not_answered")  # another page would show that the account was found
         except (NoDecision, errors.WatchwordError):
-            await self._pace.wait(began_s)
+            await self._pace.wait(began_s, sign_in.shared.admission)
             raise
         if isinstance(found, RightPassword):
             return Checked(own.user, found.directory_id, own.permanent_id)
-        await self._pace.wait(began_s)
+        await self._pace.wait(began_s, sign_in.shared.admission)
         return found
 
 
@@ -77,8 +77,9 @@ class _Allowance:
         self.user = self.permanent_id = ""
 
     async def reserve(self, account: RightPassword, request_id: str) -> str:
+        self.user = account.name or self._name  # for a release, if the answer is lost
         answer = await self._cluster.reserve_password_try(
-            account.name or self._name,
+            self.user,
             account.directory_id,
             request_id=request_id,
             user_address=self._sign_in.address.trusted,

@@ -9,6 +9,7 @@ from structlog.typing import FilteringBoundLogger
 
 from frontends.errors import BindUnanswered, NoDecision
 from frontends.password.results import NO_ACCOUNT, RightPassword
+from frontends.sign_in.admission import Admission
 from frontends.sign_in.cluster import WatchwordCluster, await_until
 from frontends.sign_in.refusals import Refusals
 from frontends.sign_in.steps import (
@@ -104,9 +105,12 @@ class Outcome(NamedTuple):
 class SignIns:
     """What the sign-ins of one program share."""
 
-    def __init__(self, cluster: Client | WatchwordCluster, log: FilteringBoundLogger | None) -> None:
+    def __init__(
+        self, cluster: Client | WatchwordCluster, log: FilteringBoundLogger | None, admission: Admission | None = None
+    ) -> None:
         self.cluster = cluster
         self.log = log
+        self.admission = admission or Admission(log)
         self.refusals = Refusals(cluster, log)
 
 
@@ -210,6 +214,7 @@ class SignIn:
 
     async def poll(self, challenge_id: str, seconds: float, attempt: int = 0) -> Outcome:
         """Wait for the end of a challenge, or until the call after `attempt` begins."""
+        self.shared.admission.step_aside()
         challenge = await self.in_time(self.shared.cluster.await_(challenge_id, timeout_s=seconds, attempt=attempt))
         return _outcome(Poll(), challenge, "decided", "phone_not_confirmed")
 

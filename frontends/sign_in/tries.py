@@ -9,20 +9,29 @@ Each bind needs a try from the account's allowance, which the cluster keeps. Thi
 | refused as wrong | stays used |
 | refused for another reason, such as a lockout or logon hours | is given back, since directories don't count it |
 | sent, but not answered | stays used, since the directory may have counted it |
+
+If the cluster doesn't answer in time, a try that should not stay used is given back in the background.
 """
 
 import asyncio
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from typing import Final, Protocol
 from uuid import uuid4
 
 from frontends.errors import AmbiguousName, NoDecision
 from frontends.password.directories import Directories
 from frontends.password.results import NO_ACCOUNT, PASSWORD_MAX, RefusedPassword, RightPassword
+from frontends.sign_in.admission import Admission
 from frontends.sign_in.sign_in import outage_of
+from watchword import errors
 
 REFUSED_AFTER_S = 2.0  # no password is refused sooner, so that timing doesn't reveal who exists
 _SLOW_KEPT_S: Final = 15 * 60
 _SLOW_S_MAX: Final = 20.0
+GIVE_BACK_PAUSES_S = (1.0, 2.0, 4.0, 8.0, 16.0, 32.0)
+_GIVING_BACK_MAX: Final = 1_024
+_giving_back: Final[set[asyncio.Task[None]]] = set()  # the event loop keeps only weak references to tasks
 
 
 class Allowance(Protocol):
@@ -52,7 +61,8 @@ async def try_password(
     async def reserve(account: RightPassword) -> str:
         nonlocal obstacle, tried
         tried = account
-        obstacle = await allowance.reserve(account, request_id)
+        with _giving_back_if_unanswered(allowance, request_id):
+            obstacle = await allowance.reserve(account, request_id)
         return obstacle
 
     if not 0 < len(password) <= PASSWORD_MAX:
@@ -69,8 +79,30 @@ async def try_password(
     if obstacle is None:
         await allowance.without_account()
     elif not obstacle and not (isinstance(found, RefusedPassword) and found.is_wrong):
-        await allowance.release(request_id, found if isinstance(found, RightPassword) else None)
+        with _giving_back_if_unanswered(allowance, request_id):
+            await allowance.release(request_id, found if isinstance(found, RightPassword) else None)
     return found
+
+
+@contextmanager
+def _giving_back_if_unanswered(allowance: Allowance, request_id: str) -> Iterator[None]:
+    """A reservation may have been applied although its answer is missing, and a release may not."""
+    try:
+        yield
+    except errors.Unavailable:
+        if len(_giving_back) < _GIVING_BACK_MAX:
+            _giving_back.add(task := asyncio.create_task(_give_back(allowance, request_id)))
+            task.add_done_callback(_giving_back.discard)
+        raise
+
+
+async def _give_back(allowance: Allowance, request_id: str) -> None:
+    with suppress(errors.WatchwordError):
+        for pause_s in GIVE_BACK_PAUSES_S:
+            await asyncio.sleep(pause_s)
+            with suppress(errors.Unavailable):
+                await allowance.release(request_id, None)
+                return
 
 
 class Pace:
@@ -79,8 +111,9 @@ class Pace:
     def __init__(self) -> None:
         self._slowest_s = self._until_s = 0.0
 
-    async def wait(self, began_s: float) -> None:
+    async def wait(self, began_s: float, admission: Admission) -> None:
         """`began_s` is the event loop's time at which the check began."""
+        admission.step_aside()
         now_s = asyncio.get_running_loop().time()
         taken_s = min(now_s - began_s, _SLOW_S_MAX)
         if taken_s >= self._slowest_s or now_s >= self._until_s:

@@ -63,6 +63,7 @@ def outcome_of(site: Site, question: Question, finished: FinishSignInResponse) -
     """The claims of an accepted sign-in, or else what the protocol must refuse, or the page that says why it ended."""
     found = finished.claims
     if finished.accepted:
+        site.sign_ins.admission.note_accepted(question.user, question.shown)
         return Claims(question.user, found.permanent_id, found.name, found.email, tuple(map(_name_of, found.groups)))
     if finished.cause in {finishing.UNSUITABLE, finishing.NO_EMAIL}:
         return Unmet(lacks_email=finished.cause == finishing.NO_EMAIL)

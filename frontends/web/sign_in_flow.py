@@ -103,8 +103,10 @@ class SignInFlow:
             return expired(self._site)
         if "user" in form and not page.question.user:
             page = replace(page, question=replace(page.question, shown=form["user"].strip()[: NAME_BYTES_MAX + 1]))
+        question = page.question
         try:
-            return await self._take(page, form, request)
+            async with self._site.admitted(request, question.key, question.shown, has_begun=bool(question.user)):
+                return await self._take(page, form, request)
         except NoDecision as error:
             self._site.log.warning("no_directory", why=str(error))
         except errors.WatchwordError as error:

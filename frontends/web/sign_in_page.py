@@ -73,8 +73,9 @@ class SignInPage:
         return bool(await self._factor.possible(question))
 
     async def ask(self, question: Question, request: Request) -> Response:
-        """Respond to the application's request."""
-        return await self._ask(self._step(question), request, has_cookies=request.method == "GET")
+        """Respond to the application's request. Raises TurnedAway."""
+        async with self._site.admitted(request, question.key or question.application, question.user):
+            return await self._ask(self._step(question), request, has_cookies=request.method == "GET")
 
     async def answer(self, request: Request) -> Response:
         """Respond to any request to `action`. Raises FormError or HTTPException if it is not one of the page's."""

@@ -6,6 +6,7 @@ builds a `Service` from them and the `Site`.
 
 import time
 from collections.abc import Callable, Coroutine
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, TypedDict
@@ -17,6 +18,7 @@ from starlette.routing import Route
 from structlog.typing import FilteringBoundLogger
 
 from frontends.addresses import Network
+from frontends.sign_in.admission import PAGE_WAIT_S, Arrival, within
 from frontends.sign_in.browser import WebSignIns
 from frontends.sign_in.cluster import Storage
 from frontends.sign_in.sign_in import Address
@@ -47,6 +49,13 @@ class Site:
     forms: FormSealer
     log: FilteringBoundLogger
     now_s: Callable[[], float] = time.time
+
+    def admitted(
+        self, request: Request, application: str, name: str, *, has_begun: bool = False
+    ) -> AbstractAsyncContextManager[None]:
+        """Wait for the turn of a page that starts a sign-in. Raises TurnedAway. Read the request's form first."""
+        arrival = Arrival(application, name, within(PAGE_WAIT_S), has_begun, request.is_disconnected)
+        return self.sign_ins.admission.enter(arrival)
 
 
 @dataclass(frozen=True, slots=True)

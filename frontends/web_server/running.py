@@ -3,7 +3,7 @@
 import asyncio
 import socket
 from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext, suppress
+from contextlib import AbstractContextManager, AsyncExitStack, nullcontext, suppress
 from pathlib import Path
 
 import uvicorn
@@ -46,8 +46,11 @@ async def run(
         ConfigurationError: a service's options are wrong, or the server can't listen on an address.
         watchword.errors.ProfileError: the profile can't be used.
     """
-    async with cluster_client(configuration.profile, prefer_leader=True) as client, reporting(client):
-        site = site_of(configuration, client, log)
+    async with cluster_client(configuration.profile, prefer_leader=True) as client, AsyncExitStack() as stack:
+        site, options = site_of(configuration, client, log), configuration.options
+        await stack.enter_async_context(reporting(client, site.sign_ins.admission.load))
+        if any((options.entra, options.oidc, options.plugins, options.saml)):  # no other role may ask about names
+            await stack.enter_async_context(site.sign_ins.admission.asking(client))
         services = services_of(configuration, site)
         app = application(configuration, site, services, Health(client).serves)
         sockets = [listen(address) for address in configuration.listen]

@@ -49,7 +49,7 @@ async def test_radius_with_a_password_and_then_a_code(org, ldap, messages, tmp_p
     async with radius(org.frontend, tmp_path, client('password = "ldap"') + directory) as port:
         prompt = await asked(port, "alice", PASSWORD)
         assert (await asked(port, "alice", org.code("alice"), after=prompt)).code == ACCEPT
-    assert messages == ["PutContinuation", "Assess", "PutContinuation"]  # the code is on VerifyStream
+    assert messages == ["Assess"]  # the code is on VerifyStream, and is the only command
 
 
 async def test_an_ldap_bind(org, ldap, messages, tmp_path):

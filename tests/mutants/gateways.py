@@ -12,8 +12,10 @@ from frontends.plugins import service
 from frontends.plugins.transactions import Transactions
 from frontends.radius import attempt, prompts
 from frontends.radius.configuration import RadiusClient
+from frontends.radius.large_state import LargeStateSealer
+from frontends.radius.server import Server
 from frontends.radius.user_address import user_address
-from frontends.sign_in import gateways
+from frontends.sign_in import admission, gateways, tries
 from frontends.sign_in.dialog import Dialog
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
@@ -21,6 +23,7 @@ from tests.raft.remedies import replacing
 
 ONE_CALL = "one call confirms one sign-in"
 ONE_USER = "one user's password never meets another's factor"
+OVERLOAD = "overload costs waiting, and nothing else"
 OUTAGE = "fail-open needs an outage"
 OWN_RULES = "a sign-in gets the rules and options of its own application and address"
 _finish = Transactions.finish
@@ -38,7 +41,39 @@ def _row(name: str, guards: str, patch: Any, test: str, complaint: str) -> Mutan
     return Mutant(name, guards, patch, Test(f"tests/{test}"), complaint)
 
 
+_ADMISSION, _AT_RADIUS = "sign_in/test_admission.py::test_", "radius/test_overload.py::test_"
+
 GATEWAYS: tuple[Mutant, ...] = (
+    *(
+        _row(f"overload_{name}", OVERLOAD, editing(*edit), test, complaint)
+        for name, *edit, test, complaint in (
+            (
+                *("oldest_first", admission._Queue.first.fget, "reversed(", "iter("),
+                *(f"{_ADMISSION}begun_before_known_before_others_and_the_newest_first", "the order is wrong"),
+            ),
+            (
+                *("takes_all", admission._Shares.has_room, "self.used[application] < max(1,", "0 < max(0,"),
+                *(f"{_ADMISSION}one_application_leaves_places_and_room_to_wait_for_the_others", "crowded out"),
+            ),
+            (
+                *("ignores_the_buffer", Server._take, "now - sender.waited_s", "now"),
+                *(f"{_AT_RADIUS}a_packet_that_has_waited_in_the_socket_starts_no_work", "work was begun"),
+            ),
+            (
+                *("any_state", LargeStateSealer.is_valid, "is not None", "is not False"),
+                *(f"{_AT_RADIUS}a_code_passes_new_sign_ins_and_a_made_up_state_does_not", "a made-up State"),
+            ),
+            (
+                *("fails_open", gateways.Outage.confirm, "and was_listening", ""),
+                *(f"{_AT_RADIUS}silence_is_no_outage_if_it_may_be_overload", "overload let a user in"),
+            ),
+            (
+                *("keeps_the_try", tries._give_back, "await allowance.release(request_id, None)", "pass"),
+                "first_factor/test_overload.py::test_a_try_is_given_back_if_the_cluster_was_too_slow",
+                "overload used up a try",
+            ),
+        )
+    ),
     _row(
         "take_any_nas_identifier",
         OWN_RULES,

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
 from cluster.state.sign_in import real_addresses
+from frontends.password.results import RightPassword
 from frontends.radius.first_factor import Authenticated as Checked
 from frontends.radius.real_addresses import is_real_address
 from frontends.radius.upstream import Upstream
@@ -230,9 +232,22 @@ async def test_a_packet_that_could_be_anybodys_meets_silence(
                 await gateway.pause()
 
 
+async def test_a_packet_with_a_directory_password_is_one_call_at_two_servers(tmp_path: Path, monkeypatch) -> None:  # type: ignore[no-untyped-def]
+    monkeypatch.setattr("frontends.password.directories.Directories.check", AsyncMock(return_value=RightPassword()))
+    cluster = FakeCluster(challenges={CALL: RINGS}, ends=[PRESSED, PRESSED])
+    options = (
+        client('password = "ldap"', 'phones = "hold"') + '[ldap]\nservers = ["ldaps://127.0.0.1"]\nbind_as = "{user}"'
+    )
+    packet = access_request("alice", "password")
+    async with serving(tmp_path, options, cluster) as first, serving(tmp_path, options, cluster) as second:
+        with Gateway() as gateway:
+            assert [(await gateway.ask(packet, each.port)).code for each in (first, second)] == [ACCEPT] * 2
+    assert cluster.begun[0] == cluster.begun[1], "the cluster would not take them for one request"
+
+
 async def test_packets_that_wait_leave_room_for_sign_ins(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """And a server that stops does not wait for people."""
-    monkeypatch.setattr("frontends.radius.server.IN_FLIGHT_MAX", 1)
+    monkeypatch.setattr("frontends.sign_in.admission.PLACES", 1)
     cluster = FakeCluster(challenges={CALL: RINGS})
     options = client('password = "ignored"', 'phones = "hold"', "timeout_s = 120")
     async with serving(tmp_path, options, cluster) as running:

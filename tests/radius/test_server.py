@@ -6,13 +6,14 @@ import asyncio
 import json
 import secrets
 from contextlib import ExitStack
+from hashlib import sha256
 from ipaddress import ip_address
 from pathlib import Path
 
 from pyrad.packet import AuthPacket, StatusServer
 
 from frontends.addresses import Address
-from frontends.radius import server as server_module
+from frontends.radius.answered import Answered
 from frontends.radius.sockets import listen
 from tests.support.radius.asking import ACCEPT, REJECT, SECRET, STATE, Gateway, access_request, proven
 from tests.support.radius.in_process import UNAVAILABLE, FakeCluster, Running, client, serving
@@ -96,26 +97,25 @@ async def test_replayed_packets_do_not_lock_users_out(tmp_path: Path) -> None:
         assert len(running.cluster.asked) == 1
 
 
-async def test_remembered_answers_are_bounded(tmp_path: Path, monkeypatch) -> None:  # type: ignore[no-untyped-def]
-    monkeypatch.setattr(server_module, "ANSWERS_MAX", 3)
-    async with serving(tmp_path, client()) as running:
+async def test_a_replay_is_not_decided_again_after_its_answer_is_forgotten(tmp_path: Path, monkeypatch) -> None:  # type: ignore[no-untyped-def]
+    monkeypatch.setattr("frontends.radius.answered.ANSWERS_MAX", 3)
+    async with serving(tmp_path, client('on_unavailable = "reject"')) as running:
+        packets = [access_request("alice", "wrong") for _ in range(5)]
         with Gateway() as gateway:
-            for _ in range(5):
-                await gateway.sign_in(running.port, "alice", "wrong")
-        assert len(running.server._answered) == 3
+            for packet in (*packets, packets[0]):
+                assert (await gateway.ask(packet, running.port)).code == REJECT
+        assert running.server.load().used_ratios["answers"] == 1
+        assert len(running.cluster.asked) == 5
 
 
-async def test_requests_beyond_the_limit_are_discarded(tmp_path: Path, monkeypatch) -> None:  # type: ignore[no-untyped-def]
-    monkeypatch.setattr(server_module, "IN_FLIGHT_MAX", 2)
-    cluster = FakeCluster(hangs=True)
-    async with serving(tmp_path, client("timeout_s = 0.2", 'on_unavailable = "reject"'), cluster) as running:
-        with Gateway() as gateway:
-            for _ in range(5):
-                await gateway.send(access_request("alice", "x").RequestPacket(), running.port)
-            await gateway.receive()
-            await gateway.receive()
-        assert len(cluster.asked) == 2
-        assert lines(running, "discarded")
+def test_answers_are_kept_for_minutes_and_marks_for_an_hour() -> None:
+    answered, (first, second) = Answered(), (sha256(each).digest() for each in (b"1", b"2"))
+    answered.keep(first, b"answer", 0.0)
+    assert [answered.answer_to(first, at_s) for at_s in (119, 121)] == [b"answer", None]
+    assert [answered.has_seen(first, at_s) for at_s in (3599, 3661)] == [True, False]
+    assert not answered.has_seen(second, 0.0)
+    assert answered.used_ratios(121)["answers"] == 0 < answered.used_ratios(121)["replays"]
+    assert answered.used_ratios(3661)["replays"] == 0
 
 
 async def test_unknown_clients_and_wrong_secrets_are_logged_once(tmp_path: Path) -> None:

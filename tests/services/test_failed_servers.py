@@ -7,7 +7,7 @@ from cluster.services.clients import failed_servers
 from cluster.services.clients.failed_servers import StatusWithReports
 from tests.support.services.direct_node import DirectNode
 from tests.support.services.running_server import RunningServer
-from watchword.v1.cluster_pb2 import FailedServer, GetStatusRequest, ReportFailedServersRequest
+from watchword.v1.cluster_pb2 import FailedServer, FrontEndLoad, GetStatusRequest, ReportFailedServersRequest
 from watchword.v1.cluster_pb2_grpc import ClusterStub
 
 
@@ -61,3 +61,25 @@ def test_a_node_keeps_a_limited_number_of_failures(node: DirectNode) -> None:
     for number in range(300):
         status.report(f"client-{number}", report("one", "dc-1"))
     assert len(status.cluster_status().failed_servers) == failed_servers.SERVERS_MAX
+
+
+async def test_loads_are_merged_for_each_client_checked_and_limited(server: RunningServer, node: DirectNode) -> None:
+    frontend, operator = ClusterStub(server.channel("frontend")), ClusterStub(server.channel("operator"))
+
+    async def tell(reporter: str, ratio: float, *overloaded: str) -> None:
+        load = FrontEndLoad(overloaded=overloaded, used_ratios={"places": ratio}, client="forged", since_ms=1)
+        await frontend.ReportFailedServers(ReportFailedServersRequest(reporter=reporter, load=load))
+
+    merged = FrontEndLoad(overloaded=["vpn"], used_ratios={"places": 0.5}, client="frontend", since_ms=node.now_ms)
+    await tell("one", 0.25, "vpn")
+    node.now_ms += 60_000
+    await tell("one", 0.25, "vpn")
+    for number in range(failed_servers.LOADS_OF_A_CLIENT_MAX - 1):
+        await tell(str(number), 0.5)
+    await tell("too-many", 1, "wiki")
+    assert [*(await operator.GetStatus(GetStatusRequest())).loads] == [merged]
+    for wrong in ((float("nan"),), (2,), (0, "line\nbreak"), (0, *"a" * 33)):
+        with pytest.raises(grpc.aio.AioRpcError, match="INVALID_ARGUMENT"):
+            await tell("one", *wrong)
+    node.now_ms += failed_servers.KEPT_MS
+    assert not (await operator.GetStatus(GetStatusRequest())).loads

@@ -16,7 +16,12 @@ from tools.generate_reference.log_meanings import LEVELS, MEANINGS
 
 ROOT: Final = Path(__file__).resolve().parents[2]
 _GATEWAYS: Final = "frontends/sign_in/gateways.py"
-_OF_FRONT_ENDS: Final = ("frontends/password", "frontends/sign_in/refusals.py", "cluster/node/signals.py")
+_OF_FRONT_ENDS: Final = (
+    "frontends/password",
+    "frontends/sign_in/admission.py",
+    "frontends/sign_in/refusals.py",
+    "cluster/node/signals.py",
+)
 _SIGN_IN: Final = {f"frontends/sign_in/{each.name}" for each in (ROOT / "frontends/sign_in").glob("*.py")}
 # The folders with the source of each program.
 PACKAGES: Final = {

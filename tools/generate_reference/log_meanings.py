@@ -167,6 +167,7 @@ OF_PASSWORD_CHECKS: Final = {
     "directory_server_failed": "A server of `[ldap]` failed or is slow, and is now asked last. `problem` says why.",
     "directory_server_recovered": "A server of `[ldap]` that had failed has answered.",
     "refusals_not_recorded": "`count` refused sign-ins are missing from the users' histories and the audit trail.",
+    "turned_away": "The server is overloaded, and has not started `count` sign-ins since the last such line.",
 }
 OF_LDAP_PROXIES: Final = {
     "ldap_bind": "A bind was accepted or refused. docs/ldap-reference.md explains `because`.",

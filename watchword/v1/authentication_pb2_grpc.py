@@ -111,6 +111,11 @@ class AuthenticationStub:
                 request_serializer=watchword_dot_v1_dot_first__factor__pb2.RecordRefusalsRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_first__factor__pb2.RecordRefusalsResponse.FromString,
                 _registered_method=True)
+        self.FindKnownNames = channel.unary_unary(
+                '/watchword.v1.Authentication/FindKnownNames',
+                request_serializer=watchword_dot_v1_dot_first__factor__pb2.FindKnownNamesRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_first__factor__pb2.FindKnownNamesResponse.FromString,
+                _registered_method=True)
         self.IdentifyByPasskey = channel.unary_unary(
                 '/watchword.v1.Authentication/IdentifyByPasskey',
                 request_serializer=watchword_dot_v1_dot_authentication__pb2.IdentifyByPasskeyRequest.SerializeToString,
@@ -254,6 +259,14 @@ class AuthenticationServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def FindKnownNames(self, request, context):
+        """Says which of some typed names have signed in before, so that an overloaded front end can prefer them. It reads the
+        answering node's copy, works without a quorum, and stores nothing.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def IdentifyByPasskey(self, request, context):
         """Verifies a passkey without a user name, and says whose it is and what it is worth.
         """
@@ -370,6 +383,11 @@ def add_AuthenticationServicer_to_server(servicer, server):
                     servicer.RecordRefusals,
                     request_deserializer=watchword_dot_v1_dot_first__factor__pb2.RecordRefusalsRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_first__factor__pb2.RecordRefusalsResponse.SerializeToString,
+            ),
+            'FindKnownNames': grpc.unary_unary_rpc_method_handler(
+                    servicer.FindKnownNames,
+                    request_deserializer=watchword_dot_v1_dot_first__factor__pb2.FindKnownNamesRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_first__factor__pb2.FindKnownNamesResponse.SerializeToString,
             ),
             'IdentifyByPasskey': grpc.unary_unary_rpc_method_handler(
                     servicer.IdentifyByPasskey,
@@ -797,6 +815,33 @@ class Authentication:
             '/watchword.v1.Authentication/RecordRefusals',
             watchword_dot_v1_dot_first__factor__pb2.RecordRefusalsRequest.SerializeToString,
             watchword_dot_v1_dot_first__factor__pb2.RecordRefusalsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def FindKnownNames(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Authentication/FindKnownNames',
+            watchword_dot_v1_dot_first__factor__pb2.FindKnownNamesRequest.SerializeToString,
+            watchword_dot_v1_dot_first__factor__pb2.FindKnownNamesResponse.FromString,
             options,
             channel_credentials,
             insecure,

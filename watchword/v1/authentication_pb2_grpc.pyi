@@ -87,6 +87,10 @@ class AuthenticationStub:
     """Gives a try back after a correct password."""
     RecordRefusals: _grpc.UnaryUnaryMultiCallable[_first_factor_pb2.RecordRefusalsRequest, _first_factor_pb2.RecordRefusalsResponse]
     """Records sign-ins that a front end has refused, for the users' histories and the audit trail. It locks no user."""
+    FindKnownNames: _grpc.UnaryUnaryMultiCallable[_first_factor_pb2.FindKnownNamesRequest, _first_factor_pb2.FindKnownNamesResponse]
+    """Says which of some typed names have signed in before, so that an overloaded front end can prefer them. It reads the
+    answering node's copy, works without a quorum, and stores nothing.
+    """
     IdentifyByPasskey: _grpc.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByPasskeyRequest, _first_factor_pb2.IdentifyByPasskeyResponse]
     """Verifies a passkey without a user name, and says whose it is and what it is worth."""
     IdentifyByCode: _grpc.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByCodeRequest, _authentication_pb2.IdentifyByCodeResponse]
@@ -162,6 +166,10 @@ class AuthenticationAsyncStub(AuthenticationStub):
     """Gives a try back after a correct password."""
     RecordRefusals: _aio.UnaryUnaryMultiCallable[_first_factor_pb2.RecordRefusalsRequest, _first_factor_pb2.RecordRefusalsResponse]  # type: ignore[assignment]
     """Records sign-ins that a front end has refused, for the users' histories and the audit trail. It locks no user."""
+    FindKnownNames: _aio.UnaryUnaryMultiCallable[_first_factor_pb2.FindKnownNamesRequest, _first_factor_pb2.FindKnownNamesResponse]  # type: ignore[assignment]
+    """Says which of some typed names have signed in before, so that an overloaded front end can prefer them. It reads the
+    answering node's copy, works without a quorum, and stores nothing.
+    """
     IdentifyByPasskey: _aio.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByPasskeyRequest, _first_factor_pb2.IdentifyByPasskeyResponse]  # type: ignore[assignment]
     """Verifies a passkey without a user name, and says whose it is and what it is worth."""
     IdentifyByCode: _aio.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByCodeRequest, _authentication_pb2.IdentifyByCodeResponse]  # type: ignore[assignment]
@@ -324,6 +332,16 @@ class AuthenticationServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_first_factor_pb2.RecordRefusalsResponse, _abc.Awaitable[_first_factor_pb2.RecordRefusalsResponse]]:
         """Records sign-ins that a front end has refused, for the users' histories and the audit trail. It locks no user."""
+
+    @_abc_1.abstractmethod
+    def FindKnownNames(
+        self,
+        request: _first_factor_pb2.FindKnownNamesRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_first_factor_pb2.FindKnownNamesResponse, _abc.Awaitable[_first_factor_pb2.FindKnownNamesResponse]]:
+        """Says which of some typed names have signed in before, so that an overloaded front end can prefer them. It reads the
+        answering node's copy, works without a quorum, and stores nothing.
+        """
 
     @_abc_1.abstractmethod
     def IdentifyByPasskey(

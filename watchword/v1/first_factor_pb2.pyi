@@ -215,6 +215,52 @@ class RecordRefusalsResponse(_message.Message):
 Global___RecordRefusalsResponse: _TypeAlias = RecordRefusalsResponse  # noqa: Y015
 
 @_typing.final
+class FindKnownNamesRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAMES_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def names(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """At most 256, each of at most 128 bytes."""
+
+    def __init__(
+        self,
+        *,
+        names: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["names", b"names"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___FindKnownNamesRequest: _TypeAlias = FindKnownNamesRequest  # noqa: Y015
+
+@_typing.final
+class FindKnownNamesResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    KNOWN_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def known(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bool]:
+        """For each name: whether it is the email address, or apart from the domain the name, of a user who has a recorded
+        attempt at the second factor.
+        """
+
+    def __init__(
+        self,
+        *,
+        known: _abc.Iterable[_builtins.bool] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["known", b"known"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___FindKnownNamesResponse: _TypeAlias = FindKnownNamesResponse  # noqa: Y015
+
+@_typing.final
 class IdentifyByPasskeyResponse(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

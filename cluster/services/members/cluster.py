@@ -54,6 +54,7 @@ def shown_to(roles: frozenset[Role], status: cluster_pb2.GetStatusResponse) -> c
         status.ClearField("unsafe_settings")
         status.ClearField("waiting_changes")
         status.ClearField("failed_servers")
+        status.ClearField("loads")
         for node in (status.node, *status.peers):
             # The digest covers the results of sign-ins: its changes could reveal why a sign-in failed.
             node.ClearField("digest")

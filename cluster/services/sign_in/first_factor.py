@@ -7,6 +7,7 @@ from grpc import aio
 from cluster.services import limits
 from cluster.services.core import fields
 from cluster.services.core.state_gateway import StateGateway
+from cluster.services.errors import invalid
 from cluster.services.sign_in import refusals
 from cluster.state.apply import State
 from cluster.state.core.results import ACCEPTANCES, Reason, Result
@@ -23,7 +24,10 @@ from cluster.state.sign_in.proofs import proof_of
 from cluster.state.sign_in.records import ATTEMPTS
 from cluster.state.users import standing
 from cluster.state.users.identities import permanent_id
+from cluster.state.users.records import USER_DETAILS, USERS, email_term
 from cluster.state.users.resolver import bound_account
+from watchword.first_factor_calls import NAME_BYTES_MAX, NAMES_MAX
+from watchword.names import bare_name
 from watchword.v1 import authentication_pb2_grpc
 from watchword.v1 import first_factor_pb2 as messages
 from watchword.v1.authentication_pb2 import IdentifyByCodeResponse, Proof
@@ -72,12 +76,25 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
         await self._gateway.change(command, request.request_id, context)
         return messages.RecordRefusalsResponse()
 
+    async def FindKnownNames(
+        self, request: messages.FindKnownNamesRequest, _context: Context
+    ) -> messages.FindKnownNamesResponse:
+        if len(request.names) > NAMES_MAX or any(len(each.encode()) > NAME_BYTES_MAX for each in request.names):
+            raise invalid("names", f"must have at most {NAMES_MAX} entries, each of at most {NAME_BYTES_MAX} bytes")
+        return messages.FindKnownNamesResponse(known=[_is_known(self._gateway.state, each) for each in request.names])
+
     async def RecheckFirstFactor(
         self, request: messages.RecheckFirstFactorRequest, context: Context
     ) -> messages.RecheckFirstFactorResponse:
         user_id, state = fields.user_id(request.user_id), await self._gateway.fresh(context)
         stands = deciding.stands(state, user_id, request.permanent_id, request.directory_id, by_pin=request.by_pin)
         return messages.RecheckFirstFactorResponse(stands=stands)
+
+
+def _is_known(state: State, typed: str) -> bool:
+    bare = bare_name(typed).encode()
+    users = (bare, *state.find(USERS, bare), *state.find(USER_DETAILS, email_term(typed)))
+    return any(state.packed(ATTEMPTS, each) is not None for each in users)
 
 
 def identified(state: State, result: Result, token_id: str) -> messages.IdentifyByPasskeyResponse:

@@ -1,0 +1,315 @@
+"""Decides which sign-ins start while there are more than a program can finish.
+
+A new sign-in needs one of a few *places*. Of those that wait, known names go first, and among equals the newest,
+because its caller is surely still there. One that has waited too long is turned away before it has cost anything.
+
+A sign-in *steps aside* while it only waits for somebody else, such as a phone. Later steps of a sign-in start there, so
+they don't wait for new ones. An application gets a place, or room at the side, only while it has less than is free.
+So it can't take more than half.
+
+Admission decides only the order, and grants nothing. frontends/DESIGN.md says which proof each rank rests on.
+"""
+
+import asyncio
+from collections import Counter, OrderedDict, defaultdict
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
+from contextlib import asynccontextmanager, contextmanager
+from dataclasses import dataclass, field
+from enum import IntEnum
+from itertools import compress
+from math import inf
+from typing import Any, Final, NamedTuple, NoReturn
+
+from structlog.typing import FilteringBoundLogger
+
+from frontends.password.options import LdapOptions
+from watchword import errors
+from watchword.client import Client
+from watchword.first_factor_calls import NAME_BYTES_MAX, NAMES_MAX
+from watchword.names import bare_name
+from watchword.v1.cluster_pb2 import FrontEndLoad
+
+PLACES: Final = 64  # of one application: enough to fill the cluster's batches, and done in well under a second
+ASIDE_MAX: Final = 4_096
+WAITING_MAX: Final = 4_096
+KNOWN_MAX: Final = 1_000_000
+WAIT_S: Final = 4.0  # for a caller that may give up after five seconds
+PAGE_WAIT_S: Final = 10.0  # for a user in a browser
+# Overload is reported once sign-ins have been turned away for LASTING_S without a pause of PAUSE_S.
+LASTING_S, PAUSE_S, REPORTED_S = 30.0, 10.0, 60.0
+ASK_PAUSE_S, ASK_AGAIN_S = 0.05, 1.0
+
+
+class TurnedAway(errors.Overloaded):
+    """No work was begun for a request. Front ends render this as they do an overloaded cluster."""
+
+    reason = "TURNED_AWAY"
+
+
+class Arrival(NamedTuple):
+    """A request for admission.
+
+    - `application`: its key, which never comes from the request.
+    - `name`: as it was typed.
+    - `until`: the time on the event loop's clock after which an answer would come too late.
+    - `has_begun`: the request has a state that an earlier step has sealed.
+    - `has_left`: whether the caller has closed its connection, if it has one.
+    """
+
+    application: str
+    name: str
+    until: float
+    has_begun: bool = False
+    has_left: Callable[[], Awaitable[bool]] | None = None
+
+
+class _Rank(IntEnum):
+    BEGUN = 0
+    KNOWN = 1
+    OTHER = 2
+
+
+class _Shares:
+    """Counts how much of a limit each application uses."""
+
+    def __init__(self, most: int) -> None:
+        self._most = most
+        self._total = 0
+        self.used = Counter[str]()
+
+    def has_room(self, application: str) -> bool:
+        return self.used[application] < max(1, self._most - self._total)
+
+    def add(self, application: str, count: int) -> None:
+        self.used[application] += count
+        self._total += count
+
+    @property
+    def ratio(self) -> float:
+        """1 means that an application has no room."""
+        return min(1.0, (self._total + max(self.used.values(), default=0)) / self._most)
+
+
+@dataclass(eq=False, slots=True, repr=False)
+class _Entry:
+    """A request that waits for its `turn`, or is counted `among` the places or at the side."""
+
+    application: str
+    typed: str
+    name: str  # without the domain
+    rank: _Rank
+    among: _Shares | None = None
+    turn: asyncio.Future[None] | None = None
+
+
+@dataclass(slots=True)
+class _Queue:
+    """The requests of one application that wait, by rank and oldest first."""
+
+    ranks: tuple[OrderedDict[_Entry, None], ...] = field(default_factory=lambda: tuple(OrderedDict() for _ in _Rank))
+
+    def __len__(self) -> int:
+        return sum(map(len, self.ranks))
+
+    @property
+    def first(self) -> _Entry:
+        return next(reversed(next(filter(None, self.ranks))))
+
+    @property
+    def last(self) -> _Entry:
+        return next(iter(next(filter(None, reversed(self.ranks)))))
+
+
+@dataclass(slots=True)
+class _Overload:
+    """When an application's requests were turned away, on the event loop's clock."""
+
+    since: float = -inf
+    latest: float = -inf
+    reported_until: float = -inf
+    logged: float = -inf
+    unlogged: int = 0
+
+
+class Admission:
+    """The admission of one program, in which each request has its own task.
+
+    There are enough places to keep the connections to the directories of `tables` busy.
+    """
+
+    def __init__(self, log: FilteringBoundLogger | None = None, tables: Iterable[LdapOptions] = ()) -> None:
+        self._log = log
+        self._places = _Shares(2 * max([PLACES, *(each.binds_max * 5 // 4 for each in tables)]))
+        self._aside = _Shares(ASIDE_MAX)
+        self._queues: dict[str, _Queue] = {}  # none is empty
+        self._waiting = 0
+        self._entries: dict[asyncio.Task[Any] | None, _Entry] = {}
+        self._unasked: dict[_Entry, None] = {}  # they wait
+        self._has_unasked = asyncio.Event()
+        self._known: set[str] = set()
+        self._preferred: set[str] = set()  # a known name goes first with only one request at a time
+        self._overloads = defaultdict[str, _Overload](_Overload)
+
+    @asynccontextmanager
+    async def enter(self, arrival: Arrival) -> AsyncIterator[None]:
+        """Run the block when it is this request's turn, or at once if it is admitted already. Raises TurnedAway."""
+        if (task := asyncio.current_task()) in self._entries:
+            yield
+            return
+        rank = _Rank.BEGUN if arrival.has_begun else _Rank.OTHER
+        entry = self._entries[task] = _Entry(arrival.application, arrival.name, bare_name(arrival.name), rank)
+        try:
+            await self._admit(entry, arrival)
+            yield
+        finally:
+            del self._entries[task]
+            if entry.rank is _Rank.KNOWN:
+                self._preferred.remove(entry.name)
+            self._end_wait(entry)
+            self._move(entry, None)
+            self._fill_places()
+
+    def step_aside(self) -> None:
+        """Give up this request's place for good, if it has one and there is room at the side."""
+        self._step_aside(self._entries.get(asyncio.current_task()))
+
+    @contextmanager
+    def stepping_aside(self, after_s: float) -> Iterator[None]:
+        """Step aside if the block takes longer than this."""
+        entry = self._entries.get(asyncio.current_task())
+        timer = asyncio.get_running_loop().call_later(after_s, self._step_aside, entry)
+        try:
+            yield
+        finally:
+            timer.cancel()
+
+    def note_accepted(self, *names: str) -> None:
+        """Let these names go first from now on. Call it only for names that have signed in."""
+        if len(self._known) < KNOWN_MAX:
+            self._known.update(filter(None, map(bare_name, names)))
+
+    @asynccontextmanager
+    async def asking(self, cluster: Client) -> AsyncIterator[None]:
+        """While the block runs, ask the cluster about the waiting names that have not signed in at this program."""
+        task = asyncio.create_task(self._keep_asking(cluster))
+        try:
+            yield
+        finally:
+            task.cancel()
+            await asyncio.wait([task])
+
+    def load(self) -> FrontEndLoad:
+        """The report for `watchword status` and the metrics."""
+        now = asyncio.get_running_loop().time()
+        return FrontEndLoad(
+            overloaded=sorted(name for name, each in self._overloads.items() if now < each.reported_until),
+            used_ratios={
+                "places": self._places.ratio,
+                "aside": self._aside.ratio,
+                "waiting": self._waiting / WAITING_MAX,
+            },
+        )
+
+    async def _keep_asking(self, cluster: Client) -> NoReturn:
+        while True:
+            await self._has_unasked.wait()
+            asked = [self._unasked.popitem()[0] for _ in range(min(NAMES_MAX, len(self._unasked)))]
+            if not self._unasked:
+                self._has_unasked.clear()
+            try:
+                answers = await cluster.find_known_names([each.typed for each in asked]) if asked else []
+            except errors.WatchwordError:  # also from a node of an earlier release
+                await asyncio.sleep(ASK_AGAIN_S)
+                continue
+            for entry in compress(asked, answers):
+                self.note_accepted(entry.name)
+                self._promote(entry)
+            await asyncio.sleep(ASK_PAUSE_S)
+
+    def _promote(self, entry: _Entry) -> None:
+        """Let a known name go first, unless it does so with another request, or its request has stopped waiting."""
+        if entry.turn is not None and entry.name not in self._preferred:
+            ranks = self._queues[entry.application].ranks
+            ranks[_Rank.KNOWN][entry] = ranks[entry.rank].pop(entry)
+            entry.rank = _Rank.KNOWN
+            self._preferred.add(entry.name)
+
+    async def _admit(self, entry: _Entry, arrival: Arrival) -> None:
+        now = asyncio.get_running_loop().time
+        if entry.rank is _Rank.BEGUN and self._aside.has_room(entry.application):
+            self._move(entry, self._aside)
+        elif self._places.has_room(entry.application):  # then none of this application waits
+            self._move(entry, self._places)
+        else:
+            await self._wait(entry, arrival.until)
+        if entry.among is None or now() >= arrival.until:
+            self._note_overload(entry.application, now())
+            raise TurnedAway("there are more sign-ins than this server can finish")
+        if arrival.has_left is not None and await arrival.has_left():
+            raise TurnedAway("the caller has left")
+
+    async def _wait(self, entry: _Entry, until: float) -> None:
+        loop = asyncio.get_running_loop()
+        turn = entry.turn = loop.create_future()
+        self._queues.setdefault(entry.application, _Queue()).ranks[entry.rank][entry] = None
+        self._waiting += 1
+        if entry.rank is _Rank.OTHER and entry.name in self._known:
+            self._promote(entry)
+        elif (
+            entry.rank is _Rank.OTHER and entry.typed.isprintable() and 0 < len(entry.typed.encode()) <= NAME_BYTES_MAX
+        ):
+            self._unasked[entry] = None
+            self._has_unasked.set()
+        if self._waiting > WAITING_MAX:
+            self._end_wait(max(self._queues.values(), key=len).last)
+        timer = loop.call_at(until, self._end_wait, entry)
+        try:
+            await turn
+        finally:
+            timer.cancel()
+
+    def _end_wait(self, entry: _Entry) -> None:
+        turn, entry.turn = entry.turn, None
+        if turn is None:
+            return
+        queue = self._queues[entry.application]
+        del queue.ranks[entry.rank][entry]
+        self._unasked.pop(entry, None)
+        self._waiting -= 1
+        if not queue:
+            del self._queues[entry.application]
+        if not turn.done():  # its task may have been canceled
+            turn.set_result(None)
+
+    def _fill_places(self) -> None:
+        while ready := [queue.first for name, queue in self._queues.items() if self._places.has_room(name)]:
+            entry = min(ready, key=lambda each: (self._places.used[each.application], each.rank))
+            self._move(entry, self._places)
+            self._end_wait(entry)
+
+    def _step_aside(self, entry: _Entry | None) -> None:
+        if entry is not None and entry.among is self._places and self._aside.has_room(entry.application):
+            self._move(entry, self._aside)
+            self._fill_places()
+
+    def _move(self, entry: _Entry, to: _Shares | None) -> None:
+        if entry.among is not None:
+            entry.among.add(entry.application, -1)
+        if to is not None:
+            to.add(entry.application, 1)
+        entry.among = to
+
+    def _note_overload(self, application: str, now: float) -> None:
+        own = self._overloads[application]
+        own.since, own.latest = now if now - own.latest > PAUSE_S else own.since, now
+        if now - own.since >= LASTING_S:
+            own.reported_until = now + REPORTED_S
+        own.unlogged += 1
+        if self._log is not None and now - own.logged >= PAUSE_S:
+            self._log.warning("turned_away", application=application, count=own.unlogged)
+            own.logged, own.unlogged = now, 0
+
+
+def within(seconds: float) -> float:
+    """`Arrival.until` for a request that has just been read from its connection."""
+    return asyncio.get_running_loop().time() + seconds
