@@ -368,6 +368,7 @@ class Node:
             chain_pem=lambda: self._files.certificate.tls.chain_pem,
             offsite=self._site.offsite_copy,
             problems=lambda: at_once(self._site.problems()).problems,
+            loads=self._status.loads,
         )
 
     def _hosting(self) -> Hosting:

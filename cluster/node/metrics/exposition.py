@@ -33,7 +33,7 @@ from cluster.state.table_limits import table_limits
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.records import USERS, Method
 from watchword.problems import severity_of
-from watchword.v1.cluster_pb2 import GetStatusResponse
+from watchword.v1.cluster_pb2 import FrontEndLoad, GetStatusResponse
 from watchword.v1.problems_pb2 import SiteProblem
 from watchword.v1.site_pb2 import OffsiteCopy
 
@@ -53,6 +53,7 @@ class Sources:
     chain_pem: Callable[[], bytes]
     offsite: Callable[[], OffsiteCopy | None] = lambda: None
     problems: Callable[[], Iterable[SiteProblem]] = tuple
+    loads: Callable[[], Iterable[FrontEndLoad]] = tuple
 
 
 def gauge(name: str, value: float, about: str) -> Metric:
@@ -304,6 +305,8 @@ def _queues(sources: Sources) -> Iterator[Metric]:
     yield gauge("groups_in_flight", proposer.groups_in_flight, "Groups handed to the leader and not applied here yet.")
     in_flight = [((service,), float(sources.gate.in_flight(service))) for service in sorted(CALLS_IN_FLIGHT_MAX)]
     yield gauges("calls_in_flight", "Calls that are not answered yet.", ("service",), in_flight)
+    used = [((each.client, table), ratio) for each in sources.loads() for table, ratio in each.used_ratios.items()]
+    yield gauges("front_end_table_used_ratio", "How full a front end's table has been.", ("client", "table"), used)
 
 
 def _files(consensus: Consensus, status: GetStatusResponse) -> Iterator[Metric]:
