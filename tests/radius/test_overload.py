@@ -4,6 +4,7 @@ import asyncio
 import socket
 import time
 from ipaddress import ip_address
+from math import inf
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
@@ -14,17 +15,19 @@ from frontends.errors import NoDecision
 from frontends.password.results import RightPassword
 from frontends.radius import packets
 from frontends.radius.eap import GTC, IDENTITY
-from frontends.radius.first_factor import Authenticated
+from frontends.radius.first_factor import Authenticated, UpstreamChallenge
 from frontends.radius.running import sign_in_of
 from frontends.radius.sockets import Sender, listen
 from frontends.radius.upstream import Upstream
 from frontends.sign_in import admission, gateways
+from frontends.sign_in.admission import Arrival
 from frontends.sign_in.gateways import Outage
 from tests.radius.eap import eap_request
-from tests.radius.upstreams import KEY, upstream
+from tests.radius.upstreams import KEY, SlowUpstream, upstream
 from tests.support.radius.asking import ACCEPT, CHALLENGE, REJECT, STATE, Gateway, access_request, proven
 from tests.support.radius.in_process import UNAVAILABLE, FakeCluster, access_requests, client, configured, serving
 from tests.support.sign_in.crowding import occupied
+from watchword.access import Requirement
 
 CODE, FAILED_OPEN = "755224", "overload let a user in"
 
@@ -124,3 +127,26 @@ async def test_a_server_without_the_cluster_sends_no_prompt_after_a_directory_pa
     request = packets.read(access_request("alice", "password").RequestPacket(), KEY)
     with pytest.raises(NoDecision):
         await sign_in.answer(request, configuration.clients[0], "id")
+
+
+async def test_in_an_outage_sign_ins_that_may_fail_open_hold_no_place(tmp_path):
+    options = client('password = "radius"', 'on_unavailable = "accept"', 'code_in_password = "end"') + upstream(1)
+    configuration, cluster = configured(tmp_path, options), FakeCluster(fails=UNAVAILABLE)
+    sign_in = access_requests(cluster, KEY, configuration.options, {"radius": SlowUpstream(Authenticated())})
+    request, places = packets.read(access_request("alice", f"password{CODE}").RequestPacket(), KEY), []
+    for request_id in ("confirms the outage", "expects it"):
+        async with sign_in.admission.enter(Arrival("vpn", "alice", inf)):
+            assert (await sign_in.answer(request, configuration.clients[0], request_id)).because == "unavailable"
+            places.append(sign_in.admission.load().used_ratios["places"])
+    assert places == [1, 0]
+
+
+async def test_the_state_of_a_forwarded_exchange_has_begun(tmp_path, monkeypatch):
+    monkeypatch.setattr(Upstream, "check", AsyncMock(return_value=UpstreamChallenge("previous", ())))
+    configuration = configured(tmp_path, client() + upstream(1).replace("[upstream]", "[forward]"))
+    cluster, vpn = FakeCluster(), configuration.clients[0]
+    cluster.assess = AsyncMock(return_value=Requirement(kind="FORWARD"))
+    handler = sign_in_of(configuration, cluster)
+    asked = await handler.answer(packets.read(access_request("alice", "x").RequestPacket(), KEY), vpn, "id")
+    following = (access_request(name, "x", state=asked.state).RequestPacket() for name in ("alice", "bob"))
+    assert [handler.has_begun(packets.read(each, KEY), vpn) for each in following] == [True, False]
