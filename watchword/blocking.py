@@ -139,6 +139,7 @@ class BlockingClient:
     list_leases = _blocking(Client.list_leases)
     get_status = _blocking(Client.get_status)
     get_statuses = _blocking(Client.get_statuses)
+    has_quorum = _blocking(Client.has_quorum)
     report_failed_servers = _blocking(Client.report_failed_servers)
     begin = _blocking(Client.begin)
     get_enrollment = _blocking(Client.get_enrollment)

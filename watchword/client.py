@@ -329,6 +329,18 @@ class Client(
             for endpoint, (answer, metadata) in zip(self._endpoints, answers, strict=True)
         }
 
+    async def has_quorum(self) -> bool:
+        """Whether a node reports a quorum. The first such report counts, so a silent node delays nothing."""
+        asked = [asyncio.create_task(self._status_at(index)) for index in range(len(self._endpoints))]
+        try:
+            for answer in asyncio.as_completed(asked):
+                if (status := await answer) is not None and status.quorum:
+                    return True
+            return False
+        finally:
+            for each in asked:
+                each.cancel()
+
     async def report_failed_servers(
         self, reporter: str, servers: Iterable[cluster.FailedServer], load: cluster.FrontEndLoad | None = None
     ) -> None:

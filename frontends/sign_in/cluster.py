@@ -98,8 +98,7 @@ class WatchwordCluster:
 
     async def serves(self) -> bool:
         """Whether at least one node reports that the cluster has a quorum."""
-        statuses = await self._client.get_statuses()
-        return any(not isinstance(status, WatchwordError) and status.quorum for status in statuses.values())
+        return await self._client.has_quorum()
 
     async def is_down(self, timeout_s: float) -> bool:
         """Whether every node is unreachable for `timeout_s`, or reports that it has no quorum."""

@@ -168,12 +168,8 @@ class Health:
         now = asyncio.get_running_loop().time()
         if self._asking is None or (self._asking.done() and now >= self._until):
             self._until = now + HEALTH_KEPT_S
-            self._asking = asyncio.create_task(self._ask())
+            self._asking = asyncio.create_task(self._client.has_quorum())
         return await asyncio.shield(self._asking)
-
-    async def _ask(self) -> bool:
-        statuses = await self._client.get_statuses()
-        return any(not isinstance(status, WatchwordError) and status.quorum for status in statuses.values())
 
 
 def listen_for_proxy(path: Path) -> socket.socket:

@@ -86,6 +86,18 @@ async def test_the_next_node_gets_the_same_request_with_the_same_id(
     assert first.asked("Verify") == second.asked("Verify")
 
 
+async def test_a_quorum_is_known_without_waiting_for_a_frozen_node(fake_cluster: FakeCluster) -> None:
+    frozen, cut_off, serving = fake_cluster.start(3)
+    frozen.answers["GetStatus"] = [HANG]
+    cut_off.answers["GetStatus"] = [cluster.GetStatusResponse()]
+    serving.answers["GetStatus"] = [cluster.GetStatusResponse(quorum=True)]
+    async with client_of(fake_cluster.profile(), policy=FailoverPolicy(attempt_s_max=3600)) as client:
+        assert await client.has_quorum()
+    serving.answers["GetStatus"] = [cluster.GetStatusResponse()]
+    async with client_of(fake_cluster.profile(), policy=SHORT) as client:
+        assert not await client.has_quorum()
+
+
 async def test_a_stopped_node_is_skipped(fake_cluster: FakeCluster) -> None:
     gone, alive = fake_cluster.start(2)
     gone.stop()
