@@ -8,7 +8,7 @@ import asyncio
 import socket
 import time
 from collections.abc import Callable, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from ipaddress import ip_address
 from pathlib import Path
@@ -21,6 +21,7 @@ from agent.authority import AuthorityFollower
 from agent.backups import NodeBackups
 from agent.checks import Checks
 from agent.directory import Kept, load_kept, save_kept
+from agent.floating import Floating
 from agent.leases import holding
 from agent.offsite.watch import OffsiteWatch
 from agent.plans import Plan, fallback, plans_of
@@ -30,6 +31,7 @@ from cluster.state.site.records import TURN
 from frontends.site import offsite
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import SiteError
+from frontends.site.services import HAPROXY
 from watchword.client import Client
 from watchword.errors import WatchwordError
 from watchword.profile import Profile
@@ -64,6 +66,7 @@ class Agent:
         self._offsite = OffsiteWatch(options, self._backups, lambda: self._running.get(offsite.SERVICE))
         self._checks = Checks(lambda: [*self._running.values()], self._backups)
         self._renewal = Renewal(lambda: self._client, launcher, options, log, self._checks.occasion)
+        self._floating = Floating(launcher, options, lambda: self._good, log)
         self._authority = AuthorityFollower(profile, log)
         self._progress: SiteProgress | None = None  # as the nodes last told it
         self._dealt_with: SiteProgress | None = None
@@ -77,7 +80,7 @@ class Agent:
     async def run(self, on_started: Callable[[], object]) -> None:
         """Run until cancelled, and then stop all programs. `on_started` is called when the last good revision runs."""
         following, renewing = asyncio.create_task(self._follow()), asyncio.create_task(self._renewal.run())
-        reporting = asyncio.create_task(self._report_problems())
+        reporting, floating = asyncio.create_task(self._report_problems()), asyncio.create_task(self._floating.run())
         try:
             with suppress(SiteError):  # such as an option that this release doesn't have; the cluster's file decides
                 await self._switch(await self._plans(self._good, None))
@@ -96,7 +99,8 @@ class Agent:
             following.cancel()
             reporting.cancel()
             renewing.cancel()
-            await asyncio.wait({renewing})
+            floating.cancel()
+            await asyncio.wait({renewing, floating})  # so the floating address leaves before the pages stop
             await asyncio.gather(*(each.stop() for each in self._running.values()))
             await self._client.close()
 
@@ -105,7 +109,7 @@ class Agent:
         while True:
             try:
                 async with self._following:
-                    self._progress = self._checks.noted(await self._client.follow_site(self._offsite.copy()))
+                    self._progress = await self._ask_for_progress()
             except WatchwordError as error:
                 self._progress = None
                 self._note_trouble(error)
@@ -113,11 +117,14 @@ class Agent:
                     await self._forget()
             await asyncio.sleep(FOLLOW_S)
 
+    async def _ask_for_progress(self) -> SiteProgress:
+        return self._checks.noted(await self._client.follow_site(self._offsite.copy(), self._floating.held()))
+
     async def _report_problems(self) -> None:
         reports = problems.ProblemReports(self._directory)
         while True:
             async with self._following:
-                await reports.send(self._client)
+                await reports.send(self._client, self._floating.problems())
             await asyncio.sleep(problems.REPORT_S)
 
     async def _forget(self) -> None:
@@ -170,7 +177,7 @@ class Agent:
             return
         async with holding(lambda: self._client, TURN, TURN_WAIT_S):
             # It may have failed elsewhere meanwhile.
-            if self._checks.noted(await self._client.follow_site()) != delivery.progress:
+            if await self._ask_for_progress() != delivery.progress:
                 delivery = await self._client.deliver_site()
             listening = {each for each in self._running.values() if each.plan.listen or each.plan.command == "web"}
             await self._run(delivery)
@@ -233,7 +240,9 @@ class Agent:
             checks = await asyncio.gather(*(each.check() for each in replacing))
             causes = dict(zip(replacing, checks, strict=True))
             if not any(checks):
-                causes = dict(zip(new, await asyncio.gather(*map(self._replace, new)), strict=True))
+                stops_pages = any(each.plan.command in {"web", HAPROXY} for each in replacing)
+                async with self._floating.handed_over() if stops_pages else nullcontext():
+                    causes = dict(zip(new, await asyncio.gather(*map(self._replace, new)), strict=True))
         except OSError as error:
             return short(f"the programs' files can't be written ({error.strerror})")
         finally:

@@ -16,6 +16,7 @@ from typing import Final
 from agent.plans import Plan
 from agent.processes import OUTPUT_BYTES_MAX, START_S, TOO_SLOW, cause_in
 from agent.program_files import CAUSE, OPTIONS_FILE, SOCKETS, write_files
+from datastore.private_files import replace_file
 
 STOP_S: Final = 20.0
 _ROOT: Final = str(Path(__file__).parents[1])
@@ -29,6 +30,7 @@ class Children:
     runtime: Path
     state: Path
     module: str
+    has_units = False
 
     def launch_of(self, plan: Plan) -> "Child":
         return Child(plan, self.runtime, self.module)
@@ -101,6 +103,9 @@ class Child:
             with suppress(ProcessLookupError):
                 process.kill()
         return lines, cause_in(lines, self.directory, code) if code else ""
+
+    def publish(self, name: str, contents: bytes) -> None:
+        replace_file(self.directory / SOCKETS / self._plan.name / name, contents)
 
     async def close(self) -> None:
         shutil.rmtree(self.directory, ignore_errors=True)

@@ -2,7 +2,7 @@
 
 import asyncio
 import os
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
@@ -22,8 +22,8 @@ class ProblemReports:
         self._directory = directory
         self._of_node: list[SiteProblem] = []
 
-    async def send(self, client: Client) -> None:
-        found = [*self._of_node, *await asyncio.to_thread(lambda: list(of_machine(self._directory)))]
+    async def send(self, client: Client, of_agent: Iterable[SiteProblem] = ()) -> None:
+        found = [*self._of_node, *of_agent, *await asyncio.to_thread(lambda: list(of_machine(self._directory)))]
         for each in found:
             each.text = one_line(each.text).encode()[:PROBLEM_BYTES_MAX].decode(errors="ignore")
         self._of_node = await client.report_problems(found[:MACHINE_PROBLEMS_MAX])

@@ -32,6 +32,9 @@ class Launch(Protocol):
     async def status(self) -> str:
         """What the running program has last said about itself: STATUS in sd_notify(3)."""
 
+    def publish(self, name: str, contents: bytes) -> None:
+        """Replace a file in the program's own folder below SOCKETS, also while it runs. It must hold no secret."""
+
     async def close(self) -> None:
         """End what is left of the program, and remove its files."""
 
@@ -40,6 +43,10 @@ class Launcher(Protocol):
     @property
     def state(self) -> PurePath:
         """Where the syslog connector keeps its position."""
+
+    @property
+    def has_units(self) -> bool:
+        """Whether systemd runs the programs. Only then does the agent change the machine, such as its addresses."""
 
     def launch_of(self, plan: Plan) -> Launch:
         """Raises OSError."""
@@ -97,6 +104,14 @@ class Supervised:
             return "" if self.problem else await self._launch.status()
         except OSError:
             return ""
+
+    def publish(self, name: str, contents: bytes) -> bool:
+        """Returns whether the file was written."""
+        try:
+            self._launch.publish(name, contents)
+        except OSError:
+            return False
+        return True
 
     async def start(self) -> str:
         """Returns when the program listens, or else with the cause. It is restarted until `stop` in either case."""

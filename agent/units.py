@@ -21,6 +21,7 @@ from agent.processes import OUTPUT_BYTES_MAX, TOO_SLOW, cause_in, short
 from agent.program_files import SOCKETS, Order
 from datastore.private_files import replace_file
 from frontends.site import offsite
+from frontends.site.keepalived import KEEPALIVED
 from frontends.site.services import HAPROXY
 from watchword.linux import pidfd_open
 
@@ -39,10 +40,8 @@ def instance_of(name: str) -> str:
 
 def unit_of(plan: Plan) -> str:
     """Only a program that needs a port below 1024 may open one."""
-    if plan.command == HAPROXY:
-        return "watchword-haproxy.service"
-    if plan.command == offsite.SERVICE:
-        return "watchword-offsite.service"
+    if plan.command in {HAPROXY, KEEPALIVED, offsite.SERVICE}:
+        return f"watchword-{plan.command}.service"
     ports = [each.rpartition(":")[2] for each in plan.listen]
     is_low = any(each.isdecimal() and int(each[:6]) < LOW_PORTS for each in ports)
     return f"watchword-{'lowport' if is_low else 'service'}@{instance_of(plan.name)}.service"
@@ -52,6 +51,7 @@ class Units:
     """A `Launcher`."""
 
     state = Path("/var/lib/watchword-services/syslog")
+    has_units = True
 
     def launch_of(self, plan: Plan) -> "Unit":
         return Unit(plan)
@@ -65,12 +65,23 @@ class Unit:
         self._instance, self._unit = instance_of(plan.name), unit_of(plan)
         self._is_started = False
 
-    async def run(self, on_ready: Callable[[int], object]) -> str:
-        # Any user may write there, but only this unit and HAProxy's have the folder mounted.
+    def _shared_folder(self) -> Path:
+        """Any user may write there, but only this unit and HAProxy's have the folder mounted."""
         sockets = RUNTIME / SOCKETS / self._instance
         sockets.mkdir(parents=True, exist_ok=True)
         sockets.parent.chmod(0o755)
         sockets.chmod(0o777)
+        return sockets
+
+    def publish(self, name: str, contents: bytes) -> None:
+        """The file is written where only root can, and a rename follows no link that the program may have made."""
+        prepared = RUNTIME / f"{self._instance}.published"
+        prepared.write_bytes(contents)
+        prepared.chmod(0o644)
+        prepared.replace(self._shared_folder() / name)
+
+    async def run(self, on_ready: Callable[[int], object]) -> str:
+        self._shared_folder()
         self._is_started = True
         self._order(self._instance, "run")
         refusal = await _systemctl("start", self._unit)

@@ -55,6 +55,18 @@ def start_haproxy(file: Path, *, only_check: bool) -> int:
     return 0
 
 
+def start_keepalived(file: Path) -> int:
+    from agent import keepalived
+    from frontends.errors import ConfigurationError
+    from tools.output import Output
+
+    try:
+        keepalived.run(file)
+    except ConfigurationError as error:
+        return Output().wrong_use(error.problem, error.advice)
+    return 0
+
+
 def start_offsite(file: Path, *, only_check: bool) -> int:
     from agent.offsite import copying
     from tools.output import Output
@@ -102,6 +114,8 @@ def main() -> None:
     mode, *command, file = sys.argv[1:] or _arguments_of_unit()
     if command == ["haproxy"]:
         sys.exit(0 if mode == "probe" else start_haproxy(Path(file), only_check=mode == "check"))
+    if command == ["keepalived"]:
+        sys.exit(start_keepalived(Path(file)))
     if command == ["offsite"] and mode != "probe":
         sys.exit(start_offsite(Path(file), only_check=mode == "check"))
     if mode == "check":

@@ -16,6 +16,11 @@ def is_pending(machine: Machine, found: ListMachinesResponse) -> bool:
     return machine.report.changed_ms < found.changed_ms
 
 
+def holders_of(found: ListMachinesResponse, address: str) -> list[str]:
+    """The machines that hold this floating address."""
+    return [each.name for each in found.machines if address in each.floating_addresses and not is_silent(each)]
+
+
 def web_certificates(found: ListMachinesResponse) -> list[CertificateReport]:
     """The certificates that browsers see. For each host name, the worst report counts."""
     reports = [each for machine in found.machines if not is_silent(machine) for each in machine.report.certificates]

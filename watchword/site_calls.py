@@ -170,15 +170,18 @@ class SiteCalls(Calls):
 
     # For agents
 
-    async def follow_site(self, offsite: site.OffsiteCopy | None = None) -> site.SiteProgress:
+    async def follow_site(
+        self, offsite: site.OffsiteCopy | None = None, floating_addresses: Sequence[str] = ()
+    ) -> site.SiteProgress:
         """Tell all nodes that this agent runs, and return the most recent of their answers.
 
         Raises:
             WatchwordError: no node has answered. It is a refusal if one has refused, and otherwise Unavailable.
         """
+        request = site.FollowRequest(offsite=offsite, floating_addresses=floating_addresses)
 
         async def ask(endpoint: str, stubs: Stubs) -> site.SiteProgress | errors.WatchwordError:
-            call = stubs.site.Follow(site.FollowRequest(offsite=offsite), timeout=FOLLOW_S)
+            call = stubs.site.Follow(request, timeout=FOLLOW_S)
             try:
                 answer = await call
                 self._incarnations.check(await call.trailing_metadata(), endpoint)

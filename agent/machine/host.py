@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from agent.machine import network
 from agent.machine.interrupts import interruptible
 from agent.machine.volumes import is_new_volume
 from datastore.private_files import replace_file
@@ -144,6 +145,13 @@ class Host:
             if not ipaddress.ip_address(own := probe.getsockname()[0]).is_loopback:
                 return str(own)
         return self.name()
+
+    def is_in_subnet(self, address: ipaddress.IPv4Address) -> bool:
+        return network.subnet_of(address, network.routes()) is not None
+
+    def why_taken(self, address: ipaddress.IPv4Address) -> str:
+        """Why this can't be a floating address, or "". It asks the neighbors."""
+        return network.why_taken(address)
 
     def has(self, unit: str) -> bool:
         return _systemctl("cat", unit).returncode == 0

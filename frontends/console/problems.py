@@ -178,6 +178,19 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("%(subject)s has a temporary certificate, which browsers don’t trust."),
         said("Add certificate_file and key to the site file, or add [web.acme] and wait for the CA."),
     ),
+    "floating_address_unheld": Plain(
+        said("No machine holds the floating address %(subject)s."),
+        said("Browsers can’t reach it. Start a machine in its subnet, or correct the address."),
+    ),
+    "floating_address_shared": Plain(said("Several machines hold the floating address %(subject)s.")),
+    **dict.fromkeys(
+        ("floating_address_unusable", "keepalived_failed"),
+        Plain(said("%(subject)s can’t take over the floating address.")),
+    ),
+    "no_web_failover": Plain(
+        said("If a machine fails, browsers may wait minutes for the sign-in page."),
+        said("Add a floating address or a load balancer with “watchword setup web”."),
+    ),
     "offsite_overdue": Plain(said("There is no recent off-site copy."), said("Run “watchword site check”.")),
     "offsite_unprotected": Plain(said("An intruder may be able to destroy the off-site copies.")),
     "kit_without_offsite": Plain(

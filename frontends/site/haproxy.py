@@ -14,6 +14,7 @@ from frontends.addresses import Address, parse_listen, parse_network
 from frontends.connection_limits import CONNECTIONS_MAX, CROWDED, KEPT_ALIVE, SHARE
 
 CHALLENGES: Final = "/.well-known/acme-challenge/"
+PROCESS_HEALTH: Final = "/health?process"  # a program answers this without asking the cluster
 
 Host = Annotated[str, Meta(pattern=r"^[a-z0-9.-]{1,253}\Z")]
 Service = Annotated[str, Meta(pattern=r"^[a-z]{1,16}\Z")]
@@ -89,7 +90,10 @@ def configuration_of(options: HaproxyOptions, thumbprints: Mapping[str, Thumbpri
     if options.http_listen:
         lines += ["frontend http", *limits, *_indented(_http(options, thumbprints))]
     for service in (each for host in options.hosts for each in host.services):
-        lines += [f"backend {service}", f"    server {service} unix@{socket_of(service)}"]
+        server = f"    server {service} unix@{socket_of(service)}"
+        # The check has a backend of its own, so that it never keeps a request from a program.
+        lines += [f"backend {service}", server, f"backend {service}-check", f"    option httpchk GET {PROCESS_HEALTH}"]
+        lines += ["    timeout check 3s", f"{server} check inter 2s fastinter 500ms downinter 500ms fall 2 rise 1"]
     return "\n".join((*lines, ""))
 
 
@@ -123,6 +127,11 @@ def _pages(address: Address, hosts: list[HostOptions]) -> Iterator[str]:
     yield _bind(address) + (f" ssl{certificates} alpn http/1.1" if certificates else "")
     yield "option forwardfor"  # it adds the last entry, which is the only one that the programs believe by themselves
     first, *others = hosts
+    for host in hosts:
+        name = " ".join(f"!{_is_for(each)}" for each in others) if host is first else _is_for(host)
+        for service in host.services:
+            answer = f'status 503 content-type text/plain string "the service {service} does not answer\\n"'
+            yield f"http-request return {answer} if {{ path /health }} {{ nbsrv({service}-check) eq 0 }} {name}"
     for host in others:
         yield f"use_backend {host.services[0]} if {_is_for(host)}"
     for service in first.services[1:]:

@@ -14,6 +14,7 @@ from msgspec import NODEFAULT, Meta, Struct, field
 from cluster.node.configuration.options import BackupOptions
 from cluster.state.site import declarations
 from cluster.state.site.declarations import CONNECTORS, LOOK, SERVICES, Service
+from cluster.state.site.records import FLOATING_ADDRESSES_MAX
 from connectors.configuration import Secret
 from connectors.directory import options as directory
 from connectors.outgoing import Proxy, TimeoutS
@@ -124,6 +125,7 @@ TABLES: Final[dict[str, type[Struct]]] = {
         "web",
         _ADDRESS,
         _CONSOLE_URL,
+        ("floating_addresses", Annotated[tuple[str, ...], Meta(max_length=FLOATING_ADDRESSES_MAX)], ()),
         *_TLS,
         *_of(WebOptions, only={"proxies", "posts_per_second", "pins", "log_level", "translations"}),
     ),

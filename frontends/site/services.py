@@ -22,6 +22,7 @@ from frontends.radius.options import can_share_address
 from frontends.site import offsite, schema
 from frontends.site.browsers import CERTIFICATE_OPTIONS, Entrance, console_url, entrances_of, haproxy_options
 from frontends.site.haproxy import HaproxyOptions, socket_of
+from frontends.site.keepalived import parse_addresses
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import Reference, SiteError, Tables, check_as, plain, tables_in, uses_in
 from frontends.web_server.options import UNIX
@@ -98,6 +99,7 @@ def _check_networks(tables: Tables) -> None:
         for table, option in (("web", "proxies"), ("console", "networks"), ("api", "networks")):
             for text in tables.get(table, {}).get(option) or ():
                 parse_network(text, f"{table}.{option}")
+        parse_addresses(tables.get("web", {}).get("floating_addresses", ()))
     except ConfigurationError as error:
         raise SiteError(error.problem[:300], advice=error.advice) from error
 
@@ -339,7 +341,7 @@ def state_of(pages: Collection[str]) -> str:
 def _web(tables: Tables, pages: Collection[str], machine: MachineOptions) -> Tables:
     """The options of a web program, except where it listens and its certificate."""
     shared = tables.get("web", {})
-    options = {option: shared[option] for option in shared.keys() - {"address", "console_url", *CERTIFICATE_OPTIONS}}
+    options = _only(shared, shared.keys() - {"address", "console_url", "floating_addresses", *CERTIFICATE_OPTIONS})
     options |= _organization(tables) | {"state_keys": _keys(state_of(pages))}
     if "app" in pages:
         options.pop("pins", None)

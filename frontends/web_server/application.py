@@ -83,8 +83,8 @@ def application(
 ) -> ASGIApp:
     """Build the ASGI application. `serves` tells the health check whether the cluster can decide on sign-ins now."""
 
-    async def health(_: Request) -> Response:
-        fine = await serves()
+    async def health(request: Request) -> Response:
+        fine = request.url.query == "process" or await serves()  # HAProxy asks each program only whether it answers
         return PlainTextResponse("serving\n" if fine else "the cluster does not answer\n", 200 if fine else 503)
 
     async def static(request: Request) -> Response:

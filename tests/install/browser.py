@@ -25,6 +25,13 @@ class App:
         return self._codes.at(self._used * 30)
 
 
+def enter(page: sync_api.Page, **fields: str) -> None:
+    for name, text in fields.items():
+        page.locator(f"input[name={name}]:visible").fill(text)
+    with page.expect_navigation():
+        page.keyboard.press("Enter")
+
+
 class Browser:
     """Each visit begins without cookies or open connections. Nothing is tried twice."""
 

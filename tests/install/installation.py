@@ -28,6 +28,7 @@ ANSWERS = {
     "web.key": "/share/web.key",
     "web.load_balancer": "",
     "web.machines": "",
+    "web.floating_address": "",
     "directory.domain": DOMAIN,
     "directory.account": "watchword",
     "directory.password": domain.PASSWORD,

@@ -26,7 +26,7 @@ import signal
 import subprocess
 import time
 import tomllib
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Self
 
@@ -147,6 +147,7 @@ class Machine:
             *("--link-journal=no", "--resolv-conf=off", "--timezone=off", "--console=read-only"),
             *(f"--network-namespace-path=/run/netns/{self.namespace}", f"--bind={self.lab.share}:/share"),
             *(f"--bind-ro={each}" for each in hosts),
+            "--capability=CAP_NET_ADMIN",  # over its own network namespace, for the floating address
         ]
         supervisor = ["unshare", "--mount", "sh", "-euc", SUPERVISOR, "sh", self.home, self._cgroup(), *nspawn]
         detached = 'setsid "$@" >>"$0/console.log" 2>&1 & echo $! >"$0/pid"'
@@ -223,6 +224,15 @@ class Machine:
     def kill(self) -> None:
         """Ends all processes at once, like a loss of power. What they wrote without syncing is kept."""
         self._end(signal.SIGKILL)
+
+    @contextlib.contextmanager
+    def silent(self) -> Iterator[None]:
+        """Drops all packets from and to the machine, which keeps running and sees no change of its link."""
+        call("ip", "-n", self.lab.name, "link", "set", self.name, "nomaster")
+        try:
+            yield
+        finally:
+            call("ip", "-n", self.lab.name, "link", "set", self.name, "master", "bridge0")
 
     def remove(self) -> None:
         self.kill()

@@ -69,7 +69,7 @@ def verify(systemd_analyze: str, *units: Path) -> tuple[int, list[str]]:
 
 
 def test_systemd_accepts_the_services(systemd_analyze: str, tmp_path: Path) -> None:
-    for name in (*SERVICES, *OF_THE_AGENT, "watchword-agent.service"):
+    for name in (*SERVICES, *OF_THE_AGENT, "watchword-agent.service", "watchword-keepalived.service"):
         unit = write_unit(tmp_path, name, (UNITS / name).read_text())
         assert verify(systemd_analyze, unit) == (0, [])
 

@@ -2,7 +2,7 @@
 
 import re
 
-WEB = ["mfa.example.org", "Example Ltd", "", "", "", ""]
+WEB = ["mfa.example.org", "Example Ltd", "", "", "", "", ""]
 
 
 def complaints(done):

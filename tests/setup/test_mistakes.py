@@ -85,7 +85,7 @@ def test_nothing_is_created_before_the_summary_is_confirmed(new_host):
 @pytest.mark.long
 @pytest.mark.timeout(400)
 def test_a_site_of_one_machine_gets_no_join_code(new_host):
-    done = new_host().run("setup", typed=[*WEB[:-1], "1", *NOTHING_ELSE, ""])
+    done = new_host().run("setup", typed=[*WEB[:-2], "1", *NOTHING_ELSE, ""])
     assert (done.code, "With one machine" in done.stdout, "watchword join" in done.stdout) == (0, True, False), done
 
 

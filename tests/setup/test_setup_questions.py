@@ -107,6 +107,20 @@ def test_wrong_answers_are_named_and_an_interrupted_setup_keeps_the_right_ones(n
     assert kept.used_secrets().keys() == {"directory", "directory-ca", "mail", "vpn"}
 
 
+def test_a_floating_address_must_be_unused_and_in_the_subnet(new_host):
+    host = new_host()
+    done = host.run("setup", typed=[*WEB[:-1], "192.0.2.30/24", "198.51.100.30", "192.0.2.1", "192.0.2.30"])
+    said = zip(("not the IPv4 address", "none of this machine's", "another host"), complaints(done), strict=True)
+    assert all(words in complaint for words, complaint in said), done.stderr
+    assert "let mfa.example.org point only to 192.0.2.30" in done.stderr
+    assert draft.load(host).tables["web"]["floating_addresses"] == ["192.0.2.30"]
+
+
+def test_a_site_with_a_load_balancer_is_not_asked_for_a_floating_address(new_host):
+    done = new_host().run("setup", typed=[*WEB[:4], "192.0.2.20", ""])
+    assert ("2 of 6" in done.stderr, "Floating" in done.stderr) == (True, False)
+
+
 def test_a_certificate_must_fit_the_name_and_its_key(new_host, tmp_path):
     authority, host = Authority(), new_host()
     for name, leaf in {"right": authority.leaf(host="*.example.org"), "other": authority.leaf(host="a.test")}.items():
@@ -114,7 +128,7 @@ def test_a_certificate_must_fit_the_name_and_its_key(new_host, tmp_path):
         (tmp_path / f"{name}.key").write_bytes(leaf.key_pem)
     files = ["missing.pem", "other.pem", "other.key", "right.pem", "other.key", "right.pem", "right.key"]
 
-    done = host.run("setup", typed=[*WEB[:3], *(tmp_path / each for each in files), "", ""])
+    done = host.run("setup", typed=[*WEB[:3], *(tmp_path / each for each in files), "", "", ""])
 
     missing, other, mismatch = complaints(done)
     assert ("can't be read" in missing, "is for a.test" in other, "does not belong" in mismatch) == (True,) * 3

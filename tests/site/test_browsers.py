@@ -176,6 +176,13 @@ def test_one_port_leads_to_each_service_with_a_certificate_from_acme(tmp_path):
         assert plain(machine, "/", "other.example").status_code == 404
         assert "<" not in plain(machine, "/.well-known/acme-challenge/%3Cb>").text
 
+        (console,) = (each for each in machine.programs() if "/console-" in each.cmdline()[-1])
+        console.suspend()
+        wait_for(lambda: "console does not answer" in get(machine, "/health", ca.root).text, "the check to fail")
+        assert [get(machine, "/health", ca.root, each).status_code for each in (HOST, APP)] == [503, 200]
+        console.resume()
+        wait_for(lambda: get(machine, "/health", ca.root).is_success, "the check to succeed")
+
         with socket.create_connection(("127.0.0.1", machine.http_port), timeout=60) as slow:
             slow.sendall(b"GET / HTTP/1.1\r\n")
             assert b" 408 " in slow.recv(100)

@@ -53,6 +53,7 @@ PLAIN_TEXTS = (
     "texts.*http.fields.[*]",
     "texts.*http.unicode_fields.[*]",
     # Parsed as addresses, ports, regular expressions, RADIUS attributes, public keys, or the name of an encoding.
+    "web.floating_addresses",
     "web.proxies",
     "api.networks",
     "applications.ldap.addresses",

@@ -6,7 +6,7 @@ from typing import Any, Final
 from cluster.services.problems.site import of_site
 from frontends.site.running import services_of
 from tools.times import duration
-from watchword.machines import SILENT_MS, is_pending, is_silent, offsite_url, web_certificates
+from watchword.machines import SILENT_MS, holders_of, is_pending, is_silent, offsite_url, web_certificates
 from watchword.problems import needs_attention
 from watchword.v1.site_pb2 import ListMachinesResponse
 
@@ -37,6 +37,16 @@ def offsite_of(found: ListMachinesResponse) -> dict[str, Any] | None:
 def offsite_lines(found: ListMachinesResponse) -> Iterator[str]:
     if copy := offsite_of(found):
         yield "newest off-site copy: " + ("none yet" if copy["age_ms"] is None else f"{duration(copy['age_ms'])} old")
+
+
+def holders_in(found: ListMachinesResponse) -> dict[str, list[str]]:
+    """The machines that hold each floating address, as --json has them."""
+    named = sorted({address for each in found.machines for address in each.floating_addresses})
+    return {address: holders for address in named if (holders := holders_of(found, address))}
+
+
+def floating_lines(found: ListMachinesResponse) -> Iterator[str]:
+    return (f"floating address {address}: on {', '.join(names)}" for address, names in holders_in(found).items())
 
 
 def problems_of(found: ListMachinesResponse) -> Iterator[str]:

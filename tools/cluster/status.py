@@ -105,13 +105,14 @@ async def status(
     if session.output.as_json:
         certificates = services_view.certificates_of(site)
         of_site = {"certificates": certificates, "services": services, "offsite": services_view.offsite_of(site)}
+        of_site["floating_addresses"] = services_view.holders_in(site)
         session.output.answer(view.document() | of_site | {"problems": [*map(document_of, problems)]})
     else:
         is_healthy = view.quorum and not needs_repair(view, problems) and all(each["serving"] for each in view.nodes)
         healthy = f"Healthy: {len(view.nodes)} of {len(view.nodes)} nodes; " if is_healthy else ""
         session.output.answer({}, healthy + view.headline())
         print_tables(session, view, services, is_brief=is_brief)
-        for line in (*backup_lines(view), *services_view.offsite_lines(site)):
+        for line in (*services_view.floating_lines(site), *backup_lines(view), *services_view.offsite_lines(site)):
             session.output.answer({}, line)
     for line in problem_lines(problems, is_brief=is_brief):
         session.output.note(line)

@@ -116,6 +116,7 @@ OF_CONNECTORS: Final = {
     "offsite_failed": "Backups could not be copied off site. `detail` has rclone's message. It is tried again.",
     "peer_admitted": "This container has added another one's node to the cluster.",
     "root_key_on_volume": "The root CA's key is still on a container's volume: move it to offline storage.",
+    "floating_priority": "Agent: this machine's claim to the floating address has changed; `handicap` says why.",
     "service_ended": "Agent: a service has ended or could not be started. It will be started again.",
     "service_started": "Agent: a service has started.",
     "events_missing": "The queried node's audit trail has a gap: run `watchword events` against another node.",

@@ -15,9 +15,12 @@ from agent import backups, directory
 from agent.machine.host import Host
 from cluster.node.backup.mounts import mounts_for
 from cluster.state.members.records import MEMBERS_MAX
+from cluster.state.site.records import FLOATING_ADDRESSES_MAX
 from connectors.outgoing import problem_of
 from datastore.backup_files import BackupFiles
 from frontends.addresses import parse_network
+from frontends.errors import ConfigurationError
+from frontends.site.keepalived import parse_addresses
 from tools.backup.directory import list_backups
 from tools.install import nodes
 from tools.install.certificates import chain_in, check_for_browsers, is_untrusted, pem_in
@@ -29,6 +32,7 @@ from watchword.errors import AlreadyExists, InvalidArgument, Unavailable
 LETS_ENCRYPT: Final = "https://acme-v02.api.letsencrypt.org/directory"
 LOCAL_BACKUPS: Final = "var/backups/watchword"
 GATEWAY: Final = "vpn"
+FLOATING: Final = "An unused IP address can float: if its machine fails, another one takes it."
 TIMEOUT_S: Final = 10.0
 _HOST_NAME: Final = re.compile(r"(?=.{1,253}\Z)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z][a-z0-9-]{0,62}")
 
@@ -46,7 +50,7 @@ async def ask_web(dialog: Dialog, draft: Draft, host: Host) -> None:
         table["address"] = f"https://{answer}"
         draft.check(web={"address": table["address"]}, portal={})
         if not await _resolves(name):
-            dialog.say(f"{name} is not in DNS yet. Point it to all machines, or to the load balancer.")
+            dialog.say(f"{name} is not in DNS yet. Point it to a floating IP address or a load balancer.")
         return name
 
     async def ask_organization() -> None:
@@ -71,6 +75,10 @@ async def ask_web(dialog: Dialog, draft: Draft, host: Host) -> None:
     await dialog.until_right(ask_proxies)
     if not host.is_member:
         draft.machines = await dialog.until_right(lambda: _ask_machines(dialog, draft))
+    present = table.pop("floating_addresses", [])
+    if present or dialog.has("web.floating_address") or (draft.machines > 1 and "proxies" not in table):
+        dialog.say(FLOATING)
+        table |= await dialog.until_right(lambda: _ask_floating(dialog, host, name, present))
     others = {option: value for option, value in table.items() if option not in {"certificate_file", "key", "acme"}}
     draft.tables |= {"web": others | certificate} | {each: draft.tables.get(each, {}) for each in ("portal", "console")}
 
@@ -90,17 +98,40 @@ async def _ask_machines(dialog: Dialog, draft: Draft) -> int:
     return int(answer)
 
 
-async def _resolves(name: str) -> bool:
+async def _ask_floating(dialog: Dialog, host: Host, name: str, present: list[str]) -> dict[str, Any]:
+    """The option of `[web]`, if there is an answer. Addresses for other subnets are checked by their machines."""
+    words = dialog.text("web.floating_address", " ".join(present)).replace(",", " ").split()
+    if not words:
+        dialog.say("Without one, browsers may wait minutes for a machine that has failed.")
+        return {}
+    try:
+        addresses = parse_addresses(words)
+    except ConfigurationError as error:
+        raise InvalidArgument(error.problem.removeprefix("web.floating_addresses: "), advice=error.advice) from error
+    if len(addresses) > FLOATING_ADDRESSES_MAX:
+        raise InvalidArgument(f"there can be at most {FLOATING_ADDRESSES_MAX}", advice="enter one for each subnet")
+    listed, advice = [*map(str, addresses)], "enter an unused address in the machines' subnet"
+    if not (near := [each for each in addresses if host.is_in_subnet(each)]) and listed != present:
+        raise InvalidArgument(f"{listed[0]} is in none of this machine's subnets", advice=advice)
+    for each in near:
+        if str(each) not in present and (why := await asyncio.to_thread(host.why_taken, each)):
+            raise InvalidArgument(why, advice=advice)
+    if await _resolves(name) != {*listed}:
+        dialog.say(f"In DNS, let {name} point only to {' and '.join(listed)}.")
+    return {"floating_addresses": listed}
+
+
+async def _resolves(name: str) -> set[str]:
+    """The name's IP addresses."""
     try:
         async with asyncio.timeout(TIMEOUT_S):
-            return bool(await asyncio.get_running_loop().getaddrinfo(name, None, type=socket.SOCK_STREAM))
+            found = await asyncio.get_running_loop().getaddrinfo(name, None, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError):
-        return False
+        return set()
+    return {str(each[4][0]) for each in found}
 
 
 def _networks(answer: str) -> list[str]:
-    from frontends.errors import ConfigurationError
-
     words = answer.replace(",", " ").split()
     try:
         for word in words:

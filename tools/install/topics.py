@@ -26,6 +26,7 @@ def _web(draft: Draft) -> list[str]:
         draft.tables.get("organization", {}).get("name", ""),
         f"{certificate} certificate",
         *(f"load balancer {each}" for each in web.get("proxies", ())),
+        *(f"floating address {each}" for each in web.get("floating_addresses", ())),
         f"{draft.host} is the {'only machine' if draft.machines == 1 else f'first of {draft.machines} machines'}",
     ]
 

@@ -1271,6 +1271,7 @@ class Machine(_message.Message):
     REPORT_FIELD_NUMBER: _builtins.int
     SILENT_MS_FIELD_NUMBER: _builtins.int
     LOCATION_FIELD_NUMBER: _builtins.int
+    FLOATING_ADDRESSES_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     silent_ms: _builtins.int
     """How long this node has not heard from the agent, at most since the node's start."""
@@ -1286,6 +1287,10 @@ class Machine(_message.Message):
 
     @_builtins.property
     def report(self) -> Global___MachineReport: ...
+    @_builtins.property
+    def floating_addresses(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The floating addresses that it held when its agent last called this node."""
+
     def __init__(
         self,
         *,
@@ -1295,10 +1300,11 @@ class Machine(_message.Message):
         report: Global___MachineReport | None = ...,
         silent_ms: _builtins.int = ...,
         location: _builtins.str = ...,
+        floating_addresses: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["report", b"report"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["allowed", b"allowed", "location", b"location", "name", b"name", "report", b"report", "services", b"services", "silent_ms", b"silent_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["allowed", b"allowed", "floating_addresses", b"floating_addresses", "location", b"location", "name", b"name", "report", b"report", "services", b"services", "silent_ms", b"silent_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1481,18 +1487,24 @@ class FollowRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     OFFSITE_FIELD_NUMBER: _builtins.int
+    FLOATING_ADDRESSES_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def offsite(self) -> Global___OffsiteCopy:
         """Absent unless the machine has made a complete off-site copy."""
+
+    @_builtins.property
+    def floating_addresses(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The floating addresses that the machine holds now: at most 8."""
 
     def __init__(
         self,
         *,
         offsite: Global___OffsiteCopy | None = ...,
+        floating_addresses: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["offsite", b"offsite"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["offsite", b"offsite"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["floating_addresses", b"floating_addresses", "offsite", b"offsite"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -10,8 +10,10 @@ from cluster.services.core.ports import StatusSource
 from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
+from cluster.services.problems import floating
 from cluster.services.problems.applications import without_password
 from cluster.services.problems.listing import Listing, all_problems
+from cluster.services.site.file_facts import WebFacts, web_facts_in
 from cluster.services.site.site import Context, SiteService
 from cluster.state.site import revisions, upgrades
 from cluster.state.site.acknowledgments import DAYS_MAX, ID_BYTES_MAX
@@ -21,6 +23,7 @@ from cluster.state.site.records import PROBLEM_BYTES_MAX, REVISIONS, Parts
 from watchword.machines import is_silent
 from watchword.problems import MACHINE_PROBLEMS_MAX, UNKNOWN, notice, of_node, warning
 from watchword.v1 import problems_pb2 as messages
+from watchword.v1.site_pb2 import ListMachinesResponse
 
 # ruff: noqa: ARG002, N802 - methods have names and arguments as in the contract
 
@@ -38,6 +41,7 @@ class SiteWithProblems(SiteService):
         self._reported: dict[str, list[messages.SiteProblem]] = {}
         self._file: Parts = ()
         self._of_file: list[messages.SiteProblem] = []
+        self._web, self._holders = WebFacts(), floating.Holders()
 
     async def _read_file(self) -> None:
         """Parse each revision once, in a thread. Agents' reports keep this current for the console and the metrics."""
@@ -45,7 +49,12 @@ class SiteWithProblems(SiteService):
         present = state.read(REVISIONS, revisions.key_of(revisions.head_of(state).revision))
         parts = present.parts if present and upgrades.takes_options_of_0_4(state) else ()  # until then, there is no fix
         if parts != self._file:
-            self._file, self._of_file = parts, await asyncio.to_thread(without_password, content_of(state, parts))
+            file = content_of(state, parts)
+            self._of_file, self._web = await asyncio.to_thread(lambda: (without_password(file), web_facts_in(file)))
+            self._file = parts
+
+    def _of_holders(self, found: ListMachinesResponse) -> list[messages.SiteProblem]:
+        return self._holders.problems(self._web.floating_addresses, found, self._presence.running_ms())
 
     def problems(self) -> Listing:
         found = self.machine_list()
@@ -53,9 +62,12 @@ class SiteWithProblems(SiteService):
             each.name: self._reported.get(each.name, []) for each in found.machines if not is_silent(each)
         }
         reported = [each for report in self._reported.values() for each in report]
-        return all_problems(
-            self._source.cluster_status(), found, reported, self._gateway.state, self._wall_ms(), self._of_file
-        )
+        status, state, of_file = self._source.cluster_status(), self._gateway.state, [*self._of_file]
+        if status.quorum:  # otherwise this node may be the one that is cut off from the holder
+            of_file += self._of_holders(found)
+        if upgrades.oldest_in_use(state) is None:  # until then, there is no fix
+            of_file += floating.without_failover(self._web, found)
+        return all_problems(status, found, reported, state, self._wall_ms(), of_file)
 
     async def ListProblems(
         self, request: messages.ListProblemsRequest, context: Context
@@ -81,6 +93,8 @@ class SiteWithProblems(SiteService):
         # While UNKNOWN is listed, alerts take no problem for resolved, and so miss its return.
         self._reported[name] = [_checked(each, name) for each in request.problems if each.name != UNKNOWN]
         await self._read_file()
+        if self._web.floating_addresses:
+            self._of_holders(self.machine_list())  # notes when a problem begins, and when it ends
         node = self._source.cluster_status().node
         return messages.ReportProblemsResponse(problems=of_node(node) if node.id == name else ())
 

@@ -29,6 +29,7 @@ from cluster.state.site.commands import AddMachine, DeliverSecrets, IssueToMachi
 from cluster.state.site.contents import content_of
 from cluster.state.site.declarations import SERVICES
 from cluster.state.site.records import (
+    FLOATING_ADDRESSES_MAX,
     ISSUED_BYTES_MAX,
     MACHINE_REPORTS,
     MACHINES,
@@ -51,6 +52,7 @@ PAGE_BYTES: Final = 512 * 1024  # a page ends with the secret that exceeds this
 REPORT_BYTES_MAX: Final = 24 * 1024
 CHECK_MS: Final = 120_000  # an agent that starts later does not answer a request for a check
 _NAME_BYTES_MAX: Final = 300
+_IPV4_MAX: Final = 15
 
 
 class Presence:
@@ -60,12 +62,18 @@ class Presence:
         self._monotonic = monotonic
         self._started_s = monotonic()
         self._seen_s: dict[str, float] = {}
+        self.floating_addresses: dict[str, list[str]] = {}  # that each machine held then
 
-    def note(self, name: str) -> None:
+    def note(self, name: str, floating_addresses: Sequence[str] = ()) -> None:
         self._seen_s[name] = self._monotonic()
+        self.floating_addresses[name] = [*floating_addresses]
 
     def forget(self, name: str) -> None:
         self._seen_s.pop(name, None)
+        self.floating_addresses.pop(name, None)
+
+    def running_ms(self) -> int:
+        return round(1000 * (self._monotonic() - self._started_s))
 
     def silent_ms(self, name: str) -> int:
         return round(1000 * (self._monotonic() - self._seen_s.get(name, self._started_s)))
@@ -105,7 +113,10 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
 
     async def Follow(self, request: messages.FollowRequest, context: Context) -> messages.SiteProgress:
         name = self._machine()
-        self._presence.note(name)
+        if len(request.floating_addresses) > FLOATING_ADDRESSES_MAX:
+            raise invalid("floating_addresses", f"must be at most {FLOATING_ADDRESSES_MAX} addresses")
+        held = [fields.visible_ascii("floating_addresses", each, _IPV4_MAX) for each in request.floating_addresses]
+        self._presence.note(name, held)
         if request.HasField("offsite") and OFFSITE in machines.services_of(self._gateway.state, name):
             self._offsite.note(request.offsite)
         progress, check_ms = _progress(self._gateway.state, name), revisions.head_of(self._gateway.state).check_ms

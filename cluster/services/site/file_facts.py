@@ -7,18 +7,19 @@ reads them itself, so the audit trail does not depend on what a client says abou
 import re
 from collections.abc import Iterator
 from functools import lru_cache
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from cluster.services.site.new_options import new_options
 from cluster.state.core.names import SOURCED_GROUP
 from cluster.state.rules.sourced_groups import SourcedGroup
-from cluster.state.site.declarations import DESTINATIONS, ENTRA_NAME
-from cluster.state.site.records import FileFacts, display_option
+from cluster.state.site.declarations import DESTINATIONS, ENTRA_NAME, ROUTES, SERVICE_OF
+from cluster.state.site.records import FLOATING_ADDRESSES_MAX, FileFacts, display_option
 from watchword.text_files import UnusableFile
 from watchword.toml_files import bounded_toml_of
 
 LENGTH_MAX: Final = 400  # of a destination's text
 _OPTIONS: Final = frozenset({*DESTINATIONS, "provider", "token_url", "recipients", "directory"})
+_IPV4: Final = re.compile(r"[0-9.]{7,15}")
 _PRIVATE: Final = re.compile(r"(?<=//)[^/?#]*@|\?.*")  # the parts of a URL that may hold a password
 
 
@@ -40,6 +41,25 @@ def portal_url_in(file: bytes) -> str:
     """The portal's URL, or an empty string if the file has no portal."""
     tables = _tables(file)
     return str(web.get("address", "")) if "portal" in tables and isinstance(web := tables.get("web"), dict) else ""
+
+
+class WebFacts(NamedTuple):
+    """How browsers reach the pages, and whether an application's sign-ins depend on them."""
+
+    floating_addresses: tuple[str, ...] = ()
+    has_proxies: bool = False
+    has_applications: bool = False
+
+
+def web_facts_in(file: bytes) -> WebFacts:
+    tables = _tables(file)
+    web = found if isinstance(found := tables.get("web"), dict) else {}
+    listed = found[:FLOATING_ADDRESSES_MAX] if isinstance(found := web.get("floating_addresses"), list) else ()
+    return WebFacts(
+        tuple(each for each in listed if isinstance(each, str) and _IPV4.fullmatch(each)),
+        bool(web.get("proxies")),
+        any(SERVICE_OF.get(str(each.get("kind"))) in ROUTES for each in _applications(tables).values()),
+    )
 
 
 def applications_in(file: bytes) -> dict[str, dict[str, Any]]:

@@ -293,6 +293,7 @@ class SiteService(AgentCalls):
                     services=machines.services_of(state, key.decode()),
                     report=report_message(state.read(MACHINE_REPORTS, key) or MachineReport()),
                     silent_ms=self._presence.silent_ms(key.decode()),
+                    floating_addresses=self._presence.floating_addresses.get(key.decode(), ()),
                 )
                 for key in state.keys(MACHINES)
                 if (machine := state.read(MACHINES, key))

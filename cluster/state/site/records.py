@@ -27,6 +27,7 @@ SECRETS_MAX: Final = 2_000
 APPLICATIONS_MAX: Final = 1_000
 APPLICATION_GROUPS_BYTES_MAX: Final = 8_000  # a connector reports on these and on the rules' groups in one request
 MACHINES_MAX: Final = 64
+FLOATING_ADDRESSES_MAX: Final = 8
 PROBLEM_BYTES_MAX: Final = 512
 SECRET_NAME: Final = re.compile(r"[a-z0-9][a-z0-9._-]{0,63}")
 GENERATED: Final = "watchword."  # begins the names of keys that no administrator needs to know

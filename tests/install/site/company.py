@@ -18,6 +18,7 @@ from playwright.sync_api import Error
 from signxml import XMLVerifier
 
 from tests.install import domain
+from tests.install.bases import call
 from tests.install.browser import Browser, browser_at
 from tests.install.gateway import ACCEPTED
 from tests.install.installation import new_site
@@ -28,9 +29,14 @@ ADMINISTRATOR = "it"
 OUTSIDE = f"https://dc1.{DOMAIN}"
 WIKI = f"{OUTSIDE}/wiki"
 LOCKOUT_THRESHOLD = 5
+FLOATING = f"{NETWORK}.10"
+ANSWERS = {"mail.alerts": f"{ADMINISTRATOR}@{DOMAIN}", "web.floating_address": FLOATING}
+RECORD = f"-U administrator%{domain.PASSWORD} dc1 {DOMAIN} mfa A"
 IN_DOMAIN = (
     f"samba-tool domain passwordsettings set --account-lockout-threshold={LOCKOUT_THRESHOLD}"
     f" && samba-tool group addmembers '{domain.GROUP}' carol"
+    f" && for each in 1 2 3; do samba-tool dns delete {RECORD} {NETWORK}.$each || exit; done"
+    f" && samba-tool dns add {RECORD} {FLOATING}"
 )
 # The pauses between two attempts. An authenticator app has a new code every 30 seconds.
 GATEWAY_S, BROWSER_S, CHECK_S = 3, 30, 10
@@ -71,7 +77,7 @@ class Company:
 
     def __init__(self, lab: Lab) -> None:
         (lab.share / "backups").mkdir()
-        self.site = site = new_site(lab, {"mail.alerts": f"{ADMINISTRATOR}@{DOMAIN}"}, IN_DOMAIN)
+        self.site = site = new_site(lab, ANSWERS, IN_DOMAIN)
         first = site.machines[0]
         site.dc.write("/srv/outside.py", Path(outside.__file__).read_text())
         site.dc.run(f"touch {outside.HEARTBEATS}; systemd-run --unit outside python3 /srv/outside.py")
@@ -86,6 +92,10 @@ class Company:
 
     def alerts(self) -> list[str]:
         return domain.emails(self.site.dc, ADMINISTRATOR)
+
+    def holders(self) -> list[Machine]:
+        """The machines that have the floating address, as their kernels say."""
+        return [each for each in self.site.machines if f" {FLOATING}/" in call("ip", "-n", each.namespace, "address")]
 
     def heartbeats(self, since_s: float) -> list[float]:
         return [

@@ -7,7 +7,7 @@ import time
 from playwright.sync_api import Page, expect
 
 from tests.install import domain
-from tests.install.browser import browser_at
+from tests.install.browser import browser_at, enter
 from tests.install.machines import DOMAIN, NETWORK, Machine
 from tests.install.site.company import LOCKOUT_THRESHOLD, WIKI, Company
 from tests.support.web.browsing import press
@@ -19,13 +19,6 @@ first=$(curl -fsS {start} | sed -n 's/.*name="first" value="\([^"]*\)".*/\1/p' |
 seq {count} | xargs -P 5 -I % curl -fsS -H 'Sec-Fetch-Site: same-origin' --data-urlencode "first=$first" \
     -d user=carol -d password=guess-% -o /dev/null --interface {address} https://{host}/saml/answer
 """
-
-
-def enter(page: Page, **fields: str) -> None:
-    for name, text in fields.items():
-        page.locator(f"input[name={name}]:visible").fill(text)
-    with page.expect_navigation():
-        page.keyboard.press("Enter")
 
 
 def go_on_with_a_code(page: Page, code: str) -> None:

@@ -9,6 +9,7 @@ import os
 import sys
 from contextlib import redirect_stderr, redirect_stdout, suppress
 from dataclasses import dataclass, field
+from ipaddress import ip_network
 from unittest import mock
 
 from agent.machine import host as hosts
@@ -77,6 +78,12 @@ class FolderHost(Host):
 
     def address(self):
         return self.ip
+
+    def is_in_subnet(self, address):
+        return address in ip_network("192.0.2.0/24")
+
+    def why_taken(self, address):
+        return f"another host has the address {address}" * (str(address) == "192.0.2.1")
 
     def active_units(self):
         return [unit for unit, each in self.processes.items() if each.process.poll() is None]
