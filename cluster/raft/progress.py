@@ -100,7 +100,9 @@ class Progress:
         if hint <= self.match:
             self._denying_since = self._denying_since if self._denials else now
             self._denials += 1
-        self._probe(min(max(hint, self.match + 1), last_index + 1))
+        next_index = min(max(hint, self.match + 1), last_index + 1)
+        if not (self.waiting and next_index == self.next):  # otherwise it asks for the probe that is on its way
+            self._probe(next_index)
 
     @property
     def has_lost_entries(self) -> bool:
@@ -134,6 +136,10 @@ class Progress:
         self._in_flight.clear()
         self.in_flight_bytes = 0
 
-    def may_send(self, now: float, heartbeat: float) -> bool:
-        """Whether entries may be sent now: always while replicating, and once per heartbeat while probing."""
-        return self.mode is Mode.REPLICATE or not self.waiting or now - self.sent >= heartbeat
+    @property
+    def may_send(self) -> bool:
+        """Whether entries may be sent now: always while replicating, and once while probing.
+
+        Heartbeats repeat a probe without its entries. Copies would only pile up before a follower that is slow.
+        """
+        return self.mode is Mode.REPLICATE or not self.waiting

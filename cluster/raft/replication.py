@@ -120,7 +120,7 @@ class Replication:
             return False
         while (
             progress.next <= self._journal.last_index
-            and progress.may_send(now, self._settings.heartbeat)
+            and progress.may_send
             and progress.in_flight_bytes < self._settings.window_bytes_max
         ):
             entries = self._journal.entries(progress.next, self._settings.append_bytes_max)[:ENTRIES_MAX]

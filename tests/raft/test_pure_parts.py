@@ -18,11 +18,19 @@ ONE, OTHER, THIRD = bytes(32), b"\x01" * 32, b"\x02" * 32
 # -- progress ---------------------------------------------------------------------------------------------------------
 def test_a_probe_sends_once_and_waits() -> None:
     progress = Progress(5)
-    assert progress.may_send(1.0, 0.1)
+    assert progress.may_send
     progress.sent_entries(8, 100, 1.0)
-    assert not progress.may_send(1.05, 0.1)
-    assert progress.may_send(1.1, 0.1)
-    assert progress.next == 5
+    assert (progress.may_send, progress.next) == (False, 5)
+
+
+def test_a_backlog_of_rejections_brings_one_probe() -> None:
+    progress, probes = Progress(50), []
+    for hint in (20, 20, 20, 10, 10):
+        progress.rejected(hint, 60, 1.0)
+        if progress.may_send:
+            probes.append(progress.next)
+            progress.sent_entries(60, 100, 1.0)
+    assert probes == [20, 10]
 
 
 def test_an_accepted_probe_goes_on_ahead_of_the_acknowledgements() -> None:

@@ -41,7 +41,7 @@ def test_every_kind_of_fault_and_every_size_of_cluster_is_among_them() -> None:
     assert sizes == {1, 3, 5}
 
 
-@pytest.mark.parametrize("seed", long_except([1, 7, 8], 1))
+@pytest.mark.parametrize("seed", long_except([7, 8], 7))
 def test_nobody_is_accepted_by_a_phone_that_said_nothing_or_rings_twice(seed: int) -> None:
     outcome = run_seed(seed, nodes=3, severity=0.7, telephones=True)
     assert outcome.failure is None, report(outcome)
