@@ -1,4 +1,4 @@
-"""The certificates with which connectors and front ends identify themselves. SIGHUP reloads them."""
+"""The certificates with which connectors and front ends identify themselves. SIGHUP reloads their profile."""
 
 from datetime import UTC, datetime
 from pathlib import Path
@@ -8,26 +8,27 @@ from cryptography import x509
 from watchword.client import TIMEOUT_S, Client
 from watchword.credentials import Credentials, load_credentials
 from watchword.pem_files import pem_of
-from watchword.profile import load_profile
+from watchword.profile import Profile, load_profile
 from watchword.reloading import on_reload, warn_before_expiry
 
 
 def cluster_client(profile_file: Path, *, timeout_s: float = TIMEOUT_S, prefer_leader: bool = False) -> Client:
     """Create a server's client of the cluster. Raises ProfileError or CredentialsError."""
 
-    def read() -> Credentials:
-        return load_credentials(load_profile(profile_file), datetime.now(UTC))
+    def read() -> tuple[Profile, Credentials]:
+        profile = load_profile(profile_file)
+        return profile, load_credentials(profile, datetime.now(UTC))
 
-    def use(client: Client, credentials: Credentials) -> None:
+    def use(client: Client, loaded: tuple[Profile, Credentials]) -> None:
+        profile, credentials = loaded
+        client.use_endpoints(profile.endpoints)
         client.use_credentials(credentials)
         advice = f"run `watchword client renew --profile {profile_file}`, then reload this server (SIGHUP)"
         warn_before_expiry(client, "profile", expiry_of(credentials.certificate), advice)
 
-    credentials = read()
-    client = Client(
-        load_profile(profile_file), timeout_s=timeout_s, credentials=credentials, prefer_leader=prefer_leader
-    )
-    use(client, credentials)
+    profile, credentials = loaded = read()
+    client = Client(profile, timeout_s=timeout_s, credentials=credentials, prefer_leader=prefer_leader)
+    use(client, loaded)
     on_reload(client, "profile", read, use)
     return client
 

@@ -7,7 +7,7 @@ forks must create its client afterward.
 import asyncio
 import functools
 import threading
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import CancelledError
 from types import TracebackType
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
@@ -93,6 +93,14 @@ class BlockingClient:
     def stream(self, *, in_flight_max: int = IN_FLIGHT_MAX) -> "BlockingVerifier":
         """A verifier for many threads that sign users in at the same time; see `Client.stream`."""
         return BlockingVerifier(self, self.client.stream(in_flight_max=in_flight_max))
+
+    def use_endpoints(self, endpoints: Sequence[str]) -> None:
+        """Use these nodes for all new calls; see `Client.use_endpoints`."""
+
+        async def in_loop() -> None:
+            self.client.use_endpoints(endpoints)
+
+        self.run(in_loop())
 
     def use_credentials(self, credentials: Credentials) -> None:
         """Use a renewed certificate for all new calls; see `Client.use_credentials`."""

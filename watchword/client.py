@@ -13,7 +13,7 @@ import asyncio
 import secrets
 import time
 import weakref
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -57,7 +57,7 @@ from watchword.nearness import Nearness
 from watchword.people_calls import PeopleCalls
 from watchword.phone_calls import PhoneCalls
 from watchword.problem_calls import ProblemCalls
-from watchword.profile import Profile
+from watchword.profile import ENDPOINTS_MAX, Profile
 from watchword.rule_calls import RuleCalls
 from watchword.self_service_calls import SelfServiceCalls
 from watchword.site_calls import SiteCalls
@@ -178,6 +178,17 @@ class Client(
             self._retired += self._stubs.values()
             self._stubs = {}
 
+    def use_endpoints(self, endpoints: Sequence[str]) -> None:
+        """Use these nodes for all new calls. Calls and streams in progress continue."""
+        if not 1 <= len(endpoints) <= ENDPOINTS_MAX:
+            raise errors.InvalidArgument(f"there must be 1 to {ENDPOINTS_MAX} endpoints", field="endpoints")
+        if tuple(endpoints) != self._endpoints:
+            usual, self._endpoints = self._endpoints[self._first % len(self._endpoints)], tuple(endpoints)
+            self._first = endpoints.index(usual) if usual in endpoints else 0
+            self._nearness.start_over(len(endpoints), self._first)
+            for verifier in self._verifiers:
+                verifier.use_endpoints(endpoints, self._first)
+
     # Signing in
 
     async def verify(
@@ -219,7 +230,7 @@ class Client(
         verifier = CoalescingVerifier(
             lambda endpoint: self._stubs_of(endpoint).authentication.VerifyStream(),
             self._endpoints,
-            first=self._first,
+            first=self._first % len(self._endpoints),
             nearness=self._nearness,
             timeout_s=self._timeout_s,
             policy=self._policy,
@@ -321,12 +332,13 @@ class Client(
             except grpc.aio.AioRpcError as error:
                 return checked_error(error, endpoint, self._incarnations), None
 
-        answers = await asyncio.gather(*(ask(endpoint) for endpoint in self._endpoints))
+        endpoints = self._endpoints
+        answers = await asyncio.gather(*map(ask, endpoints))
         for _, metadata in answers:
             self._incarnations.observe(metadata)
         return {
             endpoint: self._checked_status(answer, metadata, endpoint)
-            for endpoint, (answer, metadata) in zip(self._endpoints, answers, strict=True)
+            for endpoint, (answer, metadata) in zip(endpoints, answers, strict=True)
         }
 
     async def has_quorum(self) -> bool:
@@ -358,7 +370,7 @@ class Client(
 
     async def _status_at(self, index: int) -> cluster.GetStatusResponse | None:
         """The status from one endpoint; None if it gives none, or is a node from before a restore."""
-        endpoint = self._endpoints[index]
+        endpoint = self._endpoints[index % len(self._endpoints)]
         stub = self._stubs_of(endpoint).cluster
         with suppress(grpc.aio.AioRpcError, errors.OlderIncarnation):
             call = stub.GetStatus(cluster.GetStatusRequest(), timeout=self._policy.attempt_s_max)
@@ -398,14 +410,15 @@ class Client(
             raise errors.InvalidArgument(f"the request is larger than {REQUEST_BYTES_MAX} bytes", advice="shorten it")
         deadline = self._monotonic() + min(self._timeout_s, timeout_s or self._timeout_s)
         policy = replace(self._policy, attempt_s_max=attempt_s_max) if attempt_s_max else self._policy
-        usual = self._nearness.choose(self._first)
+        endpoints = self._endpoints  # `use_endpoints` may replace them meanwhile
+        usual = self._nearness.choose(self._first % len(endpoints))
         leader = None if isinstance(request, BeginRequest) and request.pin else self._nearness.leader
-        failover = Failover(policy, len(self._endpoints), usual if leader is None else leader, deadline, self._random)
+        failover = Failover(policy, len(endpoints), usual if leader is None else leader, deadline, self._random)
         failed: list[errors.Unavailable] = []
         while (attempt := failover.next(self._monotonic())) is not None:
             if attempt.delay_s > 0:
                 await self._sleep(attempt.delay_s)
-            endpoint = self._endpoints[attempt.endpoint]
+            endpoint = endpoints[attempt.endpoint]
             try:
                 stubs = self._stubs_of(endpoint)
                 response: Response
@@ -437,7 +450,7 @@ class Client(
         raise preferred(failed) if failed else errors.NoAnswerInTime("the call timed out before it reached a node")
 
     def _in_turn(self) -> list[tuple[str, Stubs]]:
-        first = self._nearness.choose(self._first)
+        first = self._nearness.choose(self._first % len(self._endpoints))
         endpoints = self._endpoints[first:] + self._endpoints[:first]
         return [(endpoint, self._stubs_of(endpoint)) for endpoint in endpoints]
 

@@ -152,6 +152,11 @@ class CoalescingVerifier:
             if endpoint.stream is not None:
                 endpoint.stream.abandon()
 
+    def use_endpoints(self, names: Sequence[str], first: int) -> None:
+        """Use these nodes from now on. The streams to those that stay are kept."""
+        known = {each.name: each for each in self._endpoints}
+        self._endpoints, self._first = [known.get(name) or _Endpoint(name) for name in names], first
+
     # One request
 
     async def _enter(self, deadline: float) -> None:
@@ -286,7 +291,8 @@ class CoalescingVerifier:
         if endpoint.retry_at <= now:
             endpoint.failures += 1
             endpoint.retry_at = now + self._backoff_s(endpoint.failures)
-        self._nearness.failed(self._endpoints.index(endpoint))
+        if endpoint in self._endpoints:
+            self._nearness.failed(self._endpoints.index(endpoint))
         if self._endpoints[self._first] is endpoint:
             self._first = (self._first + 1) % len(self._endpoints)
 

@@ -52,14 +52,20 @@ class Nearness:
         *,
         prefer_leader: bool = False,
     ) -> None:
-        self.leader: int | None = None  # if it is set, calls try it before the endpoint that `choose` returns
         self._prefer_leader = prefer_leader
         self._ask = ask
+        self._watching: asyncio.Task[None] | None = None
+        self.start_over(endpoints, first)
+
+    def start_over(self, endpoints: int, first: int) -> None:
+        """Forget all measurements, since the indexes have a new meaning."""
+        if self._watching is not None:
+            self._watching.cancel()
+        self.leader: int | None = None  # if it is set, calls try it before the endpoint that `choose` returns
         self._round_trips = [deque[float](maxlen=SAMPLES) for _ in range(endpoints)]
         self._near: list[int] = []
         self._spread = self._used = first  # random, so that the clients of a location use all of its nodes
         self._used_at = 0.0
-        self._watching: asyncio.Task[None] | None = None
         self._may_watch = endpoints > 1
 
     def choose(self, usual: int) -> int:

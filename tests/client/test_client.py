@@ -11,7 +11,7 @@ import pytest
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.limits import RETRY_AFTER_S
 from tests.support.client.fake_cluster import HANG, FakeCluster, write_profile
-from tests.support.client.streaming import each, failing, ids
+from tests.support.client.streaming import decided, each, failing, ids
 from tests.support.services.certificates import Authority, client_uri
 from watchword import errors
 from watchword.client import Client, Verification
@@ -96,6 +96,24 @@ async def test_a_quorum_is_known_without_waiting_for_a_frozen_node(fake_cluster:
     serving.answers["GetStatus"] = [cluster.GetStatusResponse()]
     async with client_of(fake_cluster.profile(), policy=SHORT) as client:
         assert not await client.has_quorum()
+
+
+async def test_calls_and_streams_follow_new_endpoints(fake_cluster: FakeCluster) -> None:
+    *old, new = fake_cluster.start(3)
+    for node in fake_cluster.nodes:
+        node.answers["Verify"] = [ACCEPTED]
+        each(decided, node)
+    async with Client(fake_cluster.profile().at(old[0].endpoint)) as client, client.stream() as verifier:
+        for endpoints in ([node.endpoint for node in old], [old[1].endpoint, old[0].endpoint], [new.endpoint]):
+            assert (await client.verify("alice", "1")).accepted
+            assert (await verifier.verify("alice", "alice")).accepted
+            client.use_endpoints(endpoints)
+        assert [node.streams for node in old] == [1, 0], "the node in use was left"
+        for node in old:
+            node.stop()
+        assert (await client.verify("alice", "1")).accepted
+        assert (await verifier.verify("alice", "alice")).accepted
+        assert [*await client.get_statuses()] == [new.endpoint]
 
 
 async def test_a_stopped_node_is_skipped(fake_cluster: FakeCluster) -> None:
