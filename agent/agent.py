@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
+from functools import partial
 from ipaddress import ip_address
 from pathlib import Path
 from typing import Final
@@ -23,6 +24,7 @@ from agent.checks import Checks
 from agent.directory import Kept, load_kept, save_kept
 from agent.floating import Floating
 from agent.leases import holding
+from agent.maintenance import Maintenance, is_drained
 from agent.offsite.watch import OffsiteWatch
 from agent.plans import Plan, fallback, plans_of
 from agent.processes import Launcher, Supervised, short
@@ -59,14 +61,15 @@ class Agent:
             log.warning("last_good_unreadable")
         self._kept = kept or Kept()
         self._good = Delivery.FromString(self._kept.delivery)
-        self._client = self._connected()
-        self._following = asyncio.Lock()  # held while a background task uses the client
+        self._client = Client(replace(profile, endpoints=self._kept.endpoints or profile.endpoints))
         self._running: dict[str, Supervised] = {}
         self._backups = NodeBackups(options)
         self._offsite = OffsiteWatch(options, self._backups, lambda: self._running.get(offsite.SERVICE))
         self._checks = Checks(lambda: [*self._running.values()], self._backups)
-        self._renewal = Renewal(lambda: self._client, launcher, options, log, self._checks.occasion)
-        self._floating = Floating(launcher, options, lambda: self._good, log)
+        self._renewal = Renewal(self._client, launcher, options, log, self._checks.occasion)
+        self._floating = Floating(launcher, options, lambda: self._good, partial(is_drained, directory), log)
+        name = certificates.machine_name(profile)
+        self._maintenance = Maintenance(directory, name, self._is_back, log, may_inhibit=launcher.has_units)
         self._authority = AuthorityFollower(profile, log)
         self._progress: SiteProgress | None = None  # as the nodes last told it
         self._dealt_with: SiteProgress | None = None
@@ -74,13 +77,11 @@ class Agent:
         self._reported = (MachineReport(), 0.0)
         self._trouble = ""  # with the cluster, as it was last logged
 
-    def _connected(self) -> Client:
-        return Client(replace(self._profile, endpoints=self._kept.endpoints or self._profile.endpoints))
-
     async def run(self, on_started: Callable[[], object]) -> None:
         """Run until cancelled, and then stop all programs. `on_started` is called when the last good revision runs."""
         following, renewing = asyncio.create_task(self._follow()), asyncio.create_task(self._renewal.run())
         reporting, floating = asyncio.create_task(self._report_problems()), asyncio.create_task(self._floating.run())
+        guarding = asyncio.create_task(self._maintenance.run(self._client))
         try:
             with suppress(SiteError):  # such as an option that this release doesn't have; the cluster's file decides
                 await self._switch(await self._plans(self._good, None))
@@ -96,20 +97,21 @@ class Agent:
                     await asyncio.sleep(FOLLOW_S)
                 await asyncio.sleep(FOLLOW_S / 10)
         finally:
-            following.cancel()
-            reporting.cancel()
-            renewing.cancel()
-            floating.cancel()
-            await asyncio.wait({renewing, floating})  # so the floating address leaves before the pages stop
+            for task in (following, reporting, renewing, floating, guarding):
+                task.cancel()
+            await asyncio.wait({renewing, floating, guarding})  # so the floating address leaves before the pages stop
             await asyncio.gather(*(each.stop() for each in self._running.values()))
             await self._client.close()
+
+    def _is_back(self) -> bool:
+        """Whether the machine runs the latest change, and all programs for it."""
+        return self._dealt_with is not None and not any(each.problem for each in self._running.values())
 
     async def _follow(self) -> None:
         """Keep telling the nodes that this agent runs, also while it restarts programs."""
         while True:
             try:
-                async with self._following:
-                    self._progress = await self._ask_for_progress()
+                self._progress = await self._ask_for_progress()
             except WatchwordError as error:
                 self._progress = None
                 self._note_trouble(error)
@@ -123,8 +125,7 @@ class Agent:
     async def _report_problems(self) -> None:
         reports = problems.ProblemReports(self._directory)
         while True:
-            async with self._following:
-                await reports.send(self._client, self._floating.problems())
+            await reports.send(self._client, self._floating.problems())
             await asyncio.sleep(problems.REPORT_S)
 
     async def _forget(self) -> None:
@@ -162,20 +163,20 @@ class Agent:
         self._trouble = ""
 
     async def _learn(self, members: Sequence[str]) -> None:
-        """Use the addresses of all nodes, beside those in the profile."""
+        """Use the addresses of all nodes, beside those in the profile. The programs get them without a restart."""
         endpoints = tuple(sorted({*self._profile.endpoints, *members}))
         if endpoints != self._kept.endpoints:
             self._kept.endpoints = endpoints
-            async with self._following:
-                await self._client.close()
-                self._client = self._connected()
+            self._client.use_endpoints(endpoints)
+            for each in self._running.values():
+                each.use_profile(certificates.program_profile(endpoints))
 
     async def _take(self) -> None:
         delivery = await self._client.deliver_site()
         if not await self._disturbs(delivery):
             await self._run(delivery)
             return
-        async with holding(lambda: self._client, TURN, TURN_WAIT_S):
+        async with holding(self._client, TURN, TURN_WAIT_S):
             # It may have failed elsewhere meanwhile.
             if await self._ask_for_progress() != delivery.progress:
                 delivery = await self._client.deliver_site()

@@ -1,5 +1,6 @@
 """The certificates of an agent and of its programs. Keys are made on this machine, and renewal is automatic."""
 
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -20,6 +21,7 @@ from datastore.files import RealFiles
 from frontends.site.services import NO_CLIENTS, PROFILE
 from watchword.client import Client
 from watchword.credentials import Credentials, load_credentials
+from watchword.machines import machine_in
 from watchword.profile import Profile
 
 
@@ -32,13 +34,21 @@ def is_due(chain: bytes, now: datetime) -> bool:
 
 def is_of(chain: bytes, agent_chain: bytes) -> bool:
     """Whether a program's certificate belongs to this enrollment of the machine."""
-    own, agent = (
-        x509.load_pem_x509_certificates(each)[0]
-        .extensions.get_extension_for_class(x509.SubjectAlternativeName)
-        .value.get_values_for_type(x509.UniformResourceIdentifier)[0]
-        for each in (chain, agent_chain)
-    )
-    return own.startswith(f"{agent}/")
+    return _identity_in(chain).startswith(f"{_identity_in(agent_chain)}/")
+
+
+def machine_name(profile: Profile) -> str:
+    """The name of the machine whose agent has this profile."""
+    return machine_in(_identity_in(profile.certificate_file.read_bytes()))
+
+
+def _identity_in(chain: bytes) -> str:
+    names = x509.load_pem_x509_certificates(chain)[0].extensions.get_extension_for_class(x509.SubjectAlternativeName)
+    return names.value.get_values_for_type(x509.UniformResourceIdentifier)[0]
+
+
+def program_profile(endpoints: Sequence[str]) -> bytes:
+    return profile_text(endpoints, "client").encode()
 
 
 async def enroll_by_node(config: Path, directory: Path) -> None:
@@ -74,7 +84,7 @@ async def certified(plan: Plan, kept: Kept, profile: Profile, client: Client | N
     elif not is_usable:
         return None
     files = {
-        PROFILE: profile_text(kept.endpoints or profile.endpoints, "client").encode(),
+        PROFILE: program_profile(kept.endpoints or profile.endpoints),
         CA: profile.ca_file.read_bytes(),
         "client.pem": chain,
         "client.key": key,

@@ -17,6 +17,7 @@ from agent.plans import Plan
 from agent.processes import OUTPUT_BYTES_MAX, START_S, TOO_SLOW, cause_in
 from agent.program_files import CAUSE, OPTIONS_FILE, SOCKETS, write_files
 from datastore.private_files import replace_file
+from frontends.site.services import PROFILE
 
 STOP_S: Final = 20.0
 _ROOT: Final = str(Path(__file__).parents[1])
@@ -106,6 +107,9 @@ class Child:
 
     def publish(self, name: str, contents: bytes) -> None:
         replace_file(self.directory / SOCKETS / self._plan.name / name, contents)
+
+    def replace_profile(self, contents: bytes) -> None:
+        replace_file(self.directory / PROFILE, contents)
 
     async def close(self) -> None:
         shutil.rmtree(self.directory, ignore_errors=True)

@@ -85,17 +85,23 @@ async def is_healthy(port: int) -> bool:
 
 
 class Floating:
-    """`good` returns the last good revision."""
+    """`good` returns the last good revision. `is_drained` may block."""
 
     def __init__(
-        self, launcher: Launcher, machine: MachineOptions, good: Callable[[], Delivery], log: FilteringBoundLogger
+        self,
+        launcher: Launcher,
+        machine: MachineOptions,
+        good: Callable[[], Delivery],
+        is_drained: Callable[[], bool],
+        log: FilteringBoundLogger,
     ) -> None:
         self._launcher, self._machine, self._good, self._log = launcher, machine, good, log
         self._read, self._share = Delivery(), Share()
         self._program: Supervised | None = None
         self._obstacle = ""
         self._healthy_until_s = 0.0
-        self._is_restarting = False
+        self._ask_drained = is_drained
+        self._is_restarting = self._is_drained = False
         self._told: Handicap | None = None
 
     async def run(self) -> None:
@@ -139,8 +145,10 @@ class Floating:
             except SiteError:  # no program runs such a file
                 self._share = Share()
         plan = self._plan()
-        if plan is not None and await is_healthy(self._share.port):
-            self._healthy_until_s = time.monotonic() + UNHEALTHY_S
+        if plan is not None:
+            self._is_drained = await asyncio.to_thread(self._ask_drained)
+            if await is_healthy(self._share.port):
+                self._healthy_until_s = time.monotonic() + UNHEALTHY_S
         if plan != (self._program and self._program.plan):
             await self._stop()
             if plan is not None:
@@ -162,7 +170,7 @@ class Floating:
         return plan
 
     def _tell(self) -> None:
-        handicap = Handicap.LEAVING if self._is_restarting else Handicap.NONE
+        handicap = Handicap.LEAVING if self._is_restarting or self._is_drained else Handicap.NONE
         if time.monotonic() > self._healthy_until_s:
             handicap = Handicap.UNHEALTHY
         if (

@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import Final
 
@@ -13,12 +13,12 @@ LEASE_S: Final = 15.0  # a machine that falls silent loses the lease after this 
 
 
 @asynccontextmanager
-async def holding(client: Callable[[], Client], name: str, wait_s: float) -> AsyncIterator[bool]:
+async def holding(client: Client, name: str, wait_s: float) -> AsyncIterator[bool]:
     """Gives False if another machine has kept the lease for all of `wait_s`. Raises WatchwordError."""
     epoch, deadline = 0, time.monotonic() + wait_s
     while not epoch:
         try:
-            epoch = (await client().acquire_lease(name, LEASE_S)).epoch
+            epoch = (await client.acquire_lease(name, LEASE_S)).epoch
         except FailedPrecondition:
             if time.monotonic() >= deadline:
                 break
@@ -28,7 +28,7 @@ async def holding(client: Callable[[], Client], name: str, wait_s: float) -> Asy
         while epoch:
             await asyncio.sleep(LEASE_S / 3)
             with suppress(WatchwordError):
-                await client().renew_lease(name, epoch, LEASE_S)
+                await client.renew_lease(name, epoch, LEASE_S)
 
     renewing = asyncio.create_task(renew())
     try:
@@ -37,4 +37,4 @@ async def holding(client: Callable[[], Client], name: str, wait_s: float) -> Asy
         renewing.cancel()
         if epoch:
             with suppress(WatchwordError):
-                await client().release_lease(name, epoch)
+                await client.release_lease(name, epoch)

@@ -1,8 +1,12 @@
 """Keeps one program running. A `Launcher` starts its processes: `children` as the agent's own, `units` by systemd."""
 
 import asyncio
+import os
+import signal
 import time
 from collections.abc import Callable, Iterable
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path, PurePath
 from typing import Final, Protocol
 
@@ -11,6 +15,7 @@ from structlog.typing import FilteringBoundLogger
 from agent.plans import Plan
 from agent.program_files import CAUSE, OPTIONS_FILE
 from cluster.state.site.records import PROBLEM_BYTES_MAX
+from frontends.site.services import PROFILE
 from watchword.toml_files import MANAGED
 
 START_S: Final = 45.0
@@ -34,6 +39,9 @@ class Launch(Protocol):
 
     def publish(self, name: str, contents: bytes) -> None:
         """Replace a file in the program's own folder below SOCKETS, also while it runs. It must hold no secret."""
+
+    def replace_profile(self, contents: bytes) -> None:
+        """Replace the file PROFILE for the running program, and for later runs."""
 
     async def close(self) -> None:
         """End what is left of the program, and remove its files."""
@@ -83,6 +91,7 @@ class Supervised:
         self._launch = launcher.launch_of(plan)
         self._task: asyncio.Task[None] | None = None
         self._tried = asyncio.Event()
+        self._pid = 0
 
     async def check(self) -> str:
         """What is wrong with the configuration, or ""; a running version of the program is not disturbed."""
@@ -112,6 +121,14 @@ class Supervised:
         except OSError:
             return False
         return True
+
+    def use_profile(self, contents: bytes) -> None:
+        """Let a running program reload its profile. If that fails, its plan stays outdated, and so it is restarted."""
+        if self._pid and not self.problem and self.plan.files.get(PROFILE, contents) != contents:
+            with suppress(OSError):
+                self._launch.replace_profile(contents)
+                os.kill(self._pid, signal.SIGHUP)
+                self.plan = replace(self.plan, files=self.plan.files | {PROFILE: contents})
 
     async def start(self) -> str:
         """Returns when the program listens, or else with the cause. It is restarted until `stop` in either case."""
@@ -143,6 +160,6 @@ class Supervised:
             await asyncio.sleep(pause_s / 2)
 
     def _on_ready(self, pid: int) -> None:
-        self.problem = ""
+        self.problem, self._pid = "", pid
         self._log.info("service_started", service=self.plan.name, pid=pid)
         self._tried.set()

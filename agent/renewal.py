@@ -77,7 +77,7 @@ class Renewal:
 
     def __init__(
         self,
-        client: Callable[[], Client],
+        client: Client,
         launcher: Launcher,
         machine: MachineOptions,
         log: FilteringBoundLogger,
@@ -125,7 +125,7 @@ class Renewal:
         served = self._served
         async with holding(self._client, RENEWAL, 0) as is_held:
             # Otherwise another machine may just have stored a certificate.
-            while is_held and (await self._client().follow_site()).changed_ms == self._changed_ms:
+            while is_held and (await self._client.follow_site()).changed_ms == self._changed_ms:
                 occasion, due = self._occasion(), self._due()
                 seconds = min((pause_s(time.monotonic() - since_s, each.chain) for each in due), default=0)
                 for each in due:
@@ -154,7 +154,7 @@ class Renewal:
             if (chain := issued_pem(value, entrance.host, directory)) and is_due(chain, datetime.now(UTC)):
                 problem = "the new certificate is already due for renewal: check this machine's clock"
             elif chain:
-                await self._client().store_certificate(entrance.secret, value)
+                await self._client.store_certificate(entrance.secret, value)
                 self._log.info("acme_renewed", host=entrance.host)
                 return
         except (OSError, WatchwordError) as error:

@@ -10,6 +10,7 @@ import re
 from asyncio.subprocess import DEVNULL, PIPE, STDOUT
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 from typing import Final
@@ -22,7 +23,7 @@ from agent.program_files import SOCKETS, Order
 from datastore.private_files import replace_file
 from frontends.site import offsite
 from frontends.site.keepalived import KEEPALIVED
-from frontends.site.services import HAPROXY
+from frontends.site.services import HAPROXY, PROFILE
 from watchword.linux import pidfd_open
 
 RUNTIME: Final = Path("/run/watchword-agent")
@@ -80,8 +81,15 @@ class Unit:
         prepared.chmod(0o644)
         prepared.replace(self._shared_folder() / name)
 
+    def replace_profile(self, contents: bytes) -> None:
+        """The program's own file is a link to the published one, since root never writes into its directory."""
+        self.publish(PROFILE, contents)
+        self._plan = replace(self._plan, files=self._plan.files | {PROFILE: contents})
+
     async def run(self, on_ready: Callable[[int], object]) -> str:
         self._shared_folder()
+        if PROFILE in self._plan.files:
+            self.publish(PROFILE, self._plan.files[PROFILE])
         self._is_started = True
         self._order(self._instance, "run")
         refusal = await _systemctl("start", self._unit)

@@ -104,6 +104,10 @@ def _arguments_of_unit() -> list[str]:
     os.dup2(os.open(os.devnull, os.O_RDONLY), sys.stdin.fileno())
     directory = Path(os.environ["RUNTIME_DIRECTORY"])
     write_files(directory, order.files, _UNIT_SOCKETS)
+    for name in order.files:  # the agent can replace these while the program runs
+        if (published := _UNIT_SOCKETS / directory.name / name).is_file():
+            (directory / name).unlink()
+            (directory / name).symlink_to(published)
     sys.stderr = _TellingCause(CAUSE) if order.mode == "run" else sys.stdout
     return [order.mode, *order.command.split(), str(directory / OPTIONS_FILE)]
 

@@ -53,7 +53,7 @@ OWN: Final = {"help", "version"}
 # The modules that define commands, each with its top-level command names.
 MODULES: Final = {
     "up": {"up"},
-    "install.commands": {"setup", "join", "restart", "leave", "kit"},
+    "install.commands": {"setup", "join", "restart", "drain", "leave", "kit"},
     "nodes.commands": {"init", "node", "serve"},
     "failover.commands": {"failover", "rejoin"},
     "restore.commands": {"restore"},
@@ -106,7 +106,7 @@ WORDS: Final = frozenset().union(*MODULES.values(), OWN)
 
 # In the order in which help lists the commands.
 SECTIONS: Final = {
-    "Install": ("up", "setup", "join", "machine", "restart", "tighten", "leave"),
+    "Install": ("up", "setup", "join", "machine", "restart", "drain", "tighten", "leave"),
     "Users": ("user", "group", "token", "pin", "unlock", "bypass", "verify", "export"),
     "Configure": ("application", "rules", "settings", "site", "secret", "directory", "mail", "phones"),
     "Monitor": ("status", "acknowledge", "alerts", "events", "report"),

@@ -11,6 +11,11 @@ def is_silent(machine: Machine) -> bool:
     return machine.silent_ms >= SILENT_MS
 
 
+def machine_in(identity: str) -> str:
+    """The name in an agent's identity, which ends in `machine/NAME/ENROLLED`; empty for any other identity."""
+    return identity.partition("/machine/")[2].partition("/")[0]
+
+
 def is_pending(machine: Machine, found: ListMachinesResponse) -> bool:
     """Whether the machine has not dealt with the latest change yet."""
     return machine.report.changed_ms < found.changed_ms

@@ -8,6 +8,7 @@ import pyotp
 from playwright import sync_api
 
 from tests.install import domain
+from tests.install.gateway import Token
 from tests.install.machines import Machine, wait_for
 from tests.support.chromium import chromium
 from tests.support.web.browsing import press
@@ -62,7 +63,7 @@ class Browser:
             press(page, "Create recovery codes")
         return app
 
-    def sign_in(self, url: str, user: str, app: App, ends_at: str) -> str:
+    def sign_in(self, url: str, user: str, app: App | Token, ends_at: str) -> str:
         """Signs in with the password and a code, and returns the text of the application's page."""
         code = app.code()
         with self.visit(url) as page:

@@ -89,7 +89,7 @@ class Site:
         self.settle(3)
 
     def settle(self, nodes: int) -> None:
-        """After a change of members, machines restart their services in turns, to give them the nodes' addresses."""
+        """Waits for a healthy cluster, in which no machine has its turn to restart services."""
         seen: list[bool] = []
 
         def is_quiet() -> bool:

@@ -160,6 +160,11 @@ class Machine:
 
         wait_for(has_booted, f"{self.name} to boot")
 
+    def boot(self) -> int | None:
+        """A number that changes with each boot; None between two."""
+        init = self._init()
+        return init and init.pid
+
     def command(self, line: str) -> list[str]:
         """The host's command that runs a line of shell as root in the machine."""
         init = self._init()

@@ -13,7 +13,7 @@ from tests.install.machines import Lab, Machine, wait_for
 from tests.support.debian_packages import program
 
 ANSWERS = """
-web = {{name = "{host}", host = "{host}", certificate = "temporary"}}
+web = {{name = "{host}", host = "{host}", certificate = "temporary", floating_address = "192.0.2.100"}}
 gateway = {{address = "192.0.2.200"}}
 backups = {{folder = "/var/backups/watchword"}}
 """
@@ -122,6 +122,13 @@ def test_port_443_has_the_portal_for_all_and_the_console_for_private_networks(ma
     assert get(machine, "/console/sign-in").startswith("200")
     assert get(machine, "/console/sign-in", machine.address).startswith("403")
     assert machine.run("dpkg --verify haproxy | grep /etc || true") == ""
+
+
+def test_a_single_machine_holds_the_floating_address_and_may_be_drained(machine: Machine) -> None:
+    held = f"floating address 192.0.2.100: on {machine.name}"
+    wait_for(lambda: held in machine.attempt("watchword status").stdout, "the floating address")
+    assert "node" in json.loads(machine.run("watchword drain --wait 0 --json"))["interrupted"]
+    machine.run("watchword drain --cancel")
 
 
 def test_a_broken_change_is_refused_by_a_check_and_stops_nothing(machine: Machine) -> None:

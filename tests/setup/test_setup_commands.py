@@ -2,6 +2,7 @@
 
 import shutil
 
+import psutil
 import pytest
 
 from agent.machine.host import AGENT, NODE
@@ -48,6 +49,11 @@ def test_an_interrupted_setup_continues_and_its_kit_restores_the_cluster(new_hos
     assert b"PRIVATE KEY" in (tmp_path / "open/root.key").read_bytes()
 
 
+def programs_of(host):
+    agent = psutil.Process(int((host.agent / "pid").read_text()))
+    return {each.pid for each in agent.children() if "run" in each.cmdline()}
+
+
 @pytest.mark.long
 @pytest.mark.timeout(600)
 def test_machines_join_restart_and_leave(new_host, tmp_path):
@@ -57,6 +63,7 @@ def test_machines_join_restart_and_leave(new_host, tmp_path):
 
     joined = second.run("join", server, code[:-1], "--location", "west", typed=[code])
     assert (joined.code, "That did not work" in joined.stderr) == (0, True), joined.stderr
+    programs = programs_of(first)
     third.failing.add(NODE)
     assert third.run("join", server, code).code == 130
     third.failing.clear()
@@ -69,6 +76,17 @@ def test_machines_join_restart_and_leave(new_host, tmp_path):
     wait_for(lambda: "Healthy: 3 of 3" in first.run("status").stdout, "the nodes to find each other in the share")
     machines = first.run("machine", "list", "--json").document["machines"]
     assert [each["location"] for each in machines] == ["east", "west", None]
+    assert programs_of(first) == programs, "a change of members has restarted a service"
+    first.systemctl("stop", NODE)
+    wait_for(lambda: second.run("status", "--json").code == 0, "a quorum without the first node")
+    assert is_accepted(first, made["gateway"]["secret"], CODES[1]), "its RADIUS server knows only its own node"
+    assert "vpn-1 does not serve" in second.run("drain", "--wait", "0").stderr
+    first.start(NODE)
+    assert second.run("drain").code == 0
+    assert "vpn-2 is drained" in third.run("status").stdout
+    assert third.run("status", "--json").document["leader"] != "vpn-2"
+    assert (third.run("drain", "--wait", "0").code, second.run("drain").code) == (3, 0)
+    assert second.run("drain", "--cancel", "--json").document["was_drained"]
     assert first.run("restart", "--json").document["restarted"] == [NODE, AGENT]
     first.systemctl("stop", NODE)
     wait_for(lambda: first.run("status", "--json").code == 0, "root's profile to reach the other nodes")
@@ -84,7 +102,7 @@ def test_machines_join_restart_and_leave(new_host, tmp_path):
     third.write_agent_options()
     again = first.run("machine", "code", "--json").document["code"]
     assert third.run("join", server, again, "--json").document["nodes"] == 3
-    assert is_accepted(third, made["gateway"]["secret"], CODES[1])
+    assert is_accepted(third, made["gateway"]["secret"], CODES[2])
 
     outside = first.run("machine", "code", "--without-node", "--services", "mail", "--json").document["code"]
     assert fourth.run("join", server, outside, "--location", "dmz").code == 0

@@ -48,7 +48,7 @@ async def test_a_new_machine_or_a_check_ends_the_pause(monkeypatch):
     monkeypatch.setattr(renewal, "PAUSES_S", (86_400.0,))
     client, checks, orders = AsyncMock(), Checks(list, None), asyncio.Queue()
     client.acquire_lease.return_value, client.follow_site.return_value = SimpleNamespace(epoch=1), SiteProgress()
-    renewing = renewal.Renewal(lambda: client, None, BEHIND, structlog.get_logger(), checks.occasion)
+    renewing = renewal.Renewal(client, None, BEHIND, structlog.get_logger(), checks.occasion)
     monkeypatch.setattr(renewing, "_order", orders.put)
     await renewing.take(delivery(ACME, ["portal"]), 0)
     running = asyncio.create_task(renewing.run())

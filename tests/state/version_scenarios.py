@@ -18,7 +18,7 @@ from cluster.state.sign_in import continuations, tallies
 from cluster.state.sign_in.commands import PutContinuation
 from cluster.state.sign_in.records import CONTINUATIONS
 from cluster.state.site.commands import AddMachine, ChangeApplication, SetMachine
-from cluster.state.site.records import APPLICATION_INDEX, METHOD_LINE, REVISIONS_KEPT, TURN, Application
+from cluster.state.site.records import APPLICATION_INDEX, MAINTENANCE, METHOD_LINE, REVISIONS_KEPT, TURN, Application
 from cluster.state.users.commands import DeleteUser
 from cluster.state.users.fields import POSSIBLY
 from frontends.site import editable, services
@@ -61,6 +61,10 @@ def a_machine_without_services_takes_the_turn(site):
     agent = site.add_machine("one")
     site.ok(SetMachine("one", ()))
     site.run(AcquireLease(TURN, 30_000), client=agent)
+
+
+def a_machine_is_drained(site):
+    site.run(AcquireLease(MAINTENANCE, 30_000), client=site.add_machine("one"))
 
 
 def a_site_has_later_services_and_needs(site):
@@ -171,6 +175,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_user_signs_in_from_an_ipv6_address,
         a_client_has_all_continuations_of_version_8,
         ended_challenges_fill_the_table,
+        a_machine_is_drained,
     ),
 }
 

@@ -112,7 +112,12 @@ async def status(
         healthy = f"Healthy: {len(view.nodes)} of {len(view.nodes)} nodes; " if is_healthy else ""
         session.output.answer({}, healthy + view.headline())
         print_tables(session, view, services, is_brief=is_brief)
-        for line in (*services_view.floating_lines(site), *backup_lines(view), *services_view.offsite_lines(site)):
+        for line in (
+            *drain_lines(view),
+            *services_view.floating_lines(site),
+            *backup_lines(view),
+            *services_view.offsite_lines(site),
+        ):
             session.output.answer({}, line)
     for line in problem_lines(problems, is_brief=is_brief):
         session.output.note(line)
@@ -141,6 +146,15 @@ def print_tables(session: Session, view: "ClusterView", services: list[dict[str,
         session.output.answer({}, f"last `watchword backup create`: {age} ago, entry {view.last_backup['index']}")
     if view.leases:
         session.output.table(LEASE_COLUMNS, [lease_row(lease) for lease in view.leases])
+
+
+def drain_lines(view: "ClusterView") -> Iterator[str]:
+    from cluster.state.site.records import MAINTENANCE
+    from watchword.machines import machine_in
+
+    for each in view.leases:
+        if each["name"] == MAINTENANCE and each["held"]:
+            yield f"{machine_in(each['holder'])} is drained until it is back, or until {moment(each['until_ms'])}"
 
 
 def backup_lines(view: "ClusterView") -> Iterator[str]:

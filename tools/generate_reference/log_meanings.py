@@ -117,6 +117,8 @@ OF_CONNECTORS: Final = {
     "peer_admitted": "This container has added another one's node to the cluster.",
     "root_key_on_volume": "The root CA's key is still on a container's volume: move it to offline storage.",
     "floating_priority": "Agent: this machine's claim to the floating address has changed; `handicap` says why.",
+    "shutdown_inhibited": "Agent: sign-ins would stop without this node, so it holds a shutdown inhibitor.",
+    "shutdown_not_inhibited": "Agent: it can't hold a shutdown inhibitor, which needs systemd-logind and D-Bus.",
     "service_ended": "Agent: a service has ended or could not be started. It will be started again.",
     "service_started": "Agent: a service has started.",
     "events_missing": "The queried node's audit trail has a gap: run `watchword events` against another node.",

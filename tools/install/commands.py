@@ -1,4 +1,4 @@
-"""`watchword setup`, `join`, `restart`, `leave` and `kit …`: the commands that root runs on an installed machine."""
+"""`watchword setup`, `join`, `restart`, `drain`, `leave` and `kit …`: what root runs on an installed machine."""
 
 import contextlib
 from collections.abc import Iterator
@@ -32,7 +32,7 @@ class Topic(StrEnum):
 
 
 def register(app: typer.Typer) -> None:
-    for function in (setup, join, restart, leave):
+    for function in (setup, join, restart, drain, leave):
         command(app, function.__name__)(function)
     app.add_typer(kit)
 
@@ -163,7 +163,7 @@ async def restart(
     It waits until the other nodes can do without this one, and returns when this one serves again. The package runs it
     after an upgrade. Restart one machine at a time.
 
-    Exit codes: 3 if another node stays offline for two minutes, or if this one does not come back.
+    Exit codes: 3 if another node stays offline or drained for two minutes, or if this one does not come back.
 
     With --json: {"restarted"}, with the names of the units
     """
@@ -171,6 +171,38 @@ async def restart(
 
     with _changing() as host:
         return await maintenance.restart(host, session.output, force=force)
+
+
+async def drain(
+    session: Session,
+    wait: Annotated[
+        int, typer.Option(metavar="MINUTES", min=0, max=1440, help="How long to wait until it can be spared.")
+    ] = 30,
+    hold: Annotated[
+        int, typer.Option(metavar="MINUTES", min=1, max=60, help="How long the drain lasts without a reboot.")
+    ] = 15,
+    cancel: Annotated[bool, typer.Option("--cancel", help="End this machine's drain now.")] = False,
+) -> ExitCode:
+    """Prepare this machine for a reboot without failed sign-ins.
+
+    It waits until the other machines can do without this one, and hands over leadership and the floating address. Only
+    one machine is drained at a time, so a patch tool may run this on all at once. The drain ends when the machine
+    serves again after its reboot.
+
+    Exit codes: 0 only if the machine may be stopped; 3 if it can't be spared within the time; 1 if it has no agent, or
+    during an upgrade from release 0.4.
+
+    With --json: {"name", "until_ms", "interrupted"}, with the services that no other machine has, and "node" in a
+    cluster of fewer than three; with --cancel {"was_drained"}
+
+    For example: watchword drain && systemctl reboot
+    """
+    from tools.install import drain as steps
+
+    with _changing() as host:
+        if cancel:
+            return await steps.cancel(host, session.output)
+        return await steps.drain(host, session.output, wait_s=60 * wait, for_s=60 * hold)
 
 
 async def leave(

@@ -9,9 +9,10 @@ import httpx
 
 from agent.directory import profile_path
 from agent.machine.host import AGENT, DRILL_TIMER, NODE, Host, set_aside
+from agent.maintenance import voters_in
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
 from tools.cluster.renewal import installed
-from tools.cluster.view import UNREACHABLE, Answer, ClusterView, not_asked, view_of
+from tools.cluster.view import Answer, not_asked, view_of
 from tools.install import starting
 from tools.nodes.node_operator import remove_node
 from tools.output import ExitCode, Output
@@ -44,42 +45,27 @@ async def _restart_node(host: Host, node: LoadedConfiguration, output: Output, *
     name = node.options.name
 
     async def can_be_spared() -> bool:
-        view = await _view(host, node)
-        return view is None or len(view.nodes) < 3 or not view.quorum or _has_majority_without(view, name)
+        return not voters_in(await _answers(host, node)).need(name)
 
     async def is_back() -> bool:
-        view = await _view(host, node)
-        return await _is_ready(node) if view is None else name in _serving(view)
+        answers = await _answers(host, node)
+        return name in voters_in(answers).serving if answers else await _is_ready(node)
 
     if not force and not await can_be_spared():
-        output.note("Another node is offline, so sign-ins would stop. Waiting for it.")
+        output.note("Another node is offline or drained, so sign-ins would stop. Waiting for it.")
         advice = "bring it back; or, to restart although sign-ins stop for a moment, run: watchword restart --force"
         await starting.until(can_be_spared, "nothing was restarted, since another node is not back", advice, OTHERS_S)
-    before = await _view(host, node)
-    if before is not None and len(before.nodes) < 3:
+    before = await _answers(host, node)
+    if before and len(view_of(before).nodes) < 3:
         output.note("With fewer than three nodes, sign-ins stop for a moment.")
     host.systemctl("restart", NODE)
-    if before is None or before.quorum:
+    if not before or view_of(before).quorum:
         advice = f"restart no other machine yet; for the cause, run: watchword diagnose --config {host.config}"
         await starting.until(is_back, "the node has not begun to serve again", advice)
 
 
-def _serving(view: ClusterView) -> set[str]:
-    """The voters that serve. A node that this machine can't ask counts as the others report it."""
-    return {
-        each["id"]
-        for each in view.nodes
-        if each["voter"] and each["role"] != UNREACHABLE and each["serving"] is not False
-    }
-
-
-def _has_majority_without(view: ClusterView, name: str, *, is_leaving: bool = False) -> bool:
-    voters = {each["id"] for each in view.nodes if each["voter"]} - ({name} if is_leaving else set())
-    return len(_serving(view) - {name}) > len(voters) // 2
-
-
-async def _view(host: Host, node: LoadedConfiguration) -> ClusterView | None:
-    """The cluster as any profile on this machine sees it; None if there is none that the node accepts."""
+async def _answers(host: Host, node: LoadedConfiguration) -> dict[str, Answer]:
+    """The nodes' statuses for any profile on this machine; empty if there is none that the node accepts."""
     for path in (host.profile, profile_path(host.agent), *(each.profile for each in installed(host.root))):
         with contextlib.suppress(WatchwordError):
             profile = load_profile(path)
@@ -88,8 +74,8 @@ async def _view(host: Host, node: LoadedConfiguration) -> ClusterView | None:
                 answers |= await _statuses(profile, profile.endpoints)
             elif all(isinstance(each, WatchwordError) for each in answers.values()):
                 continue
-            return view_of(answers | (await _statuses(profile, further) if (further := not_asked(answers)) else {}))
-    return None
+            return answers | (await _statuses(profile, further) if (further := not_asked(answers)) else {})
+    return {}
 
 
 async def _statuses(profile: Profile, endpoints: tuple[str, ...]) -> dict[str, Answer]:
@@ -140,13 +126,13 @@ async def leave(host: Host, output: Output, *, force: bool) -> ExitCode:
 
 async def _remove(host: Host, node: LoadedConfiguration) -> bool:
     """Remove the machine and its node from the cluster. The only node stays, since there is no cluster without it."""
-    name, view = node.options.name, await _view(host, node)
-    if view is None or not view.quorum:
+    name, answers = node.options.name, await _answers(host, node)
+    if not (view := view_of(answers)).quorum:
         raise Unavailable("the cluster does not answer, or has no quorum", advice="see `watchword status`")
     others = tuple(each["address"] for each in view.nodes if each["id"] != name)
     if not others:
         return False
-    if not _has_majority_without(view, name, is_leaving=True):
+    if not voters_in(answers).have_majority_without(name, is_leaving=True):
         advice = "first bring the other nodes back, or remove those that are lost"
         raise FailedPrecondition("without this node there would be no majority", reason="QUORUM_AT_RISK", advice=advice)
     async with Client(replace(load_profile(host.profile), endpoints=others), timeout_s=starting.CALL_S) as client:

@@ -14,6 +14,8 @@ from cluster.services.members.keys import KeyAdministration
 from cluster.services.members.membership import Hosting, MemberAdministration
 from cluster.services.roles import LEASES, READERS
 from cluster.state.core.records import Role
+from cluster.state.site.records import MAINTENANCE
+from watchword.machines import machine_in
 from watchword.v1 import cluster_pb2
 
 
@@ -35,6 +37,8 @@ class ClusterService(MemberAdministration, LeaseAdministration, KeyAdministratio
         roles = self._gateway.state.roles_of(current_caller().identity)
         status = self._source.cluster_status()
         status.pins_required = bool(self._gateway.state.settings.oath_pin)
+        holders = (each.holder for each in status.leases if each.name == MAINTENANCE and each.held)
+        status.drained_machine = machine_in(next(holders, ""))
         return shown_to(roles, status)
 
     async def ReportFailedServers(  # noqa: N802 - named as in the contract

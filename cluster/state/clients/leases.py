@@ -21,7 +21,7 @@ from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.site import machines
-from cluster.state.site.records import ISSUED, RENEWAL, TURN
+from cluster.state.site.records import ISSUED, MAINTENANCE, RENEWAL, TURN
 
 MAIL: Final = "mail"
 ALERTS: Final = "watchword/alerts"
@@ -60,7 +60,8 @@ def _check_role(name: str, context: Context) -> None:
     gets only leases whose names begin with MAIL, so that it cannot replace what a directory connector stores.
     """
     has_agents = context.command_version >= features.AGENTS
-    if has_agents and (name in {TURN, RENEWAL}) is not (Role.AGENT in context.roles):  # their only ones
+    of_agents = {TURN, RENEWAL, *[MAINTENANCE] * (context.command_version >= features.MAINTENANCE_LEASE)}
+    if has_agents and (name in of_agents) is not (Role.AGENT in context.roles):  # their only ones
         raise Refused(Code.FAILED_PRECONDITION, "lease_role")
     if context.command_version >= features.ALERTS and (name == ALERTS) is not (Role.ALERTS in context.roles):
         raise Refused(Code.FAILED_PRECONDITION, "lease_role")  # any other holder could silence the alerts

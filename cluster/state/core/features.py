@@ -72,6 +72,7 @@ URGENT_MAIL: Final = 8  # awaited emails and security notifications are sent fir
 COMPLETE_UNLOCK: Final = 9  # Unlock also clears the password tries from unknown addresses
 FAMILIAR_NETWORKS: Final = 9  # an IPv6 address is familiar together with its /64 network
 LINKED_PASSKEYS: Final = 9  # a passkey records the account with whose password it was used; adoptions are recorded
+MAINTENANCE_LEASE: Final = 9  # only agents hold the lease of `watchword drain`
 PAGE_ACCESS: Final = 9  # the envelope of a sign-in on a page has the application's methods
 PHISHABLE_PASSKEYS: Final = 9  # a passkey records whether a proof that can be phished has added it
 RESUMABLE_PAGES: Final = 9  # sign-in pages redirect after each form, and offer to verify a code before the password

@@ -36,6 +36,7 @@ SAML_KEY: Final = f"{GENERATED}saml-key."  # begins the name of a SAML applicati
 LOGO: Final = "organization-logo"  # the secret with the logo that a console has uploaded
 LOGO_USES: Final = ("organization.logo",)
 TURN: Final = "watchword/site"  # the lease that a machine holds while it restarts services
+MAINTENANCE: Final = "watchword/maintenance"  # the lease of the one machine that is drained
 RENEWAL: Final = "watchword/acme"  # the lease that a machine holds while it orders certificates for browsers
 # By the table with the host name: the secret that an agent may replace by a certificate, and that of the ACME account.
 ISSUED: Final = {

@@ -19,8 +19,8 @@ from signxml import XMLVerifier
 
 from tests.install import domain
 from tests.install.bases import call
-from tests.install.browser import Browser, browser_at
-from tests.install.gateway import ACCEPTED
+from tests.install.browser import App, Browser, browser_at
+from tests.install.gateway import ACCEPTED, Token
 from tests.install.installation import new_site
 from tests.install.machines import DOMAIN, NETWORK, Lab, Machine, wait_for
 from tests.install.site import outside
@@ -112,21 +112,22 @@ class Company:
             raise
 
     @contextmanager
-    def working(self) -> Iterator[Seen]:
+    def working(self, *, is_monitored: bool = True) -> Iterator[Seen]:
         """Users sign in during the block, and monitoring checks each machine in turn."""
         seen, ended, began_s, earlier = Seen(), threading.Event(), time.time(), len(self.alerts())
         orders, machines = self.site.gateway.in_turn(), cycle(self.site.machines)
 
         def browse() -> None:
             with browser_at(self.site.dc) as browser:
-                seen.browser.repeat(lambda: self._open_wiki(browser), BROWSER_S, ended)
+                seen.browser.repeat(lambda: self.open_wiki(browser, "bob", self.site.bob), BROWSER_S, ended)
 
         with ThreadPoolExecutor(3) as threads:
             running = [
                 threads.submit(seen.gateway.repeat, lambda: self._connect(next(orders)), GATEWAY_S, ended),
-                threads.submit(seen.checks.repeat, lambda: self._check(next(machines)), CHECK_S, ended),
                 threads.submit(browse),
             ]
+            if is_monitored:
+                running.append(threads.submit(seen.checks.repeat, lambda: self._check(next(machines)), CHECK_S, ended))
             try:
                 yield seen
             finally:
@@ -141,13 +142,14 @@ class Company:
         answer = self.site.gateway.sign_in("anna", self.site.anna.code, servers)
         return "" if answer == ACCEPTED else answer
 
-    def _open_wiki(self, browser: Browser) -> str:
+    def open_wiki(self, browser: Browser, user: str, app: App | Token) -> str:
+        """Returns what went wrong, or an empty text."""
         try:
-            response = browser.sign_in(self.wiki["start_url"], "bob", self.site.bob, WIKI)
+            response = browser.sign_in(self.wiki["start_url"], user, app, WIKI)
         except Error as error:
             return "\n".join((error.message, *getattr(error, "__notes__", ())))
         signed = XMLVerifier().verify(response.encode(), x509_cert=self.wiki["certificate"]).signed_xml
-        return "" if signed.findtext(".//{*}NameID") == f"bob@{DOMAIN}" else response
+        return "" if signed.findtext(".//{*}NameID") == f"{user}@{DOMAIN}" else response
 
     @staticmethod
     def _check(machine: Machine) -> str:

@@ -7,7 +7,7 @@ from pyrad.packet import AccessAccept
 from tests.support.radius.asking import Gateway, access_request, proven
 
 SECRET = "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ"
-CODES = {0: "755224", 1: "287082", 22: "184416"}  # of RFC 4226's secret, by counter
+CODES = {0: "755224", 1: "287082", 2: "359152", 22: "184416"}  # of RFC 4226's secret, by counter
 
 
 def is_accepted(host, secret, code):

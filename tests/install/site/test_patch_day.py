@@ -1,0 +1,96 @@
+"""Planned work costs no sign-in. The tests run in order."""
+
+import re
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from itertools import pairwise
+
+from tests.install import domain
+from tests.install.browser import browser_at
+from tests.install.gateway import Token
+from tests.install.machines import Machine, wait_for
+from tests.install.site.company import Attempts, Company
+from tests.install.terminal import from_manual
+
+PROGRAMS = "systemctl show -p Id,MainPID 'watchword-service@*' 'watchword-lowport@*' watchword-{haproxy,keepalived}"
+CAROL_S = 2
+
+
+@contextmanager
+def without_a_failed_sign_in(company: Company) -> Iterator[None]:
+    """Beside the company's usual work, carol opens the wiki all the time, with a token that always has a code."""
+    token, carol, ended = Token(company.site.machines[0], "carol"), Attempts(), threading.Event()
+
+    def browse() -> None:
+        with browser_at(company.site.dc) as browser:
+            carol.repeat(lambda: company.open_wiki(browser, "carol", token), CAROL_S, ended)
+
+    with company.working(is_monitored=False) as seen, ThreadPoolExecutor(1) as threads:
+        browsing = threads.submit(browse)
+        try:
+            yield
+        finally:
+            ended.set()
+    browsing.result()
+    print(f"sign-ins: {seen.gateway.count} by RADIUS, {seen.browser.count + carol.count} by SAML")  # noqa: T201
+    assert (seen.gateway.failures, seen.browser.failures, carol.failures) == ([], [], [])
+    assert min(seen.gateway.count, carol.count) > 3
+
+
+def inhibits(machine: Machine) -> bool:
+    return "Watchword" in machine.run("systemd-inhibit --list")
+
+
+def drained_and_back(machine: Machine) -> tuple[float, float]:
+    """When the machine was told yes, and when its RADIUS server had started again."""
+    logs = ("-u patch-tool | grep 'Reboot it'", "-b -u watchword-agent | grep 'radius.*service_started'")
+    drained_s, back_s = (float(machine.run(f"journalctl -o short-unix {each} | tail -1").split()[0]) for each in logs)
+    return drained_s, back_s
+
+
+def test_all_machines_ask_at_once_and_reboot_in_turn(company: Company) -> None:
+    machines = company.site.machines
+    boots = {each: each.boot() for each in machines}
+    with without_a_failed_sign_in(company):
+        for each in machines:
+            each.run(f"systemd-run --unit patch-tool sh -c '{from_manual('machines.md', 'drain')}'")
+        wait_for(lambda: all(each.boot() not in {None, boots[each]} for each in machines), "three reboots", 900)
+        wait_for(lambda: " is drained" not in company.site.status(), "the last drain to end", 300, pause_s=2)
+        company.site.settle(3)
+    assert len(company.holders()) == 1
+    times = sorted(map(drained_and_back, machines))
+    assert all(back_s < next_s for (_, back_s), (next_s, _) in pairwise(times)), times
+
+
+def test_a_drain_hands_over_and_makes_the_others_indispensable(company: Company) -> None:
+    (holder,) = company.holders()
+    others = [each for each in company.site.machines if each is not holder]
+    holder.run(f"watchword node transfer {holder.name}; watchword drain")
+    assert holder not in company.holders()
+    assert f"{holder.name}\tfollower" in company.site.status()
+    refused = others[0].attempt("watchword drain --wait 0")
+    assert (refused.returncode, f"{holder.name} is drained" in refused.stderr) == (3, True), refused.stderr
+    wait_for(lambda: all(map(inhibits, others)), "the inhibitors")
+    assert not inhibits(holder)
+    assert "inhibited by" in others[0].attempt("systemctl reboot --check-inhibitors=yes").stderr
+    holder.run("watchword drain --cancel")
+    wait_for(lambda: not any(map(inhibits, others)), "the inhibitors to end")
+
+
+def test_a_change_of_members_restarts_no_service(company: Company) -> None:
+    site = company.site
+    first, second, third = site.machines
+    before = [each.run(PROGRAMS) for each in (first, second)]
+    with without_a_failed_sign_in(company):
+        third.run("watchword leave --yes")
+        site.settle(2)
+        third.run(re.search(r"watchword join \S+ \S+", first.run("watchword machine code"))[0])
+        site.settle(3)
+    assert [each.run(PROGRAMS) for each in (first, second)] == before
+    first.run("systemctl stop watchword")  # its services have been running since it was the only node, or since a boot
+    assert site.signs_in_everywhere()
+    assert site.dc.run(f"curl -sS https://{domain.WEB_NAME}/health") == "serving\n"
+    first.run("systemctl start watchword")
+    site.settle(3)
