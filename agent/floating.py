@@ -32,6 +32,7 @@ CHECK_S: Final = 1.0
 ANSWER_S: Final = 3.0
 UNHEALTHY_S: Final = 4.0  # longer than an election, which is no reason to move the address
 HAND_OVER_S: Final = 4.0
+DISMISSALS: Final = 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,16 +103,34 @@ class Floating:
         self._healthy_until_s = 0.0
         self._ask_drained = is_drained
         self._is_restarting = self._is_drained = False
+        self._dismissals: dict[IPv4Address, int] = {}  # how many are left
         self._told: Handicap | None = None
 
     async def run(self) -> None:
         """Run until cancelled. keepalived then tells the others, of which one takes over at once."""
+        dismissing = asyncio.create_task(self._keep_dismissing())
         try:
             while True:
                 await self._review()
                 await asyncio.sleep(CHECK_S)
         finally:
+            dismissing.cancel()
             await self._stop()
+            await self._dismiss_clients()
+
+    async def _keep_dismissing(self) -> None:
+        while True:
+            await self._dismiss_clients()
+            await asyncio.sleep(CHECK_S / 2)
+
+    async def _dismiss_clients(self) -> None:
+        """This is repeated for each address that has left, since the first packet may arrive before its new holder."""
+        held = {IPv4Address(each) for each in self.held()}
+        for address in self._dismissals.keys() - held:
+            with suppress(OSError):  # the clients then notice it later
+                await asyncio.to_thread(network.dismiss_clients, address)
+        left = {address: count - 1 for address, count in self._dismissals.items() if count > 1}
+        self._dismissals = left | dict.fromkeys(held, DISMISSALS)
 
     def held(self) -> list[str]:
         """The floating addresses that this machine holds now."""

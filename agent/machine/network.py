@@ -1,4 +1,4 @@
-"""Asks the kernel and the neighbors about IPv4 addresses. Its functions block."""
+"""Asks the kernel and the neighbors about IPv4 addresses, and sees clients off. Its functions block."""
 
 import socket
 import struct
@@ -14,6 +14,7 @@ from frontends.site.keepalived import ADVERTISEMENT_S, GROUP
 
 PROBES: Final = 3
 PROBE_S: Final = 0.3
+_WITHOUT_CLIENT: Final = frozenset({"06", "07", "0A"})  # the states TIME_WAIT, CLOSE and LISTEN
 _ARP, _VRRP = 0x0806, 112
 _ARP_REQUEST: Final = struct.pack("!HHBBH", 1, 0x0800, 6, 4, 1)  # for an IPv4 address on Ethernet
 
@@ -29,11 +30,15 @@ class Route(NamedTuple):
 def routes() -> list[Route]:
     """Raises OSError."""
 
-    def address(digits: str) -> IPv4Address:
-        return IPv4Address(int(digits, 16).to_bytes(4, sys.byteorder))
+    return [Route(e[0], IPv4Network(f"{_address(e[1])}/{_address(e[7])}"), _address(e[2])) for e in _rows("route")]
 
-    rows = map(str.split, Path("/proc/self/net/route").read_text(errors="replace").splitlines()[1:])
-    return [Route(row[0], IPv4Network(f"{address(row[1])}/{address(row[7])}"), address(row[2])) for row in rows]
+
+def _rows(table: str) -> Iterator[list[str]]:
+    return map(str.split, Path("/proc/self/net", table).read_text(errors="replace").splitlines()[1:])
+
+
+def _address(digits: str) -> IPv4Address:
+    return IPv4Address(int(digits, 16).to_bytes(4, sys.byteorder))
 
 
 def subnet_of(address: IPv4Address, known: list[Route]) -> Route | None:
@@ -48,6 +53,30 @@ def is_own(address: IPv4Address) -> bool:
         probe.connect((str(address), 9))  # selects a route, and sends nothing
         return bool(probe.getsockname()[0] == str(address))
     return False
+
+
+def dismiss_clients(address: IPv4Address) -> None:
+    """End the connections to an address that has moved to another machine. It needs CAP_NET_RAW. Raises OSError.
+
+    A client that waits for an answer sends nothing, so it would notice only after a minute. But it replies to an
+    acknowledgment with wrong numbers. The new holder then resets the connection, and a browser repeats its request.
+    """
+    with socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW) as raw:
+        for _, own, other, state, *_ in _rows("tcp"):
+            (host, port), (client, client_port) = own.split(":"), other.split(":")
+            if _address(host) == address and state not in _WITHOUT_CLIENT:
+                packet = _acknowledgment(address, int(port, 16), _address(client), int(client_port, 16))
+                with suppress(OSError):  # such as a firewall's refusal
+                    raw.sendto(packet, socket.MSG_DONTWAIT, (str(_address(client)), 0))
+
+
+def _acknowledgment(source: IPv4Address, source_port: int, target: IPv4Address, target_port: int) -> bytes:
+    """An IP packet with an empty TCP segment. The kernel completes the IP header."""
+    hosts = source.packed + target.packed
+    segment = struct.pack("!HHIIBBH", source_port, target_port, 0, 0, 5 << 4, 0x10, 1024)
+    checksum = -int.from_bytes(hosts + struct.pack("!HH", socket.IPPROTO_TCP, 20) + segment, "big") % 0xFFFF
+    header = struct.pack("!BBHIBBH", 0x45, 0, 40, 0, 64, socket.IPPROTO_TCP, 0) + hosts
+    return header + segment + struct.pack("!HH", checksum, 0)
 
 
 def why_taken(address: IPv4Address) -> str:

@@ -64,15 +64,20 @@ def status_at(machine: Machine) -> str:
     return done.stdout + done.stderr
 
 
-def test_a_frozen_service_fails_the_health_check_and_moves_the_address(company: Company) -> None:
+def test_the_address_leaves_a_frozen_service_and_takes_a_waiting_request_along(company: Company) -> None:
     (holder,) = company.holders()
     health = f"curl -sS -m 5 https://{domain.WEB_NAME}/health --resolve {domain.WEB_NAME}:443:{holder.address}"
-    holder.run("systemctl kill --signal STOP watchword-service@saml")
-    try:
-        until_it_leaves(company, holder)
-        assert company.site.dc.run(health) == "the service saml does not answer\n"
-    finally:
-        holder.run("systemctl kill --signal CONT watchword-service@saml")
+    with browser_at(company.site.dc) as browser, browser.visit(company.wiki["start_url"]) as page:
+        enter(page, user="bob", password=domain.PASSWORD)
+        code = company.site.bob.code()
+        holder.run("systemctl kill --signal STOP watchword-service@saml")
+        try:
+            enter(page, code=code)  # it waits at the holder, until the browser repeats it at the next one
+            page.wait_for_url(WIKI)
+            assert holder not in company.holders()
+            assert company.site.dc.run(health) == "the service saml does not answer\n"
+        finally:
+            holder.run("systemctl kill --signal CONT watchword-service@saml")
     wait_for(lambda: company.site.dc.run(health) == "serving\n", "the service to answer")
 
 
