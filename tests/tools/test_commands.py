@@ -404,6 +404,7 @@ def test_status(watchword: Run, node: FakeNode) -> None:
             "certificates",
             "services",
             "offsite",
+            "floating_addresses",
             "problems",
         ),
     ]
