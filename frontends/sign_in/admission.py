@@ -211,20 +211,24 @@ class Admission:
         )
 
     async def _keep_asking(self, cluster: Client) -> NoReturn:
+        """Each round asks about all names, since more than one call can take may have come during the previous one."""
         while True:
             await self._has_unasked.wait()
-            asked = [self._unasked.popitem()[0] for _ in range(min(NAMES_MAX, len(self._unasked)))]
-            if not self._unasked:
-                self._has_unasked.clear()
-            try:
-                answers = await cluster.find_known_names([each.typed for each in asked]) if asked else []
-            except errors.WatchwordError:  # also from a node of an earlier release
-                await asyncio.sleep(ASK_AGAIN_S)
-                continue
-            for entry in compress(asked, answers):
-                self.note_accepted(entry.name)
-                self._promote(entry)
-            await asyncio.sleep(ASK_PAUSE_S)
+            self._has_unasked.clear()
+            asked, self._unasked = [*self._unasked], {}
+            parts = (asked[at : at + NAMES_MAX] for at in range(0, len(asked), NAMES_MAX))
+            answered = await asyncio.gather(*(self._ask(cluster, each) for each in parts))
+            await asyncio.sleep(ASK_PAUSE_S if all(answered) else ASK_AGAIN_S)
+
+    async def _ask(self, cluster: Client, entries: list[_Entry]) -> bool:
+        try:
+            answers = await cluster.find_known_names([each.typed for each in entries])
+        except errors.WatchwordError:  # also from a node of an earlier release
+            return False
+        for entry in compress(entries, answers):
+            self.note_accepted(entry.name)
+            self._promote(entry)
+        return True
 
     def _promote(self, entry: _Entry) -> None:
         """Let a known name go first, unless it does so with another request, or its request has stopped waiting."""

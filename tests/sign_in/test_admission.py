@@ -87,9 +87,25 @@ async def test_after_a_restart_the_cluster_says_which_waiting_names_go_first(cro
     asked = []
     monkeypatch.setattr(admission, "ASK_PAUSE_S", 0)
     async with crowd.admission.asking(SimpleNamespace(find_known_names=find_known_names)):
-        await crowd.come("a", "b", "anna", "x" * 129, "new", "anna 2")
+        await crowd.come("a", "b", "anna", "x" * 129, "new")
+        while len(asked) < 2:
+            await crowd.settle()
+        await crowd.come("anna 2")
     assert asked == ["anna", "new"]
     assert (await crowd.order())[2:5] == ["anna", "anna 2", "new"], ORDER
+
+
+async def test_all_waiting_names_are_asked_about_in_one_round(crowd, monkeypatch):
+    async def find_known_names(names):
+        calls.append(names)
+        await asyncio.Event().wait()
+
+    calls = []
+    monkeypatch.setattr(admission, "NAMES_MAX", 2)
+    await crowd.come(*"abcde")
+    async with crowd.admission.asking(SimpleNamespace(find_known_names=find_known_names)):
+        await crowd.settle()
+    assert calls == [["c", "d"], ["e"]]
 
 
 async def test_one_application_leaves_places_and_room_to_wait_for_the_others(crowd):
