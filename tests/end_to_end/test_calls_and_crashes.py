@@ -18,6 +18,7 @@ from demo.telephones.behavior import PREFIX, Behavior, behavior_of
 from demo.telephones.telephone import Telephones
 from tests.end_to_end.sign_ins import add, call
 from tests.support.end_to_end.running import COMMAND, WAIT_S, Cluster, Process
+from tests.support.long import long_except
 from watchword.v1.settings_pb2 import (
     CALL_EXPECTS_HASH,
     CALL_EXPECTS_NUMBER,
@@ -125,7 +126,7 @@ async def test_a_user_types_the_number_from_the_screen_and_the_pin(calls: Calls)
             await client.set_settings(Settings(oath_pin=OATH_PIN_OFF, call_expects=CALL_EXPECTS_HASH))
 
 
-@pytest.mark.parametrize("number", [signal.SIGSTOP, signal.SIGKILL])
+@pytest.mark.parametrize("number", long_except([signal.SIGSTOP, signal.SIGKILL], signal.SIGKILL))
 async def test_a_call_that_lost_its_connector_accepts_nobody(calls: Calls, number: signal.Signals) -> None:
     epoch = await calls.epoch()
     lost = calls.connectors[(epoch - 1) % 2]  # they take turns

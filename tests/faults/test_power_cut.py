@@ -73,6 +73,7 @@ async def has_everything_again(cluster: PoweredCluster) -> None:
     assert not cluster.ledger.broken
 
 
+@pytest.mark.long
 async def test_a_sync_that_fails_stops_the_node_and_what_was_not_synced_is_not_acknowledged(make: Make) -> None:
     cluster = make(1, UnsyncedDisk)
     await cluster.begin()
