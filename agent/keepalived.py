@@ -25,7 +25,9 @@ def run(file: Path) -> None:
             raise ConfigurationError(f"{why}; {advice}")
     handicap = (base / SOCKETS / keepalived.KEEPALIVED).resolve() / keepalived.HANDICAP_FILE
     (base / CONFIGURATION).write_text(keepalived.configuration_of(options, str(handicap)))
-    files = (f"--use-file={base / CONFIGURATION}", f"--pid={base}/main.pid", f"--vrrp_pid={base}/vrrp.pid")
+    # Release 2.3 opens the PID files even of the parts that it doesn't start.
+    files = [f"--{each}pid={base}/{each}pid" for each in ("", "vrrp_", "checkers_", "bfd_")]
+    files.append(f"--use-file={base / CONFIGURATION}")
     try:
         os.execv(PATH, [PATH, "--dont-fork", "--vrrp", *files])  # noqa: S606
     except OSError as error:
