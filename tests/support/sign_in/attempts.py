@@ -1,9 +1,9 @@
 """The user's side of one sign-in: what the user types, and does with a device."""
 
 import asyncio
-import secrets
 from collections.abc import Awaitable
 from dataclasses import dataclass, field, replace
+from itertools import cycle
 from typing import NamedTuple, TypeVar
 
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -25,6 +25,9 @@ class Admitted(NamedTuple):
 
     user: str = ""
     email: str = ""
+
+
+_MISTAKES = cycle(range(8**4))  # a wrong code that is repeated would count as only one failure
 
 
 @dataclass
@@ -60,8 +63,9 @@ class Attempt:
     def _code(self) -> str:
         person = self.person
         if not self._is_right("factor"):
-            letters = "".join(secrets.choice("ABCDEFGH") for _ in range(4))
-            return f"{secrets.randbelow(10**8):08}" if self.method in {CODE, TEXT} else f"WXYZ-{letters}"
+            number = next(_MISTAKES)
+            letters = "".join("ABCDEFGH"[int(digit)] for digit in f"{number:04o}")
+            return f"{number:08}" if self.method in {CODE, TEXT} else f"WXYZ-{letters}"
         if self.method in FALLBACKS:
             return f"{person.fallback[:4]}-{person.fallback[4:]}"  # as it is displayed
         if self.method == TEXT:
