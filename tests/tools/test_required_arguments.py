@@ -103,6 +103,7 @@ REFUSALS = {
     "restore": "--dir is missing",
     "token confirm": "the state of token",
     "token export": "add --with-secrets",
+    "token link": "only a passkey of a synchronized user",
     "token list": "give USER",
     "user activate": "app_address",
     "user delete": "add --yes",
@@ -114,7 +115,7 @@ REFUSALS = {
 # Those that need --config would serve until they are stopped, or contact other servers. They get as far as this error.
 NO_CONFIGURATION = r"\bnew\b.*[Nn]o such file"
 # These would listen on fixed ports, or change this machine's installation or the cluster's authority. tests/setup,
-# tests/failover and tests/authority run them.
+# tests/site, tests/failover and tests/authority run them.
 ONLY_PARSED = {
     "authority replace",
     "up",
@@ -122,6 +123,7 @@ ONLY_PARSED = {
     "setup",
     "join",
     "restart",
+    "drain",
     "leave",
     "failover",
     "rejoin",
