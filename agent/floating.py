@@ -124,7 +124,7 @@ class Floating:
             await asyncio.sleep(CHECK_S / 2)
 
     async def _dismiss_clients(self) -> None:
-        """This is repeated for each address that has left, since the first packet may arrive before its new holder."""
+        """End the connections to addresses that have moved. It is repeated, as the new holder may not be ready yet."""
         held = {IPv4Address(each) for each in self.held()}
         for address in self._dismissals.keys() - held:
             with suppress(OSError):  # the clients then notice it later

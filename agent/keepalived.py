@@ -29,6 +29,6 @@ def run(file: Path) -> None:
     files = [f"--{each}pid={base}/{each}pid" for each in ("", "vrrp_", "checkers_", "bfd_")]
     files.append(f"--use-file={base / CONFIGURATION}")
     try:
-        os.execv(PATH, [PATH, "--dont-fork", "--vrrp", *files])  # noqa: S606
+        os.execv(PATH, [PATH, "--dont-fork", "--vrrp", *files])  # noqa: S606 - a fixed program, without a shell
     except OSError as error:
         raise ConfigurationError(f"{PATH} can't be run ({error.strerror}); install keepalived") from error

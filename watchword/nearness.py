@@ -58,7 +58,7 @@ class Nearness:
         self.start_over(endpoints, first)
 
     def start_over(self, endpoints: int, first: int) -> None:
-        """Forget all measurements, since the indexes have a new meaning."""
+        """Forget all measurements, since the list of endpoints has changed."""
         if self._watching is not None:
             self._watching.cancel()
         self.leader: int | None = None  # if it is set, calls try it before the endpoint that `choose` returns

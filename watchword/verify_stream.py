@@ -25,7 +25,7 @@ Call: TypeAlias = "grpc.aio.StreamStreamCall[VerifyBatch, VerifyResults]"
 
 
 async def wait_for_change(changed: asyncio.Event, timeout_s: float | None) -> None:
-    """Wait until the event is set anew, or the time is over."""
+    """Clear the event, and wait until it is set again or the timeout has passed."""
     changed.clear()
     timer = None if timeout_s is None else asyncio.get_running_loop().call_later(timeout_s, changed.set)
     try:

@@ -1,4 +1,4 @@
-"""Asks the kernel and the neighbors about IPv4 addresses, and sees clients off. Its functions block."""
+"""Asks the kernel and the neighbors about IPv4 addresses, and ends stale connections. Its functions block."""
 
 import socket
 import struct

@@ -1,4 +1,4 @@
-"""Remembers the packets that a server has answered: the answer for retransmissions, and then only that there was one.
+"""Remembers answered packets: the response for two minutes, for retransmissions, and the packet's hash for an hour.
 
 Otherwise an attacker could record packets, and replay them after the cluster has forgotten their IDs. Each would count
 as a failed attempt, until the user is locked out. A full table forgets its oldest entries early, and refuses nothing.

@@ -124,7 +124,7 @@ class AccessRequests:
         return self._shared.dialog(sign_in, attempt.gateway, Phones(options.phones), change_pin=options.change_pin)
 
     def has_begun(self, request: Request, client: RadiusClient) -> bool:
-        """Whether the request answers one of our challenges. This asks nobody."""
+        """Whether the request answers one of our challenges. This makes no call to the cluster."""
         return self._states.is_valid(request, client)
 
     @property

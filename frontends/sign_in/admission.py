@@ -92,7 +92,7 @@ class _Shares:
 
 @dataclass(eq=False, slots=True, repr=False)
 class _Entry:
-    """A request that waits for its `turn`, or is counted `among` the places or at the side."""
+    """A request. `turn` is set while it waits, and `among` is the limit toward which it counts once it is admitted."""
 
     application: str
     typed: str
