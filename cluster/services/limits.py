@@ -144,7 +144,7 @@ STREAMS_PER_CONNECTION_MAX: Final = 1_024
 SIGN_INS_ANSWERED_MAX: Final = 128  # at a time
 SIGN_INS_WAITING_MAX: Final = 256  # for one of these slots
 SIGN_IN_WAIT_S_MAX: Final = 0.5
-# All calls of a node at a time, including calls whose request has not arrived.
+# All calls of a node at a time, including calls whose request has not arrived (cluster.services.core.open_calls).
 CALLS_MAX: Final = 8_192
 # Calls of one method that gRPC's core holds until the node takes them. Beyond the first number the core cancels some of
 # the new calls, beyond the second all of them. It also cancels calls that it has held for longer than the last limit.
@@ -160,6 +160,7 @@ VERIFY_STREAMS_PER_IDENTITY_MAX: Final = 32
 STREAM_REQUESTS_IN_FLIGHT_MAX: Final = 4_096
 # Requests in flight of all streams of a node. Less than the proposer's queue holds: the rest is for single calls.
 NODE_STREAM_REQUESTS_MAX: Final = 8_192
+IDENTITY_STREAM_REQUESTS_MAX: Final = 6_144  # of those, for one client
 RESULTS_MAX: Final = 1_024  # in one message
 RESULTS_BYTES_MAX: Final = 512 * 1024  # of the request ids or responses in one message, approximately
 # A stream ends if the client does not read a response within this time.

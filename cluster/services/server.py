@@ -11,6 +11,7 @@ from grpc_reflection.v1alpha import reflection
 from cluster.services import limits
 from cluster.services.core.call_streams import CallsService
 from cluster.services.core.gate import Gate, Handler
+from cluster.services.core.open_calls import OpenCalls
 from cluster.services.core.streams import Streams
 from watchword.v1 import (
     administration_pb2,
@@ -177,7 +178,7 @@ def build_server(
     `connections_max`, even before the TLS handshake.
     """
     options = (*OPTIONS, ("grpc.max_allowed_incoming_connections", connections_max))
-    server = aio.server(interceptors=(gate,), options=options, maximum_concurrent_rpcs=limits.CALLS_MAX)
+    server = aio.server(interceptors=(OpenCalls(), gate), options=options, maximum_concurrent_rpcs=limits.CALLS_MAX)
     methods = _Methods(server)
     wrapped = cast("aio.Server", methods)
     authentication_pb2_grpc.add_AuthenticationServicer_to_server(authentication, wrapped)

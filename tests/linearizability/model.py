@@ -34,10 +34,11 @@ class Users(NamedTuple):
 
 
 UNCHANGED = {"LOCKED", "DISABLED", "UNKNOWN_USER"}  # answers that come without any change
+MAY_BE_LATE = {"REPLAYED", "TOO_OLD"}
 
 
 def sign_in(state: Users, operation: Operation, timing: Timing) -> Iterator[tuple[Answer, Users]]:
-    """An unused code is accepted. Anything else counts as a failure, once for each passcode."""
+    """An unused code is accepted. Anything else counts as a failure, once for each passcode, unless it is only late."""
     user = state.user
     if user is None:
         yield ("UNKNOWN_USER",), state
@@ -62,8 +63,10 @@ def sign_in(state: Users, operation: Operation, timing: Timing) -> Iterator[tupl
         yield ("DISABLED",), state._replace(user=user)
     if not any(token.active for _, token in user.tokens):
         yield ("NO_TOKEN",), state._replace(user=user)
-    for failed in _failed(state, user, operation, timing):
-        for reason in reasons(user.tokens, operation):
+    for reason in reasons(user.tokens, operation):
+        if reason in MAY_BE_LATE:
+            yield (reason,), state._replace(user=user)
+        for failed in _failed(state, user, operation, timing):
             yield (reason,), state._replace(user=failed)
 
 

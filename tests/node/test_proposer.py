@@ -44,10 +44,10 @@ class ScriptedEngine:
         self._drawn += 1
         return self._drawn.to_bytes(count, "big")
 
-    def submit(self, *commands: bytes, cost: int = 1, within: float = 10.0) -> None:
+    def submit(self, *commands: bytes, cost: int = 1, within: float = 10.0, client: str = "") -> None:
         for command in commands:
             answers = self.answers.setdefault(command, [])
-            self.proposer.submit(command, cost, self.now + within, answers.append)
+            self.proposer.submit(command, cost, self.now + within, answers.append, client)
 
     def run_soon(self) -> None:
         while self.soon:
@@ -144,6 +144,17 @@ def test_the_queue_has_a_maximum_of_bytes() -> None:
         engine.submit(b"c")
     engine.after(1.0)
     engine.submit(b"d" * 100, b"e" * 100)
+
+
+@pytest.mark.parametrize(("size", "share"), [(1, 15), (100, 6)])
+def test_one_client_leaves_room_in_the_queue(size: int, share: int) -> None:
+    engine = ScriptedEngine(ProposerLimits(group_bytes_max=100, queue_commands_max=20, queue_bytes_max=800))
+    for _ in range(2):
+        engine.submit(*[b"a" * size] * share, within=1.0, client="portal")
+        with pytest.raises(QueueFull):
+            engine.submit(b"a", client="portal")
+        engine.submit(b"b" * size, within=1.0, client="vpn")
+        engine.after(1.0)
 
 
 def test_the_same_group_is_handed_over_again_to_a_new_leader() -> None:

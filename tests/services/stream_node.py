@@ -11,7 +11,13 @@ from tests.support.services.running_server import Services
 
 IN_FLIGHT = 64
 STREAM_LIMITS = StreamLimits(
-    streams=8, streams_per_identity=4, in_flight=IN_FLIGHT, in_flight_node=100, write_s=2.0, roles_interval_s=0.05
+    streams=8,
+    streams_per_identity=4,
+    in_flight=IN_FLIGHT,
+    in_flight_node=100,
+    in_flight_identity=75,
+    write_s=2.0,
+    roles_interval_s=0.05,
 )
 
 

@@ -457,6 +457,27 @@ async def test_one_certificate_leaves_places_for_the_others(
         assert await code_of(greedy.Verify(quick)) is grpc.StatusCode.OK
 
 
+async def test_calls_without_a_request_count_toward_a_certificates_share(
+    authority: Authority, authentication: Authentication, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "CALLS_MAX", 16)
+    services = Services(
+        authentication, administration_pb2_grpc.AdministrationServicer(), cluster_pb2_grpc.ClusterServicer()
+    )
+    async with run_server(authority, lambda _uri: frozenset({Role.FRONTEND}), lambda _gate, _log: services) as server:
+        begin = server.channel("one").stream_unary("/watchword.v1.Authentication/Verify")
+        calls = [begin() for _ in range(13)]
+        codes = [asyncio.ensure_future(each.code()) for each in calls]
+        ended, _ = await asyncio.wait(codes, timeout=20, return_when=asyncio.FIRST_COMPLETED)
+        assert [each.result() for each in ended] == [grpc.StatusCode.RESOURCE_EXHAUSTED], "no call was refused"
+        other = authentication_pb2_grpc.AuthenticationStub(server.channel("two"))
+        assert await code_of(other.Verify(authentication_pb2.VerifyRequest())) is grpc.StatusCode.OK
+        for call in calls:
+            await call.done_writing()
+        assert (await asyncio.gather(*codes)).count(grpc.StatusCode.INVALID_ARGUMENT) == 12
+        assert await code_of(begin(iter([b""]))) is grpc.StatusCode.OK
+
+
 async def test_a_sign_in_that_finds_the_queue_full_is_asked_to_come_again(
     authority: Authority, authentication: Authentication, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -57,15 +57,16 @@ async def test_requests_are_read_as_fast_as_they_are_answered(server: RunningSer
 
 async def test_streams_share_the_limit_of_the_node(server: RunningServer, node: NodeWithStreams) -> None:
     node.hold = True
-    first, second = Stream(server), Stream(server)
-    for stream in (first, second):
+    streams = [Stream(server), Stream(server), Stream(server, "everything")]
+    totals = (IN_FLIGHT, STREAM_LIMITS.in_flight_identity, STREAM_LIMITS.in_flight_node)
+    for stream, total in zip(streams, totals, strict=True):
         await stream.send(requests(*(f"{number}" for number in range(IN_FLIGHT))))
-    assert await settled(node) == STREAM_LIMITS.in_flight_node
-    assert len(node.held) == STREAM_LIMITS.in_flight_node
+        await until(lambda total=total: len(node.held) >= total)
+        assert len(node.held) == total, "more requests have begun than the limit allows"
     node.answer_held()
-    assert len(await first.results(IN_FLIGHT)) == len(await second.results(IN_FLIGHT)) == IN_FLIGHT
-    first.cancel()
-    second.cancel()
+    for stream in streams:
+        assert len(await stream.results(IN_FLIGHT)) == IN_FLIGHT
+        stream.cancel()
 
 
 async def test_a_client_that_reads_no_answers_is_cut_off(server: RunningServer, node: NodeWithStreams) -> None:

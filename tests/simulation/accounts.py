@@ -37,6 +37,7 @@ from tests.simulation.requests import ChangePinRequest, SignInRequest
 from tests.simulation.world import Violation
 
 COUNTED = {Reason.WRONG, Reason.REPLAYED, Reason.TOO_OLD}
+RETYPED_MS = 120_000  # after a token's last use, its used codes are no failure
 DRIFT_SEARCHED = 150  # time steps; more than a resynchronisation can move a token's clock
 PEOPLE = (
     Verify,
@@ -73,6 +74,7 @@ class Device:
     period_s: int
     spent: int = -1
     active: bool = True
+    used_ms: int | None = 0  # None if a restore may have learned of a later use
 
 
 @dataclass(slots=True)
@@ -82,6 +84,7 @@ class Account:
     enabled: bool = True
     failures: list[tuple[int, Passcode | None]] = field(default_factory=list)
     locked_until_ms: int = 0
+    is_counted: bool = True  # False after an attempt that may or may not have been a failure
     pin: PinHash | None = None
     pin_changed_ms: int = 0
     must_change: bool = False
@@ -112,6 +115,7 @@ class Accounts:
         """
         for token_id, device in self._devices.items():
             device.spent = max(device.spent, spent.get(token_id, -1))
+            device.used_ms = None if token_id in spent else device.used_ms
             if device.hotp:
                 device.spent += counter_jump
         for account in self._accounts.values():
@@ -144,7 +148,7 @@ class Accounts:
                 self._accounts[user_id].enabled = isinstance(command, EnableUser)
             case UnlockUser(user_id):
                 account = self._accounts[user_id]
-                account.failures, account.locked_until_ms = [], 0
+                account.failures, account.locked_until_ms, account.is_counted = [], 0, True
             case SetPin(user_id, must_change):
                 self._set_pin(stamp_ms, user_id, generated, must_change=must_change)
             case IssueRecoveryCodes(user_id):
@@ -169,7 +173,7 @@ class Accounts:
                 self._spend(stamp_ms, token_id, second_code)
             case ConfirmToken(token_id, code):
                 self._spend(stamp_ms, token_id, code)
-                self._devices[token_id].active = True
+                self._devices[token_id].active, self._devices[token_id].used_ms = True, stamp_ms
             case DeleteToken(token_id):
                 del self._devices[token_id]
 
@@ -201,19 +205,32 @@ class Accounts:
         if not account.enabled:
             return
         locked = stamp_ms < account.locked_until_ms
-        if locked != (reason is Reason.LOCKED):
+        if account.is_counted and locked != (reason is Reason.LOCKED):
             raise Violation(f"{user_id} is {'' if locked else 'not '}locked, but got {reason.name}")
         since = stamp_ms - self.settings.lockout_window_ms
         account.failures = [failure for failure in account.failures if failure[0] > since]
         passcode = self._passcode(command, generated)
         repeated = passcode is not None and passcode in [failed for _, failed in account.failures]
         if result.decision is Decision.ACCEPT:
-            if repeated:
+            if repeated and account.is_counted:
                 raise Violation(f"{user_id} was accepted with a passcode that had failed")
             self._accept(stamp_ms, command, result, account, call)
         elif reason in COUNTED and not repeated:
-            self._count(stamp_ms, account, passcode)
-            self._check_rejection(stamp_ms, command, account)
+            is_late = self._is_late(stamp_ms, result)
+            if is_late is None:
+                account.is_counted = False
+            elif not is_late:
+                self._count(stamp_ms, account, passcode)
+            if account.is_counted:
+                self._check_rejection(stamp_ms, command, account)
+
+    def _is_late(self, stamp_ms: int, result: Result) -> bool | None:
+        if self.command_version < features.LATE_CODES or result.reason is Reason.WRONG:
+            return False
+        if result.reason is Reason.TOO_OLD:
+            return True
+        used_ms = self._devices[result.token_id].used_ms
+        return None if used_ms is None else stamp_ms < used_ms + RETYPED_MS
 
     def _passcode(self, command: Verify | VerifyPin | ChangePin, generated: bytes) -> Passcode | None:
         """None if it is not known, or each repetition counts."""
@@ -236,7 +253,9 @@ class Accounts:
         call: Call | None,
     ) -> None:
         self.accepted += 1
-        account.failures.clear()
+        account.failures, account.locked_until_ms, account.is_counted = [], 0, True
+        if result.token_id in self._devices:
+            self._devices[result.token_id].used_ms = stamp_ms
         pin = account.pin if self.settings.oath_pin == OathPin.REQUIRED else None
         if (pin is None) != isinstance(command, Verify):
             raise Violation(f"{command.user_id} was accepted by {type(command).__name__}; has a PIN: {pin is not None}")

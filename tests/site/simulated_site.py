@@ -111,7 +111,7 @@ class Node(DirectNode):
             self.trail.put_nowait(AuditEvent(kind=each.kind, at_ms=self.now_ms, index=index, number=number))
         return result
 
-    async def propose(self, command, _timeout_s):
+    async def propose(self, command, _timeout_s, _client=""):
         return self._commit(command)
 
     def _submit_own(self, command, name, settled):

@@ -4,6 +4,7 @@ import pytest
 
 import factors.otp
 from cluster.state.core.results import Code, Decision, Reason
+from cluster.state.settings.records import Settings
 from cluster.state.sign_in.commands import Verify, VerifyApart
 from cluster.state.sign_in.reads import list_attempts
 from cluster.state.sign_in.records import TALLIES
@@ -271,8 +272,24 @@ def test_attempts_while_locked_do_not_prolong_the_lock(driver: Driver) -> None:
 def test_a_replay_counts_as_a_failure(driver: Driver) -> None:
     driver.add_hotp("anna")
     assert driver.verify("anna", hotp(4)).decision is Decision.ACCEPT
+    driver.pass_time(2 * MINUTE)
     assert [driver.verify("anna", hotp(counter)).reason for counter in range(5)] == [Reason.REPLAYED] * 5
     assert driver.verify("anna", hotp(5)).reason is Reason.LOCKED
+
+
+def test_codes_and_answers_that_are_delayed_lock_nobody_out() -> None:
+    """An overloaded service takes a code only when the gateway sends it again, or its answer comes too late."""
+    driver = Driver(new_state(Settings(lockout_failures=1)))
+    driver.add_user("anna")
+    driver.add_totp("anna")
+    for _ in range(10):
+        typed = driver.totp()
+        driver.pass_time(2 * MINUTE)
+        assert driver.verify("anna", typed).reason is Reason.TOO_OLD
+        assert driver.verify("anna", typed := driver.totp()).reason is Reason.ACCEPTED, "a late code has counted"
+        driver.pass_time(MINUTE)
+        assert driver.verify("anna", typed).reason is Reason.REPLAYED
+    assert driver.fail("anna", 2) == [Reason.WRONG, Reason.LOCKED]
 
 
 def test_a_repeated_passcode_is_one_failure(driver: Driver) -> None:

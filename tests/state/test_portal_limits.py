@@ -7,6 +7,7 @@ from cluster.state.challenges.commands import BeginChallenge
 from cluster.state.challenges.records import Expected
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Decision, Next, Reason
+from cluster.state.sessions import sessions
 from cluster.state.sessions.commands import CountPassword, OpenByCall, OpenByCode, PasswordStep
 from cluster.state.sessions.records import SESSIONS
 from cluster.state.sign_in import failure_budget
@@ -15,6 +16,7 @@ from cluster.state.sign_in.records import FAILURE_BUDGETS
 from cluster.state.users.records import Method
 from factors.challenge import Outcome
 from tests.support.state.accounts import CLIENTS, PORTAL, Accounts
+from tests.support.state.fixtures import reloaded
 from tests.support.state.phones import BACKUP, PHONE
 
 BOTH = pytest.mark.parametrize(("version", "is_weak"), [(6, True), (7, False)])
@@ -156,3 +158,17 @@ def test_a_portal_cannot_fill_the_table_of_challenges(monkeypatch):
     refused = cluster.run(command, client=PORTAL, generated=cluster.network.facts("dora"))
     assert refused.field == "challenges_max", "the portal took the last place"
     assert cluster.begin("dora", FRONTEND).token_id
+
+
+@pytest.mark.parametrize("limit", ["SESSIONS_MAX", "SPENT_MAX"])
+def test_a_portal_leaves_sessions_and_passkey_challenges_for_the_console(monkeypatch, limit):
+    monkeypatch.setattr(sessions, limit, 8)
+    cluster = Accounts(self_code_alone=1)
+    cluster.user("olga", Role.OPERATOR)
+    cluster.set_pin("olga")
+    cluster.confirm_by_pin(session := cluster.by_code("olga"), "olga")
+    passkey = cluster.add_passkey(session).token_id
+    cluster.state = reloaded(cluster.state)
+    refusals = [cluster.by_passkey(passkey).field for _ in range(7)]
+    assert refusals == [""] * 5 + [limit.lower()] * 2, "the portal has more than its share"
+    assert cluster.in_console(passkey)

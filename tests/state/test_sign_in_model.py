@@ -31,6 +31,7 @@ class Model:
 
     pin: str = PINS[0]
     counters: dict[int, int] = field(default_factory=lambda: {6: 0, 8: 0})
+    used_ms: dict[int, int] = field(default_factory=lambda: {6: 0, 8: 0})
     recovery: set[str] = field(default_factory=set)
     bypass: str = ""
     bypass_until_ms: int = 0
@@ -54,7 +55,7 @@ class Model:
             for ahead in range(11)
         )
 
-    def spend(self, typed: str, token_id: str) -> None:
+    def spend(self, typed: str, token_id: str, now_ms: int) -> None:
         rest = typed[len(self.pin) :]
         if token_id == BYPASS:
             assert rest == self.bypass
@@ -66,10 +67,12 @@ class Model:
             otp = Otp(SECRETS[digits], Algorithm.SHA1, digits)
             ahead = next(a for a in range(11) if code_at(otp, self.counters[digits] + a) == rest)
             self.counters[digits] += ahead + 1
+            self.used_ms[digits] = now_ms
 
     def count(self, typed: str, reason: Reason, now_ms: int) -> None:
-        """A passcode counts once, however often it is repeated."""
-        if reason in COUNTED and typed not in self.failed:
+        """A passcode counts once, however often it is repeated, and a used code only after two minutes."""
+        is_retyped = reason is Reason.REPLAYED and now_ms < self.used_ms[len(typed) - len(self.pin)] + 120_000
+        if reason in COUNTED and typed not in self.failed and not is_retyped:
             self.failures += 1
             self.failed.add(typed)
             if self.failures == SETTINGS.lockout_failures:
@@ -130,7 +133,7 @@ class Play:
 
     def account(self, typed: str, result: Result) -> None:
         if result.decision is Decision.ACCEPT:
-            self.model.spend(typed, result.token_id)
+            self.model.spend(typed, result.token_id, self.driver.now_ms)
             self.model.forget()
         else:
             self.model.count(typed, result.reason, self.driver.now_ms)

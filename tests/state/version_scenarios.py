@@ -134,6 +134,17 @@ def a_user_signs_in_from_an_ipv6_address(site):
     assert site.by_code("anna", "2001:db8::7")
 
 
+def a_code_is_typed_again(site):
+    site.user("anna")
+    code = site.code("anna")
+    assert [site.verify("anna", code).reason for _ in range(2)] == [Reason.ACCEPTED, Reason.REPLAYED]
+
+
+def a_passkey_is_added(site):
+    site.user("anna")
+    assert site.add_passkey(site.by_code("anna")).token_id
+
+
 def _load_more(site, table, records):
     more = [(table.name, key, table.encode(record)) for key, record in records]
     site.state, site.log = State.load(site.state.position, sorted([*site.state.records(), *more])), None
@@ -176,6 +187,8 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_client_has_all_continuations_of_version_8,
         ended_challenges_fill_the_table,
         a_machine_is_drained,
+        a_code_is_typed_again,
+        a_passkey_is_added,
     ),
 }
 

@@ -25,20 +25,22 @@ class LocalReplicatedState:
     def state(self) -> State:
         return self._consensus.state
 
-    async def propose(self, command: bytes, timeout_s: float) -> Result:
+    async def propose(self, command: bytes, timeout_s: float, client: str = "") -> Result:
         answer: asyncio.Future[Result | Unavailable] = asyncio.get_running_loop().create_future()
 
         def answered(outcome: Result | Unavailable) -> None:
             if not answer.done():  # it is done if the caller was cancelled
                 answer.set_result(outcome)
 
-        self.submit(command, timeout_s, answered)
+        self.submit(command, timeout_s, answered, client)
         outcome = await answer
         if isinstance(outcome, Unavailable):
             raise outcome
         return outcome
 
-    def submit(self, command: bytes, timeout_s: float, answer: Callable[[Result | Unavailable], None]) -> None:
+    def submit(
+        self, command: bytes, timeout_s: float, answer: Callable[[Result | Unavailable], None], client: str = ""
+    ) -> None:
         consensus = self._consensus
         if consensus.failed:
             raise Unavailable(Cause.STOPPED)
@@ -52,7 +54,7 @@ class LocalReplicatedState:
             answer(Unavailable(self._cause(outcome)) if isinstance(outcome, Unavailable) else outcome)
 
         deadline = consensus.clock.monotonic() + timeout_s
-        consensus.proposer.submit(command, handlers.command_cost(command), deadline, resolve)
+        consensus.proposer.submit(command, handlers.command_cost(command), deadline, resolve, client)
 
     def _cause(self, outcome: Unavailable) -> Cause:
         """The reason for a missing answer; the proposer itself knows only that the deadline has passed."""

@@ -13,7 +13,7 @@ This module has no clock, loop or socket: the node (or the simulator) calls it a
 
 import logging
 import math
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Generic, NamedTuple, TypeVar
@@ -21,6 +21,7 @@ from typing import Generic, NamedTuple, TypeVar
 from cluster.raft.messages import Group
 from cluster.raft.settings import RaftSettings
 from cluster.services.core.ports import Cause, QueueFull, Unavailable
+from cluster.state.core.shares import is_within_share
 from watchword.batching import NODE_SHARE, Batching
 
 __all__ = ["Cause", "CommandTooLarge", "Pace", "Proposer", "ProposerLimits", "QueueFull", "Unavailable"]
@@ -69,11 +70,18 @@ class ProposerLimits:
 class _Command(Generic[R]):
     """One command that waits for its answer. `resolve` becomes None once it has been called."""
 
-    __slots__ = ("cost", "data", "deadline", "resolve", "since")
+    __slots__ = ("client", "cost", "data", "deadline", "resolve", "since")
 
     def __init__(
-        self, data: bytes, cost: int, since: float, deadline: float, resolve: Callable[[R | Unavailable], None]
+        self,
+        data: bytes,
+        cost: int,
+        since: float,
+        deadline: float,
+        resolve: Callable[[R | Unavailable], None],
+        client: str,
     ) -> None:
+        self.client = client
         self.data = data
         self.since = since
         self.cost = cost
@@ -131,6 +139,8 @@ class Proposer(Generic[R]):
         self._batching = Batching(NODE_SHARE)
         self._unanswered = 0
         self._held_bytes = 0
+        self._unanswered_of: Counter[str] = Counter()  # by client
+        self._bytes_of: Counter[str] = Counter()  # of those commands
         self._earliest_deadline = math.inf  # a lower bound: no unanswered command has an earlier one
         self._pump_due = False
         self._stopped = False
@@ -144,10 +154,13 @@ class Proposer(Generic[R]):
     def groups_in_flight(self) -> int:
         return len(self._groups)
 
-    def submit(self, command: bytes, cost: int, deadline: float, resolve: Callable[[R | Unavailable], None]) -> None:
+    def submit(
+        self, command: bytes, cost: int, deadline: float, resolve: Callable[[R | Unavailable], None], client: str = ""
+    ) -> None:
         """Take a command; `resolve` is called exactly once, never from within this call.
 
-        `cost` is counted in passcode checks, at least 1; `deadline` is a time of the monotonic clock.
+        `cost` is counted in passcode checks, at least 1; `deadline` is a time of the monotonic clock. A `client` gets
+        only its share of the queue, also if it cancels its calls. The node's own commands have no client.
 
         Raises:
             QueueFull, CommandTooLarge: the command was not taken, and `resolve` is never called.
@@ -155,10 +168,13 @@ class Proposer(Generic[R]):
         if len(command) > self._limits.group_bytes_max:
             raise CommandTooLarge(f"a command of {len(command)} bytes; at most {self._limits.group_bytes_max} fit")
         over_count = self._unanswered >= self._limits.queue_commands_max
-        if over_count or self._held_bytes + len(command) > self._limits.queue_bytes_max:
+        over_bytes = self._held_bytes + len(command) > self._limits.queue_bytes_max
+        if over_count or over_bytes or (client and not self._is_within_share(client)):
             raise QueueFull(f"{self._unanswered} commands are waiting for an answer; try again later")
-        self._waiting.append(_Command(command, cost, self._monotonic(), deadline, resolve))
+        self._waiting.append(_Command(command, cost, self._monotonic(), deadline, resolve, client))
         self._unanswered += 1
+        self._unanswered_of[client] += 1
+        self._bytes_of[client] += len(command)
         self._held_bytes += len(command)
         self._earliest_deadline = min(self._earliest_deadline, deadline)
         self._pump_soon()
@@ -219,6 +235,10 @@ class Proposer(Generic[R]):
         self._held_bytes = 0
         for command in commands:
             self._answer(command, Unavailable(Cause.STOPPED))
+
+    def _is_within_share(self, client: str) -> bool:
+        by_count = is_within_share(self._unanswered_of[client], self._unanswered, self._limits.queue_commands_max)
+        return by_count and is_within_share(self._bytes_of[client], self._held_bytes, self._limits.queue_bytes_max)
 
     def _all(self) -> Iterator[_Command[R]]:
         for group in self._groups.values():
@@ -305,6 +325,10 @@ class Proposer(Generic[R]):
         if resolve is None:
             return
         self._unanswered -= 1
+        self._unanswered_of[command.client] -= 1
+        self._bytes_of[command.client] -= len(command.data)
+        if not self._unanswered_of[command.client]:
+            del self._unanswered_of[command.client], self._bytes_of[command.client]
         try:
             self._on_answered(outcome, self._monotonic() - command.since)
             resolve(outcome)

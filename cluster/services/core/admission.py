@@ -26,20 +26,26 @@ class Shares:
         self._what = what
         self._own: Counter[str] = Counter()
 
-    @contextmanager
-    def place(self, certificate: str, limit: int) -> Iterator[None]:
-        """Hold one of `limit` places. Raises CallError if the certificate has its share."""
+    def take(self, certificate: str, limit: int) -> None:
+        """Take one of `limit` places. Raises CallError if the certificate has its share."""
         if not is_within_share(self._own[certificate], self.used, limit):
             raise CallError(ErrorKind.TOO_MANY_CALLS, self._what)
         self._own[certificate] += 1
         self.used += 1
+
+    def release(self, certificate: str) -> None:
+        self.used -= 1
+        self._own[certificate] -= 1
+        if not self._own[certificate]:
+            del self._own[certificate]
+
+    @contextmanager
+    def place(self, certificate: str, limit: int) -> Iterator[None]:
+        self.take(certificate, limit)
         try:
             yield
         finally:
-            self.used -= 1
-            self._own[certificate] -= 1
-            if not self._own[certificate]:
-                del self._own[certificate]
+            self.release(certificate)
 
 
 class Admission:

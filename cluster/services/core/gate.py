@@ -210,7 +210,7 @@ class Gate(aio.ServerInterceptor):
             finally:
                 self._on_call(method, status.name, self._monotonic() - started)
 
-        return _without_cycle(answer)
+        return without_cycle(answer)
 
     def _guard_stream(self, method: str, behaviour: Callable[..., Any], *, requests_stream: bool) -> Callable[..., Any]:
         async def answer(request: Any, context: Context) -> None:
@@ -234,7 +234,7 @@ class Gate(aio.ServerInterceptor):
             finally:
                 self._on_call(method, status.name, None)
 
-        return _without_cycle(answer)
+        return without_cycle(answer)
 
     @contextmanager
     def _admitted(self, method: str, request: object, context: Context) -> Iterator[None]:
@@ -317,7 +317,7 @@ class Gate(aio.ServerInterceptor):
 
     async def _end(self, method: str, request: object, context: Context, error: Exception) -> NoReturn:
         request_id, raised = _request_id(request), error.__traceback__
-        error.__traceback__ = None  # see _without_cycle
+        error.__traceback__ = None  # see without_cycle
         if isinstance(error, CallError):
             if error.code in _LOGGED:
                 self._log.info("call_refused", method=method, reason=error.reason, request_id=request_id)
@@ -331,7 +331,7 @@ class Gate(aio.ServerInterceptor):
         await abort(context, CallError(ErrorKind.INTERNAL))
 
 
-def _without_cycle(answer: Callable[[Any, Context], Awaitable[Any]]) -> Callable[[Any, Context], Awaitable[Any]]:
+def without_cycle(answer: Callable[[Any, Context], Awaitable[Any]]) -> Callable[[Any, Context], Awaitable[Any]]:
     """Wrap `answer` so that an aborted call is freed as soon as it has ended.
 
     gRPC stores the error of an abort in the call. The error's traceback refers to frames, and these refer to the call.

@@ -50,18 +50,20 @@ class ReplicatedState(Protocol):
         """The state after the last applied entry. Don't keep it across an await: installing a snapshot replaces it."""
         ...
 
-    async def propose(self, command: bytes, timeout_s: float) -> Result:
+    async def propose(self, command: bytes, timeout_s: float, client: str = "") -> Result:
         """Have the cluster apply a packed command, and return this node's own result.
 
         The call returns or raises within `timeout_s`. When it returns, `state` includes the command. The command may be
-        applied even if this call raises Unavailable or is canceled.
+        applied even if this call raises Unavailable or is canceled. It counts toward the share of `client`.
 
         Raises:
             QueueFull, Unavailable
         """
         ...
 
-    def submit(self, command: bytes, timeout_s: float, answer: Callable[[Result | Unavailable], None]) -> None:
+    def submit(
+        self, command: bytes, timeout_s: float, answer: Callable[[Result | Unavailable], None], client: str = ""
+    ) -> None:
         """As `propose`, without a task: calls `answer` once within `timeout_s`, after this method has returned.
 
         Commands that are applied together are answered in one turn of the event loop. If this method raises, `answer`

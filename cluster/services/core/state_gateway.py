@@ -59,7 +59,7 @@ class StateGateway:
     ) -> Result:
         """Apply a command on behalf of `client`. Unlike `change`, this returns a refusal instead of raising it."""
         packed = self._packed(command, request_id, client, generated, access)
-        return await self._propose(packed, timeout_s)
+        return await self._propose(packed, timeout_s, client)
 
     def trial(
         self, command: Command, generated: bytes = b"", client: str = "", access: AccessContext = NO_ACCESS
@@ -110,7 +110,7 @@ class StateGateway:
 
         packed = self._packed(command, request_id, client, b"", access)
         try:
-            self._replicated.submit(packed, timeout_s, answered)
+            self._replicated.submit(packed, timeout_s, answered, client)
         except QueueFull:
             raise CallError(ErrorKind.QUEUE_FULL, "requests") from None
         except Unavailable as error:
@@ -129,11 +129,11 @@ class StateGateway:
 
     async def barrier(self, context: aio.ServicerContext[Any, Any]) -> None:
         """Wait until this node has applied every change that any node acknowledged before this call."""
-        check(await self._propose(codec.pack(Barrier()), budget_s(context.time_remaining)))
+        check(await self._propose(codec.pack(Barrier()), budget_s(context.time_remaining), current_caller().identity))
 
-    async def _propose(self, packed: bytes, timeout_s: float) -> Result:
+    async def _propose(self, packed: bytes, timeout_s: float, client: str) -> Result:
         try:
-            return await self._replicated.propose(packed, timeout_s)
+            return await self._replicated.propose(packed, timeout_s, client)
         except QueueFull:
             raise CallError(ErrorKind.QUEUE_FULL, "requests") from None
         except Unavailable as error:

@@ -32,6 +32,7 @@ class StreamLimits:
     streams_per_identity: int = limits.VERIFY_STREAMS_PER_IDENTITY_MAX
     in_flight: int = limits.STREAM_REQUESTS_IN_FLIGHT_MAX
     in_flight_node: int = limits.NODE_STREAM_REQUESTS_MAX
+    in_flight_identity: int = limits.IDENTITY_STREAM_REQUESTS_MAX
     batch_requests: int = limits.BATCH_REQUESTS_MAX
     write_s: float = limits.STREAM_WRITE_S_MAX
     roles_interval_s: float = limits.STREAM_ROLES_INTERVAL_S

@@ -1,7 +1,7 @@
 """Implements Authentication.VerifyStream: many sign-ins on one stream, answered in any order.
 
-A request needs a slot on the node in addition to the one on its stream. The node's slot is freed as soon as there is a
-result, so a client that does not read its results takes no slots from others.
+A request needs a slot of its client and one on the node, in addition to the one on its stream. These two are freed as
+soon as there is a result, so a client that does not read its results takes no slots from others.
 """
 
 from __future__ import annotations  # gRPC's types are generic in their stubs only
@@ -10,12 +10,14 @@ import asyncio
 from collections.abc import AsyncIterator, Callable
 from functools import partial
 from typing import Any, Final, TypeAlias
+from weakref import WeakValueDictionary
 
 from grpc import aio
 
 from cluster.services import limits
 from cluster.services.core import fields
 from cluster.services.core.deadline import less_margin_s
+from cluster.services.core.gate import current_caller
 from cluster.services.core.streams import Stream, StreamLimits, Streams
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.state.core.results import Result
@@ -44,9 +46,11 @@ class VerifyStreams(Streams):
         self._begin = begin
         self._respond_to = respond_to
         self._places = asyncio.Semaphore(self.limits.in_flight_node)
+        self._places_of: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()  # by identity
 
     async def serve(self, batches: AsyncIterator[messages.VerifyBatch], context: Context) -> None:
-        await self.run(_VerifyStream(self._begin, self._respond_to, self._places, self.limits), batches, context)
+        own = self._places_of.setdefault(current_caller().identity, asyncio.Semaphore(self.limits.in_flight_identity))
+        await self.run(_VerifyStream(self._begin, self._respond_to, own, self._places, self.limits), batches, context)
 
 
 class _VerifyStream(Stream[messages.VerifyBatch, Answer]):
@@ -54,12 +58,14 @@ class _VerifyStream(Stream[messages.VerifyBatch, Answer]):
         self,
         begin: Begin,
         respond_to: Callable[[str], Respond],
+        client_places: asyncio.Semaphore,
         node_places: asyncio.Semaphore,
         stream_limits: StreamLimits,
     ) -> None:
         super().__init__(stream_limits)
         self._begin = begin
         self._respond_to = respond_to
+        self._client_places = client_places
         self._node_places = node_places
 
     async def _begin_all(self, batch: messages.VerifyBatch) -> None:
@@ -77,8 +83,20 @@ class _VerifyStream(Stream[messages.VerifyBatch, Answer]):
         deadline = self._loop.time() + less_margin_s(timeout_ms / 1000)
         for request in batch.requests:
             await self._places.acquire()
-            await self._node_places.acquire()
+            await self._take_shared_places()
             self._begin_one(request, deadline)
+
+    async def _take_shared_places(self) -> None:
+        await self._client_places.acquire()
+        try:
+            await self._node_places.acquire()
+        except asyncio.CancelledError:
+            self._client_places.release()
+            raise
+
+    def _free_shared_places(self) -> None:
+        self._client_places.release()
+        self._node_places.release()
 
     def _begin_one(self, request: messages.VerifyRequest, deadline: float) -> None:
         self.in_flight += 1
@@ -93,11 +111,11 @@ class _VerifyStream(Stream[messages.VerifyBatch, Answer]):
         except BaseException:
             # `_answered` will not be called for this request, and the error ends the stream.
             self.in_flight -= 1
-            self._node_places.release()
+            self._free_shared_places()
             raise
 
     def _answered(self, request: messages.VerifyRequest, outcome: Result | CallError) -> None:
-        self._node_places.release()
+        self._free_shared_places()
         if isinstance(outcome, CallError):
             # An invalid request may be large, and the client may read the answer late. Only the id is needed.
             request = messages.VerifyRequest(request_id=request.request_id)

@@ -18,10 +18,9 @@ from cluster.state.challenges.records import (
     Challenge,
 )
 from cluster.state.clients.records import LEASES
-from cluster.state.core import features
+from cluster.state.core import features, shares
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ChangeEvent, Event, Reason
-from cluster.state.core.shares import is_within_share
 from cluster.state.core.store import Store, Transaction
 from cluster.state.rules import enforcement
 from cluster.state.rules.deciding import NO_VERDICT, Verdict
@@ -138,11 +137,10 @@ def challenges_max(version: int) -> int:
 
 def has_room(transaction: Transaction, context: Context, *, is_minor: bool) -> bool:
     """Whether this client may add a challenge. Minor ones leave half of the table to sign-ins with a first factor."""
-    used, most = transaction.count(CHALLENGES), challenges_max(context.command_version)
-    if used >= (most // 2 if is_minor else most):
+    most = challenges_max(context.command_version)
+    if is_minor and transaction.count(CHALLENGES) >= most // 2:
         return False
-    own = transaction.count_before(CHALLENGES, context.client_short.encode())
-    return context.command_version < features.SHARED_TABLES or is_within_share(own, used, most)
+    return shares.has_room(transaction, CHALLENGES, most, context)
 
 
 def make_room(transaction: Transaction, context: Context, random: bytes) -> None:

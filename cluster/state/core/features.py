@@ -71,10 +71,11 @@ URGENT_MAIL: Final = 8  # awaited emails and security notifications are sent fir
 # Version 9, release 0.5.0
 COMPLETE_UNLOCK: Final = 9  # Unlock also clears the password tries from unknown addresses
 FAMILIAR_NETWORKS: Final = 9  # an IPv6 address is familiar together with its /64 network
+LATE_CODES: Final = 9  # a correct code that has just expired or was just accepted is no failure
 LINKED_PASSKEYS: Final = 9  # a passkey records the account with whose password it was used; adoptions are recorded
 MAINTENANCE_LEASE: Final = 9  # only agents hold the lease of `watchword drain`
 PAGE_ACCESS: Final = 9  # the envelope of a sign-in on a page has the application's methods
 PHISHABLE_PASSKEYS: Final = 9  # a passkey records whether a proof that can be phished has added it
 RESUMABLE_PAGES: Final = 9  # sign-in pages redirect after each form, and offer to verify a code before the password
-SHARED_TABLES: Final = 9  # clients get shares of more challenges and continuations, and ended challenges make room
+SHARED_TABLES: Final = 9  # clients get shares of the tables that sign-ins fill, and ended challenges make room
 SITE_OPTIONS_AFTER_0_4: Final = 9  # the site file may have options that release 0.4.0 doesn't know

@@ -1,5 +1,11 @@
 """The share of a limit that one client may use, so that no client can use up what the others need."""
 
+from typing import Any
+
+from cluster.state.core import features
+from cluster.state.core.context import Context
+from cluster.state.core.store import Table, Transaction
+
 
 def is_within_share(own: int, used: int, limit: int) -> bool:
     """Whether a client that has `own` of the `used` places may take another: up to three times as many as are free.
@@ -8,3 +14,11 @@ def is_within_share(own: int, used: int, limit: int) -> bool:
     The state's tables use this rule, so it must never change.
     """
     return own < 3 * (limit - used)
+
+
+def has_room(transaction: Transaction, table: Table[Any], limit: int, context: Context) -> bool:
+    """Whether the command's client may add a record to a table whose terms are the clients of its records."""
+    if context.command_version < features.SHARED_TABLES:
+        return transaction.count(table) < limit
+    own = transaction.count_before(table, context.client_short.encode())
+    return is_within_share(own, transaction.count(table), limit)

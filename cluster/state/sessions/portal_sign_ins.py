@@ -106,7 +106,8 @@ def open_by_call(transaction: Transaction, command: OpenByCall, context: Context
     link = links.usable_for_pin(transaction, command.link, command.browser, challenge.user_id, context)
     if challenge.for_pin != (link is not None):
         return _REFUSED
-    if not sessions.spend(transaction, expiring.key_of(expiring.minute_after(until_ms) + command.challenge_id)):
+    answered = expiring.key_of(expiring.minute_after(until_ms) + command.challenge_id)
+    if not sessions.spend(transaction, answered, context):
         return _REFUSED
     accepted = Result(Code.OK, Reason.ACCEPTED, challenge.token_id)
     proof = Proof.APP if challenge.method is Method.APP else Proof.PHONE_CALL

@@ -1,7 +1,7 @@
 """The records and tables of portal sessions and links. The rules in `core.records` apply."""
 
 from enum import IntEnum
-from typing import Final
+from typing import Final, cast
 
 from cluster.state.core.records import Record
 from cluster.state.core.store import Table
@@ -101,10 +101,18 @@ class OwnAccess(Record, frozen=True):
     caller_check: CallerCheck | None = None
 
 
-SESSIONS: Final = Table(
-    "sessions", Session, later_fields=9, in_order=True
-)  # in portals and the console, by `expiring.key_of`
+def _opened_by(_key: bytes, packed: bytes) -> tuple[bytes]:
+    return (SESSIONS.decode(packed).client.encode(),)
+
+
+def _spent_by(_key: bytes, packed: bytes) -> tuple[bytes, ...]:
+    return (client.encode(),) if isinstance(client := SPENT.decode(packed), str) else ()
+
+
+# In portals and the console, by `expiring.key_of`.
+SESSIONS: Final[Table[Session]] = Table("sessions", Session, later_fields=9, in_order=True, terms=_opened_by)
 LINKS: Final = Table("links", Link, later_fields=1, in_order=True)  # to the portal, by `expiring.key_of`
-SPENT: Final = Table("spent", bool, in_order=True)  # challenges that were answered: by `expiring.key_of`
+# The challenges that were answered, by `expiring.key_of`. Each has its client, or True before features.SHARED_TABLES.
+SPENT: Final[Table[bool | str]] = Table("spent", cast("type[bool | str]", bool | str), in_order=True, terms=_spent_by)
 SELF_ENROLLED: Final = Table("self_enrolled", bool, of_user=True)  # by user id: see `self_enrollment`
 OWN_ACCESS: Final = Table("own_access", OwnAccess, later_fields=2, of_user=True)  # by user id

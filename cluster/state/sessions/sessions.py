@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from cluster.state.app.records import ACTIVATIONS
 from cluster.state.browsers.records import BROWSERS
-from cluster.state.core import expiring
+from cluster.state.core import expiring, features, shares
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Event, Refused
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Store, Transaction
@@ -54,7 +54,7 @@ def begin(
     added_with: Proofs = (),
 ) -> tuple[bytes, Event]:
     """Open a session. Returns its key, and an event. FAILED_PRECONDITION: `sessions_max`."""
-    if transaction.count(SESSIONS) >= SESSIONS_MAX:
+    if not shares.has_room(transaction, SESSIONS, SESSIONS_MAX, context):
         raise Refused(Code.FAILED_PRECONDITION, "sessions_max")
     until_ms = context.now_ms + (staff_records.SESSION_MS if in_console else SESSION_MS)
     key = expiring.key_of(secret_of(transaction, context.client, context.request_id, expiring.minute_after(until_ms)))
@@ -152,7 +152,7 @@ def count_phone(transaction: Transaction, user_id: str, context: Context, most: 
     return True
 
 
-def spend(transaction: Transaction, challenge: bytes) -> bool:
+def spend(transaction: Transaction, challenge: bytes, context: Context) -> bool:
     """Record that a challenge was answered. Returns whether it is the first answer.
 
     `challenge`: a key that begins with the minute after which the challenge is too old. FAILED_PRECONDITION:
@@ -160,9 +160,10 @@ def spend(transaction: Transaction, challenge: bytes) -> bool:
     """
     if transaction.packed(SPENT, challenge) is not None:
         return False
-    if transaction.count(SPENT) >= SPENT_MAX:
+    if not shares.has_room(transaction, SPENT, SPENT_MAX, context):
         raise Refused(Code.FAILED_PRECONDITION, "spent_max")
-    transaction.write(SPENT, challenge, True)
+    is_shared = context.command_version >= features.SHARED_TABLES
+    transaction.write(SPENT, challenge, context.client_short if is_shared else True)
     return True
 
 

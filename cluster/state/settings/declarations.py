@@ -115,9 +115,9 @@ class Settings(Record, frozen=True):
         Range(1, 100),
         Group.LOCKOUT,
         said("Failed attempts before a lockout"),
-        meaning="How many failed sign-ins within `lockout_window_ms` lock a user out. Used and expired codes count as"
-        " failures. The same passcode counts once, however often a program repeats it, and stays refused while"
-        " its failure counts.",
+        meaning="How many failed sign-ins within `lockout_window_ms` lock a user out. A used code counts as a failure,"
+        " except within two minutes of the token's last use. A code that has just expired doesn't count. The same"
+        " passcode counts once, however often a program repeats it, and stays refused while its failure counts.",
     )
     lockout_window_ms: int = _declare(
         5 * _MINUTE,

@@ -142,7 +142,7 @@ def attempt(transaction: Transaction, command: WithPin, context: Context, typed:
 def _attempt(transaction: Transaction, command: Verify | WithPin, context: Context, typed: TypedPasscode) -> Result:
     """Decide a sign-in attempt, count a failure, and record the attempt.
 
-    Only WRONG, REPLAYED and TOO_OLD count as failures. In all other cases nothing can be guessed: either no passcode
+    Only WRONG, REPLAYED and TOO_OLD can be failures. In all other cases nothing can be guessed: either no passcode
     could have been correct (the user is locked out, disabled, unknown or refused by a rule, or has no token or PIN), or
     it was correct (`faultless`). A failed passcode counts once, and stays refused while its failure counts.
     """
@@ -183,7 +183,9 @@ def _attempt(transaction: Transaction, command: Verify | WithPin, context: Conte
             found = replace(found, reason=Reason.PIN_DUE)
         if identifies and (refused := _refusal(transaction, verdict.rule, key, found.token_id)):
             found = _Found(refused, found.token_id)
-    elif found.reason in _FAILURES and not repeated:
+    elif found.reason in _FAILURES and not (
+        repeated or faultless.is_late(transaction, found.reason, found.token_id, context)
+    ):
         after = record_failure(lockout, context.now_ms, context.rules.lockout, passcode)
         transaction.write(counted, key, Failures(*after))
         locked_now = is_locked(after, context.now_ms)

@@ -2,11 +2,14 @@
 
 - After a restore, codes that may have been used before are closed (`restored_state`).
 - The code belongs to a disabled token.
+- The code has just expired, or its token was just used. An overloaded service may have delayed the code, or the answer.
+  Neither is a guess that could have succeeded, and repeating it is free only for these few minutes.
 """
 
 from collections.abc import Iterable, Mapping
 from typing import Final
 
+from cluster.state.core import features
 from cluster.state.core.context import Context
 from cluster.state.core.results import Reason
 from cluster.state.core.store import Transaction
@@ -16,6 +19,7 @@ from cluster.state.tokens.records import TOKENS, TokenStatus
 from factors.otp import Verdict
 
 ASKED: Final = frozenset({Reason.WRONG, Reason.REPLAYED, Reason.TOO_OLD, Reason.NO_TOKEN})
+RETYPED_MS: Final = 2 * 60 * 1000  # after a token's last use
 
 
 def of_token(
@@ -39,3 +43,12 @@ def of_token(
 
 def of_one_time_code(transaction: Transaction, key: bytes, code: str) -> tuple[Reason, str] | None:
     return (Reason.RESTORED, "") if one_time_codes.is_closed(transaction, key, code) else None
+
+
+def is_late(transaction: Transaction, reason: Reason, token_id: str, context: Context) -> bool:
+    """Whether a code that this token has refused for this reason was only too late, or was typed again."""
+    if context.command_version < features.LATE_CODES:
+        return False
+    if reason is Reason.REPLAYED and (token := transaction.read(TOKENS, token_id.encode())) is not None:
+        return context.now_ms < token.last_used_ms + RETYPED_MS
+    return reason is Reason.TOO_OLD

@@ -137,7 +137,7 @@ def decide(
         return Reason.BLOCKED
     if refused or expiring.is_over(challenge, context.now_ms):
         return refused or Reason.TOO_OLD
-    return Reason.ACCEPTED if sessions.spend(transaction, challenge) else Reason.REPLAYED
+    return Reason.ACCEPTED if sessions.spend(transaction, challenge, context) else Reason.REPLAYED
 
 
 @handles(AddPasskey)
@@ -153,7 +153,8 @@ def add_passkey(transaction: Transaction, command: AddPasskey, context: Context)
     settings = transaction.read(SETTINGS, SINGLE)
     assert settings is not None, "every state has settings"
     is_over = expiring.is_over(command.challenge, context.now_ms)
-    if is_over or command.domain != settings.passkey_domain or not sessions.spend(transaction, command.challenge):
+    is_valid = not is_over and command.domain == settings.passkey_domain
+    if not is_valid or not sessions.spend(transaction, command.challenge, context):
         return Result(Code.OK, Reason.WRONG)
     added_by = device_trust.added_by(context, session)
     is_vouched = device_trust.vouches_for_passkeys(session)

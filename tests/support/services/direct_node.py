@@ -101,7 +101,7 @@ class DirectNode:
         self.events: list[EventRecord] = []
         self.room = WaitingRoom()
 
-    async def propose(self, command: bytes, timeout_s: float) -> Result:
+    async def propose(self, command: bytes, timeout_s: float, client: str = "") -> Result:
         self.timeouts.append(timeout_s)
         self.before()
         if self.answer is not None:
@@ -110,7 +110,9 @@ class DirectNode:
         self.room.applied(results[0][0].events)
         return results[0][0]
 
-    def submit(self, command: bytes, timeout_s: float, answer: Callable[[Result | Unavailable], None]) -> None:
+    def submit(
+        self, command: bytes, timeout_s: float, answer: Callable[[Result | Unavailable], None], client: str = ""
+    ) -> None:
         """Commands of one turn of the event loop become one log entry, which is applied two turns later."""
         self.timeouts.append(timeout_s)
         self.before()

@@ -34,17 +34,17 @@ class RecordingNode(DirectNode):
         self.now_ms = NOW_MS
         self.recorded: list[Event] = []
 
-    async def propose(self, command: bytes, timeout_s: float) -> Result:
-        result = await super().propose(command, timeout_s)
+    async def propose(self, command: bytes, timeout_s: float, client: str = "") -> Result:
+        result = await super().propose(command, timeout_s, client)
         self.recorded += result.events
         return result
 
-    def submit(self, command: bytes, timeout_s: float, answer: Callable[[Any], None]) -> None:
+    def submit(self, command: bytes, timeout_s: float, answer: Callable[[Any], None], client: str = "") -> None:
         def record(result: Any) -> None:
             self.recorded += result.events if isinstance(result, Result) else ()
             answer(result)
 
-        super().submit(command, timeout_s, record)
+        super().submit(command, timeout_s, record, client)
 
 
 def leaf_of(issued: messages.MachineCertificate) -> Leaf:

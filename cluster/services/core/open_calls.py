@@ -1,0 +1,67 @@
+"""Limits each certificate to its share of all calls of a node, from a call's headers until its status is sent.
+
+gRPC counts a call from its headers on, but runs the handler of a single request only when that has arrived. So a client
+could take every place with calls that the gate never sees. To gRPC, each method here reads a stream of requests.
+"""
+
+from __future__ import annotations  # gRPC's types are generic in their stubs only
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+import grpc
+from grpc import aio
+
+from cluster.services import limits
+from cluster.services.core.admission import Shares
+from cluster.services.core.gate import MALFORMED, Context, Handler, without_cycle
+from cluster.services.errors import CallError, abort
+
+
+class OpenCalls(aio.ServerInterceptor):
+    """The interceptor in front of the gate."""
+
+    def __init__(self) -> None:
+        self._shares = Shares("calls")
+        self._counted: dict[str, Handler] = {}
+
+    async def intercept_service(
+        self,
+        continuation: Callable[[grpc.HandlerCallDetails], Awaitable[Handler | None]],
+        handler_call_details: grpc.HandlerCallDetails,
+    ) -> Handler | None:
+        method = handler_call_details.method
+        if method not in self._counted:
+            if (handler := await continuation(handler_call_details)) is None:
+                return None
+            self._counted[method] = self._count(handler)
+        return self._counted[method]
+
+    def _count(self, handler: Handler) -> Handler:
+        behaviour: Any = handler.unary_unary or handler.unary_stream or handler.stream_stream
+
+        async def answer(request: Any, context: Context) -> object:
+            if (refusal := self._enter(context)) is not None:
+                await abort(context, refusal)
+            if not handler.request_streaming:
+                request = await context.read()
+            return await behaviour(MALFORMED if request is aio.EOF else request, context)
+
+        make: Any = grpc.stream_unary_rpc_method_handler
+        if handler.response_streaming:
+            make = grpc.stream_stream_rpc_method_handler
+        counted: Handler = make(without_cycle(answer), handler.request_deserializer, handler.response_serializer)
+        return counted
+
+    def _enter(self, context: Context) -> CallError | None:
+        certificate = b" ".join(context.auth_context().get("peer_uri", ())).decode(errors="replace")
+        try:
+            self._shares.take(certificate, limits.CALLS_MAX)
+        except CallError as error:
+            return error.with_traceback(None)
+        # The task also sends the response. A callback of the context would make a cycle: see `without_cycle`.
+        task = asyncio.current_task()
+        assert task is not None, "each call runs in its own task"
+        task.add_done_callback(lambda _task: self._shares.release(certificate))
+        return None
