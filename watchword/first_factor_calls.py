@@ -1,6 +1,6 @@
 """The client's calls for sign-in pages that ask for the first factor themselves."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
 from watchword.browser_calls import SignIn
@@ -11,6 +11,7 @@ from watchword.verification import describe_client, name_of, text
 
 REFUSALS_MAX: Final = 64  # in one call
 NAMES_MAX: Final = 256  # in one call of FindKnownNames
+LOGON_NAMES_MAX: Final = 64  # in one call
 NAME_BYTES_MAX: Final = 128
 
 
@@ -72,6 +73,12 @@ class FirstFactorCalls(Calls):
         request = messages.FindKnownNamesRequest(names=[text("names", each) for each in names])
         with newer_call():
             return [*(await self._call(lambda stubs: stubs.authentication.FindKnownNames, request)).known]
+
+    async def record_logon_names(self, users: Mapping[str, str]) -> None:
+        """Tell the cluster whose names up to 64 typed names are, so that `find_known_names` knows them."""
+        request = messages.RecordLogonNamesRequest(request_id=self._request_id(None), users=users)
+        with newer_call():
+            await self._call(lambda stubs: stubs.authentication.RecordLogonNames, request)
 
     async def identify_by_passkey(
         self, sign_in: SignIn, passkey: str, *, request_id: str | None = None

@@ -13,10 +13,10 @@ Admission decides only the order, and grants nothing. frontends/DESIGN.md says w
 import asyncio
 from collections import Counter, OrderedDict, defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, field
 from enum import IntEnum
-from itertools import compress
+from itertools import compress, islice
 from math import inf
 from typing import Any, Final, NamedTuple, NoReturn
 
@@ -25,7 +25,7 @@ from structlog.typing import FilteringBoundLogger
 from frontends.password.options import LdapOptions
 from watchword import errors
 from watchword.client import Client
-from watchword.first_factor_calls import NAME_BYTES_MAX, NAMES_MAX
+from watchword.first_factor_calls import LOGON_NAMES_MAX, NAME_BYTES_MAX, NAMES_MAX
 from watchword.names import bare_name
 from watchword.v1.cluster_pb2 import FrontEndLoad
 
@@ -38,6 +38,7 @@ PAGE_WAIT_S: Final = 10.0  # for a user in a browser
 # Overload is reported once sign-ins have been turned away for LASTING_S without a pause of PAUSE_S.
 LASTING_S, PAUSE_S, REPORTED_S = 30.0, 10.0, 60.0
 ASK_PAUSE_S, ASK_AGAIN_S = 0.05, 1.0
+RECORD_PAUSE_S = 1.0
 
 
 class TurnedAway(errors.Overloaded):
@@ -147,6 +148,7 @@ class Admission:
         self._unasked: dict[_Entry, None] = {}  # they wait
         self._has_unasked = asyncio.Event()
         self._known: set[str] = set()
+        self._unrecorded: dict[str, str] = {}  # the user of each logon name that the cluster may not know
         self._preferred: set[str] = set()  # a known name goes first with only one request at a time
         self._overloads = defaultdict[str, _Overload](_Overload)
 
@@ -188,15 +190,24 @@ class Admission:
         if len(self._known) < KNOWN_MAX:
             self._known.update(filter(None, map(bare_name, names)))
 
+    def note_user(self, user: str) -> None:
+        """Say whose password this request has given. The cluster is told if the typed name is not that user's own."""
+        entry = self._entries.get(asyncio.current_task())
+        if entry is None or entry.name in self._known or entry.name == bare_name(user):
+            return
+        if _can_be_sent(entry.name) and len(self._unrecorded) < WAITING_MAX:
+            self._unrecorded[entry.name] = user
+
     @asynccontextmanager
     async def asking(self, cluster: Client) -> AsyncIterator[None]:
-        """While the block runs, ask the cluster about the waiting names that have not signed in at this program."""
-        task = asyncio.create_task(self._keep_asking(cluster))
+        """While the block runs, ask the cluster about waiting names that are new here, and tell it logon names."""
+        tasks = [asyncio.create_task(each(cluster)) for each in (self._keep_asking, self._keep_recording)]
         try:
             yield
         finally:
-            task.cancel()
-            await asyncio.wait([task])
+            for task in tasks:
+                task.cancel()
+            await asyncio.wait(tasks)
 
     def load(self) -> FrontEndLoad:
         """The report for `watchword status` and the metrics."""
@@ -209,6 +220,15 @@ class Admission:
                 "waiting": self._waiting / WAITING_MAX,
             },
         )
+
+    async def _keep_recording(self, cluster: Client) -> NoReturn:
+        """Names that are lost here are recorded at their first sign-in after the next restart."""
+        while True:
+            await asyncio.sleep(RECORD_PAUSE_S)
+            unsent, self._unrecorded = iter(self._unrecorded.items()), {}
+            with suppress(errors.WatchwordError):  # also from a node of an earlier release
+                while part := dict(islice(unsent, LOGON_NAMES_MAX)):
+                    await cluster.record_logon_names(part)
 
     async def _keep_asking(self, cluster: Client) -> NoReturn:
         """Each round asks about all names, since more than one call can take may have come during the previous one."""
@@ -259,9 +279,7 @@ class Admission:
         self._waiting += 1
         if entry.rank is _Rank.OTHER and entry.name in self._known:
             self._promote(entry)
-        elif (
-            entry.rank is _Rank.OTHER and entry.typed.isprintable() and 0 < len(entry.typed.encode()) <= NAME_BYTES_MAX
-        ):
+        elif entry.rank is _Rank.OTHER and _can_be_sent(entry.typed):
             self._unasked[entry] = None
             self._has_unasked.set()
         if self._waiting > WAITING_MAX:
@@ -312,6 +330,10 @@ class Admission:
         if self._log is not None and now - own.logged >= PAUSE_S:
             self._log.warning("turned_away", application=application, count=own.unlogged)
             own.logged, own.unlogged = now, 0
+
+
+def _can_be_sent(name: str) -> bool:
+    return name.isprintable() and 0 < len(name.encode()) <= NAME_BYTES_MAX
 
 
 def within(seconds: float) -> float:

@@ -130,6 +130,7 @@ class Binds:
         if why := await sign_in.from_directory(attempt.send_password(entry), account):
             sign_in.refuse(why, account)
             return RefusedPassword(why)
+        self.admission.note_user(account.name)
         try:
             return await self._check(replace(attempt, account=account))
         except errors.InvalidArgument:

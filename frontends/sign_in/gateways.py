@@ -250,6 +250,7 @@ class GatewayDialog(Dialog):
             self.sign_in.shared.admission.step_aside()
         self.has_time = self._left_s() >= self.gateway.timeout_s / 4
         self.sign_in = self.sign_in.named(account.name)
+        self.sign_in.shared.admission.note_user(account.name)
         because = await self._exception(account, account.name) if by is not CheckedBy.GATEWAY else ""
         required = await self._required(account, by, is_excepted=bool(because))
         if required is None:  # exemptions are looked up by name, which may belong to another account

@@ -63,6 +63,7 @@ class PagePasswords:
             await self._pace.wait(began_s, sign_in.shared.admission)
             raise
         if isinstance(found, RightPassword):
+            sign_in.shared.admission.note_user(own.user)
             return Checked(own.user, found.directory_id, own.permanent_id)
         await self._pace.wait(began_s, sign_in.shared.admission)
         return found

@@ -5,19 +5,20 @@ import asyncio
 import pytest
 
 from cluster.state.first_factor.records import TRIES
+from cluster.state.sign_in.records import LOGON_NAMES
 from connectors import reporting
 from connectors.ldap import Code, Session
-from frontends.sign_in import tries
+from frontends.sign_in import admission, tries
 from frontends.sign_in.admission import Admission
 from frontends.web.sign_in_flow import NO_ANSWER
 from tests.support.end_to_end.running import WAIT_S
 from tests.support.first_factor.directory import connector, id_of, ldap
 from tests.support.first_factor.wiki import Wiki, is_in, is_prompt, says
 from tests.support.ldap_proxy.proxy import running
-from tests.support.radius.asking import ACCEPT, Gateway, access_request
+from tests.support.radius.asking import ACCEPT, CHALLENGE, Gateway, access_request
 from tests.support.radius.in_process import client, written
 from tests.support.radius.openldap import PASSWORD, SERVICE_PASSWORD
-from tests.support.rules.front_ends import Plugin, radius
+from tests.support.rules.front_ends import Plugin, asked, radius
 from watchword import errors
 from watchword.problems import needs_attention, of_cluster
 from watchword.v1.cluster_pb2 import FrontEndLoad
@@ -110,6 +111,47 @@ async def test_a_packet_at_two_servers_is_one_decision(org, wiki, ldap, tmp_path
         with Gateway() as gateway:
             assert [(await gateway.ask(packet, port)).code for port in (first, second)] == [ACCEPT] * 2
     assert len((await org.operator.get_user("alice")).attempts) == 1
+
+
+@pytest.mark.parametrize("front_end", ["page", "radius", "proxy"])
+async def test_the_cluster_learns_a_logon_name_for_after_a_restart(
+    org, connector, ldap, tmp_path, monkeypatch, front_end
+):
+    await connector.put("schulz", id_of("thomas"))
+    await org.add("schulz")
+    await org.verify("schulz", "wiki")
+    typed, table = "thomas", f'{table_of(ldap)}\nlogin_attributes = ["uid"]\nname_attribute = "sn"'
+    used, enter = set(), Admission.enter
+    monkeypatch.setattr(Admission, "enter", lambda self, arrival: used.add(self) or enter(self, arrival))
+    monkeypatch.setattr(admission, "RECORD_PAUSE_S", 0.01)
+    if front_end == "page":
+        assert is_prompt(await Wiki.of(tmp_path, org.frontend, table, SERVICE_PASSWORD).password(typed, PASSWORD))
+    elif front_end == "radius":
+        written(tmp_path / "reader", SERVICE_PASSWORD)
+        options = client('password = "ldap"', "timeout_s = 30") + f'[ldap]\npassword = "file:reader"\n{table}'
+        async with radius(org.frontend, tmp_path, options) as port:
+            assert (await asked(port, typed, PASSWORD)).code == CHALLENGE
+    else:
+        async with running(
+            tmp_path, ldap, org.frontend, lambda: org.node.now_ms / 1000, ldap={"name_attribute": "sn"}
+        ) as proxy:
+            assert await proxy.bind(typed, f"{PASSWORD},{org.code('schulz')}") == 0
+    assert await org.frontend.find_known_names([typed]) == [False]
+    async with used.pop().asking(org.frontend):
+        await until(lambda: org.node.state.read(LOGON_NAMES, b"schulz"))
+    assert await org.frontend.find_known_names([typed, "CORP\\Thomas", "meier"]) == [True, True, False]
+
+
+async def test_a_user_has_few_logon_names_and_they_go_with_the_user(org):
+    await org.add("anna")
+    await org.verify("anna", "wiki")
+    for name in "abcde":
+        await org.frontend.record_logon_names({name: "Anna", "": "anna", "x": "nobody"})
+    assert await org.frontend.find_known_names([*"abcdex"]) == [False, True, True, True, True, False]
+    with pytest.raises(errors.InvalidArgument):
+        await org.frontend.record_logon_names({str(number): "anna" for number in range(65)})
+    await org.operator.delete_user("anna")
+    assert org.node.state.read(LOGON_NAMES, b"anna") is None
 
 
 async def test_the_cluster_says_only_whether_the_given_names_have_signed_in(org):

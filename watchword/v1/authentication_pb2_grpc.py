@@ -116,6 +116,11 @@ class AuthenticationStub:
                 request_serializer=watchword_dot_v1_dot_first__factor__pb2.FindKnownNamesRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_first__factor__pb2.FindKnownNamesResponse.FromString,
                 _registered_method=True)
+        self.RecordLogonNames = channel.unary_unary(
+                '/watchword.v1.Authentication/RecordLogonNames',
+                request_serializer=watchword_dot_v1_dot_first__factor__pb2.RecordLogonNamesRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_first__factor__pb2.RecordLogonNamesResponse.FromString,
+                _registered_method=True)
         self.IdentifyByPasskey = channel.unary_unary(
                 '/watchword.v1.Authentication/IdentifyByPasskey',
                 request_serializer=watchword_dot_v1_dot_authentication__pb2.IdentifyByPasskeyRequest.SerializeToString,
@@ -267,6 +272,13 @@ class AuthenticationServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def RecordLogonNames(self, request, context):
+        """Records other names under which users have signed in, for `FindKnownNames`. They never identify a user.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def IdentifyByPasskey(self, request, context):
         """Verifies a passkey without a user name, and says whose it is and what it is worth.
         """
@@ -388,6 +400,11 @@ def add_AuthenticationServicer_to_server(servicer, server):
                     servicer.FindKnownNames,
                     request_deserializer=watchword_dot_v1_dot_first__factor__pb2.FindKnownNamesRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_first__factor__pb2.FindKnownNamesResponse.SerializeToString,
+            ),
+            'RecordLogonNames': grpc.unary_unary_rpc_method_handler(
+                    servicer.RecordLogonNames,
+                    request_deserializer=watchword_dot_v1_dot_first__factor__pb2.RecordLogonNamesRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_first__factor__pb2.RecordLogonNamesResponse.SerializeToString,
             ),
             'IdentifyByPasskey': grpc.unary_unary_rpc_method_handler(
                     servicer.IdentifyByPasskey,
@@ -842,6 +859,33 @@ class Authentication:
             '/watchword.v1.Authentication/FindKnownNames',
             watchword_dot_v1_dot_first__factor__pb2.FindKnownNamesRequest.SerializeToString,
             watchword_dot_v1_dot_first__factor__pb2.FindKnownNamesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RecordLogonNames(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Authentication/RecordLogonNames',
+            watchword_dot_v1_dot_first__factor__pb2.RecordLogonNamesRequest.SerializeToString,
+            watchword_dot_v1_dot_first__factor__pb2.RecordLogonNamesResponse.FromString,
             options,
             channel_credentials,
             insecure,

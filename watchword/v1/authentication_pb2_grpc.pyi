@@ -91,6 +91,8 @@ class AuthenticationStub:
     """Says which of some typed names have signed in before, so that an overloaded front end can prefer them. It reads the
     answering node's copy, works without a quorum, and stores nothing.
     """
+    RecordLogonNames: _grpc.UnaryUnaryMultiCallable[_first_factor_pb2.RecordLogonNamesRequest, _first_factor_pb2.RecordLogonNamesResponse]
+    """Records other names under which users have signed in, for `FindKnownNames`. They never identify a user."""
     IdentifyByPasskey: _grpc.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByPasskeyRequest, _first_factor_pb2.IdentifyByPasskeyResponse]
     """Verifies a passkey without a user name, and says whose it is and what it is worth."""
     IdentifyByCode: _grpc.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByCodeRequest, _authentication_pb2.IdentifyByCodeResponse]
@@ -170,6 +172,8 @@ class AuthenticationAsyncStub(AuthenticationStub):
     """Says which of some typed names have signed in before, so that an overloaded front end can prefer them. It reads the
     answering node's copy, works without a quorum, and stores nothing.
     """
+    RecordLogonNames: _aio.UnaryUnaryMultiCallable[_first_factor_pb2.RecordLogonNamesRequest, _first_factor_pb2.RecordLogonNamesResponse]  # type: ignore[assignment]
+    """Records other names under which users have signed in, for `FindKnownNames`. They never identify a user."""
     IdentifyByPasskey: _aio.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByPasskeyRequest, _first_factor_pb2.IdentifyByPasskeyResponse]  # type: ignore[assignment]
     """Verifies a passkey without a user name, and says whose it is and what it is worth."""
     IdentifyByCode: _aio.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByCodeRequest, _authentication_pb2.IdentifyByCodeResponse]  # type: ignore[assignment]
@@ -342,6 +346,14 @@ class AuthenticationServicer(metaclass=_abc_1.ABCMeta):
         """Says which of some typed names have signed in before, so that an overloaded front end can prefer them. It reads the
         answering node's copy, works without a quorum, and stores nothing.
         """
+
+    @_abc_1.abstractmethod
+    def RecordLogonNames(
+        self,
+        request: _first_factor_pb2.RecordLogonNamesRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_first_factor_pb2.RecordLogonNamesResponse, _abc.Awaitable[_first_factor_pb2.RecordLogonNamesResponse]]:
+        """Records other names under which users have signed in, for `FindKnownNames`. They never identify a user."""
 
     @_abc_1.abstractmethod
     def IdentifyByPasskey(

@@ -10,6 +10,7 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.sign_in import refusals
 from cluster.state.apply import State
+from cluster.state.core.names import is_user_id
 from cluster.state.core.results import ACCEPTANCES, Reason, Result
 from cluster.state.first_factor import deciding
 from cluster.state.first_factor.commands import (
@@ -20,14 +21,15 @@ from cluster.state.first_factor.commands import (
     ReserveTryAfterCode,
 )
 from cluster.state.rules import enforcement
+from cluster.state.sign_in.commands import RecordLogonNames
 from cluster.state.sign_in.proofs import proof_of
-from cluster.state.sign_in.records import ATTEMPTS
+from cluster.state.sign_in.records import ATTEMPTS, LOGON_NAMES, REPORTED_NAMES_MAX
 from cluster.state.users import standing
 from cluster.state.users.identities import permanent_id
 from cluster.state.users.records import USER_DETAILS, USERS, email_term
 from cluster.state.users.resolver import bound_account
 from watchword.first_factor_calls import NAME_BYTES_MAX, NAMES_MAX
-from watchword.names import bare_name
+from watchword.names import bare_name, normalised_name
 from watchword.v1 import authentication_pb2_grpc
 from watchword.v1 import first_factor_pb2 as messages
 from watchword.v1.authentication_pb2 import IdentifyByCodeResponse, Proof
@@ -83,6 +85,16 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
             raise invalid("names", f"must have at most {NAMES_MAX} entries, each of at most {NAME_BYTES_MAX} bytes")
         return messages.FindKnownNamesResponse(known=[_is_known(self._gateway.state, each) for each in request.names])
 
+    async def RecordLogonNames(
+        self, request: messages.RecordLogonNamesRequest, context: Context
+    ) -> messages.RecordLogonNamesResponse:
+        if len(request.users) > REPORTED_NAMES_MAX:
+            raise invalid("users", f"must have at most {REPORTED_NAMES_MAX} entries")
+        pairs = ((normalised_name(user), bare_name(typed)) for typed, user in request.users.items())
+        valid = sorted(pair for pair in pairs if all(is_user_id(each.encode()) for each in pair))
+        await self._gateway.change(RecordLogonNames(tuple(valid)), request.request_id, context)
+        return messages.RecordLogonNamesResponse()
+
     async def RecheckFirstFactor(
         self, request: messages.RecheckFirstFactorRequest, context: Context
     ) -> messages.RecheckFirstFactorResponse:
@@ -93,7 +105,8 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
 
 def _is_known(state: State, typed: str) -> bool:
     bare = bare_name(typed).encode()
-    users = (bare, *state.find(USERS, bare), *state.find(USER_DETAILS, email_term(typed)))
+    by_name = (bare, *state.find(USERS, bare), *state.find(LOGON_NAMES, bare))
+    users = (*by_name, *state.find(USER_DETAILS, email_term(typed)))
     return any(state.packed(ATTEMPTS, each) is not None for each in users)
 
 

@@ -255,3 +255,13 @@ class RecordRefusals(Command, frozen=True):
     ACCESS = allow(Role.FRONTEND, Role.PORTAL, Role.CONSOLE, effect=Effect.OWN_USE)
     COST = 200
     refusals: tuple[ReportedRefusal, ...]
+
+
+class RecordLogonNames(Command, frozen=True):
+    """Records pairs of a user id and a name, without its domain, that the user has typed with the correct password."""
+
+    KIND = 927
+    SINCE = 9
+    ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
+    COST = 50
+    names: tuple[tuple[str, str], ...]

@@ -11,6 +11,8 @@ APPLICATION_BYTES_MAX: Final = 128
 ADDRESS_BYTES_MAX: Final = 64
 ATTEMPTS_KEPT: Final = 10
 REFUSALS_KEPT: Final = 10
+LOGON_NAMES_KEPT: Final = 4  # of a user
+REPORTED_NAMES_MAX: Final = 64  # in one command
 REPORTED_REFUSALS_MAX: Final = 64  # in one command
 REPEATS_MAX: Final = 1_000_000  # of one refusal
 CAUSE: Final = re.compile("[a-z0-9_]{0,40}")
@@ -116,12 +118,18 @@ class Bypass(Record, frozen=True):
     without_code: bool = False  # it also applies where no code can be typed
 
 
+def _logon_names(_key: bytes, packed: bytes) -> list[bytes]:
+    return [each.encode() for each in LOGON_NAMES.decode(packed)]
+
+
 FAILURES: Final = Table("failures", Failures, later_fields=1, of_user=True)  # by user id
 FAILURES_APART: Final = Table("failures_apart", Failures, later_fields=1, of_user=True)  # by user id, for VerifyApart
 FAILED_CONFIRMATIONS: Final = Table("failed_confirmations", Failures, of_user=True)  # by user id: see `second_proof`
 FAILURE_BUDGETS: Final = Table("failure_budgets", int)  # failures without a password, by hour and application
 RECENT_ADDRESSES: Final = Table("recent_addresses", tuple[bytes, ...], of_user=True)  # by user id: see `failure_budget`
 BOUND_CODES: Final = Table("bound_codes", tuple[bytes, ...], of_user=True)  # by user id: see `bound_codes`
+# By user id: see `logon_names`.
+LOGON_NAMES: Final[Table[tuple[str, ...]]] = Table("logon_names", tuple[str, ...], of_user=True, terms=_logon_names)
 ATTEMPTS: Final = Table("attempts", list[Attempt], of_user=True)  # by user id, oldest first
 REFUSALS: Final = Table("refusals", UserRefusals, of_user=True)  # by user id
 REFUSAL_EVENTS: Final = Table("refusal_events", tuple[int, int])  # by reason: an hour, and the events left in it
