@@ -40,6 +40,7 @@ CONNECTIONS, ANSWERS = 50, 3  # to the directory by default, and from it for eac
 RECOVERY_S_MAX = 60.0
 SEED = 400
 ACCEPTED, WITHOUT_CODE = "accepted", "accepted without a code"
+ACCEPTANCE, LOCKOUT = 'decision="ACCEPT"', 'reason="LOCKED"'  # labels of a metric
 
 now = time.monotonic
 
@@ -141,11 +142,11 @@ class Site(NamedTuple):
                 await asyncio.sleep(0.2)
         return round(now() - began, 1)
 
-    async def acceptances(self) -> int:
-        """The number of sign-ins that the nodes have accepted."""
+    async def decisions(self, label: str) -> int:
+        """The number of sign-ins that the nodes have decided, and counted with this label."""
         async with httpx.AsyncClient(trust_env=False, timeout=RECOVERY_S_MAX) as scraper:
             pages = [(await scraper.get(f"http://{each}/metrics")).text for each in self.cluster.metrics.values()]
-        counts = re.findall(r'^watchword_decisions_total\{decision="ACCEPT".* (\S+)$', "".join(pages), re.MULTILINE)
+        counts = re.findall(rf"^watchword_decisions_total\{{.*{label}.* (\S+)$", "".join(pages), re.MULTILINE)
         return round(sum(map(float, counts)))
 
 
@@ -194,13 +195,14 @@ async def flood(directory: Path, _rounds: int) -> AsyncIterator[list[Figure]]:
         yield [crowd.figure("unknown-names", prompt / len(counted)) | more]
         failed_open = 0
         for name, gateway in site.gateways.items():
-            crowd, before = Crowd(gateway, site.users), await site.acceptances()
+            crowd, before = Crowd(gateway, site.users), await site.decisions(ACCEPTANCE)
             await crowd.run(TIMES * capacity, OVERLOAD_S)
-            unchecked = max(0, len(crowd.successes) - (await site.acceptances() - before))
+            unchecked = max(0, len(crowd.successes) - (await site.decisions(ACCEPTANCE) - before))
             failed_open += crowd.outcomes[WITHOUT_CODE] + unchecked
             share = crowd.a_second(OVERLOAD_S / 2, OVERLOAD_S) / capacity
             yield [crowd.figure(f"overload-{name}", share) | {"recovered_s": await site.recover()}]
         yield [{"figure": "failed-open", "count": failed_open}]
+        yield [{"figure": "locked-out", "count": await site.decisions(LOCKOUT)}]
 
 
 async def slow_directory(directory: Path, _rounds: int) -> AsyncIterator[list[Figure]]:

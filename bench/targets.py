@@ -45,6 +45,7 @@ TARGETS = {
     "hour": Target("failures in the hour", "failed", 0, at_least=False, required=True),
     "hour-memory": Target("memory in its last quarter, of the third", "ratio", ENDURANCE_MEMORY_RATIO_MAX, False, True),
     "failed-open": Target("accepted without a code during overload", "count", 0, at_least=False, required=True),
+    "locked-out": Target("refused as locked out during overload", "count", 0, at_least=False, required=True),
     **{
         f"overload-{name}": Target(f'successes at 4x, of the capacity, "{name}"', "share", 0.5)
         for name in organization.GATEWAYS
