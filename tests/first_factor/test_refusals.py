@@ -59,9 +59,7 @@ async def test_refusals_are_counted_together_under_the_accounts_user(org, role):
 
 async def test_unknown_names_are_only_counted(org, monkeypatch):
     proposed, propose, recorder = [], org.node.propose, recording.Refusals(org.frontend)
-    monkeypatch.setattr(
-        org.node, "propose", lambda packed, timeout_s: proposed.append(packed) or propose(packed, timeout_s)
-    )
+    monkeypatch.setattr(org.node, "propose", lambda packed, *more: proposed.append(packed) or propose(packed, *more))
     for name in ("hunter2", "hunter2\0", "hunter2\ud800", "hunter2" * 10_000, ""):
         note(recorder, name)
     await recorder.flush()

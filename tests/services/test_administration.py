@@ -8,6 +8,7 @@ import pytest
 
 from cluster.services.core.ports import Cause, Unavailable
 from cluster.state.core.records import Role
+from cluster.state.sign_in.faultless import RETYPED_MS
 from cluster.state.tokens.records import TokenStatus, TokenType
 from cluster.state.users import reads as user_reads
 from factors.otp import Algorithm, Otp, code_at, step_at
@@ -77,6 +78,7 @@ async def test_lockout_and_attempts_are_shown_and_cleared(
         )
 
     await attempt(0, hotp_code(5))
+    node.now_ms += RETYPED_MS
     for number in range(1, 5):
         await attempt(number, hotp_code(number))
     shown = await operator("GetUser", user_id="alice")

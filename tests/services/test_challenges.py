@@ -143,9 +143,9 @@ async def test_pins_by_phone_are_hashed_and_never_enter_the_log(phones: RunningS
     commands: list[bytes] = []
     propose = node.propose
 
-    async def listening(command: bytes, timeout_s: float) -> object:
+    async def listening(command: bytes, timeout_s: float, client: str) -> object:
         commands.append(command)
-        return await propose(command, timeout_s)
+        return await propose(command, timeout_s, client)
 
     node.propose = listening  # type: ignore[method-assign, assignment]
     lease = await acquire(phones, "voice")

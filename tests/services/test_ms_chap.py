@@ -5,6 +5,7 @@ from msgspec.structs import replace
 from cluster.state.core.results import Reason
 from cluster.state.settings.records import Rules, Settings
 from cluster.state.sign_in.authentication import NO_TOKEN
+from cluster.state.sign_in.faultless import RETYPED_MS
 from cluster.state.sign_in.records import ATTEMPTS
 from cluster.state.tokens.code_search import HIDDEN_KEPT, codes_around, used_hidden
 from cluster.state.tokens.records import TokenType
@@ -62,6 +63,7 @@ async def test_a_repeated_code_is_one_failure_and_each_wrong_response_counts(
     server: RunningServer, node: DirectNode, token_id: str
 ) -> None:
     await verify(server, code(), "accepted")
+    node.now_ms += RETYPED_MS
     for number in range(6):
         challenge = bytes([number] * 8)
         response = response_of(code(), challenge)

@@ -13,6 +13,7 @@ from cluster.state.core import codec
 from cluster.state.core.results import Code, Result
 from cluster.state.sign_in import reads as sign_in_reads
 from cluster.state.sign_in.commands import Verify
+from cluster.state.sign_in.faultless import RETYPED_MS
 from cluster.state.sign_in.records import PinHash
 from cluster.state.users import reads as user_reads
 from factors.passcode import Split
@@ -54,7 +55,9 @@ async def test_a_sign_in_needs_pin_and_code(server: RunningServer, alice: str) -
     assert answer == VerifyResponse(decision=DECISION_ACCEPT, token_id=alice, method=PROOF_CODE)
 
 
-async def test_a_repeated_passcode_with_a_pin_is_one_failure(server: RunningServer, alice: str) -> None:
+async def test_a_repeated_passcode_with_a_pin_is_one_failure(
+    server: RunningServer, node: DirectNode, alice: str
+) -> None:
     stub = administration_pb2_grpc.AdministrationStub(server.channel("operator"))
 
     async def failures(*typed: str) -> int:
@@ -67,7 +70,9 @@ async def test_a_repeated_passcode_with_a_pin_is_one_failure(server: RunningServ
         return 5 if user.lockout.locked else int(user.lockout.failures)
 
     assert (await verify(server, PIN + code(0), "accepted")).decision == DECISION_ACCEPT
-    assert await failures(PIN + code(0)) == 1
+    assert await failures(PIN + code(0)) == 0, "the answer may have been late"
+    node.now_ms += RETYPED_MS
+    assert await failures(code(0), PIN + code(0)) == 2
     assert await failures("1357" + code(1)) == 1, "a wrong PIN"
     assert await failures(code(1)) == 1, "no PIN"
     assert await failures("1357" + code(1), "1357" + code(2), "1358" + code(1)) == 3
@@ -148,9 +153,9 @@ async def test_no_pin_enters_the_log(
     seen: list[bytes] = []
     propose = node.propose
 
-    async def watched(command: bytes, timeout_s: float) -> Result:
+    async def watched(command: bytes, timeout_s: float, client: str) -> Result:
         seen.append(command)
-        return await propose(command, timeout_s)
+        return await propose(command, timeout_s, client)
 
     monkeypatch.setattr(node, "propose", watched)
     await set_pin(server, "97539753", "set")
