@@ -65,7 +65,7 @@ HISTORIES = (
         without.install_a_snapshot_behind_the_commit,
         "hazard 20",
         "went back|SafetyViolation",
-        Simulation(emphasis={"duplication": 0.3, "isolate_leader": 1.5}, first=122),
+        Simulation(emphasis={"duplication": 0.3, "isolate_leader": 1.5}, first=73),
     ),
     HistoryMutant(
         without.count_a_vote_twice,
