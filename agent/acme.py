@@ -9,6 +9,7 @@ import hmac
 import json
 import re
 import sys
+import time
 from base64 import urlsafe_b64decode
 from contextlib import suppress
 from pathlib import Path
@@ -24,11 +25,11 @@ from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 from agent.account_keys import account_key, encoded, jwk_of
 from agent.browser_certificates import Issued, issued_pem
 from agent.machine.client_files import key_pem
-from agent.program_files import CAUSE
+from agent.program_files import CAUSE, PAUSE
 from cluster.state.site.records import ISSUED_BYTES_MAX
 from connectors.configuration import load_options, read_secret_bytes
 from connectors.errors import ConfigurationError
-from connectors.outgoing import ServerFailed, http_access, http_client, problem_of
+from connectors.outgoing import ServerFailed, http_access, http_client, problem_of, retry_after_s
 from frontends.site.schema import AcmeOptions
 
 ORDER_S: Final = 180.0
@@ -36,6 +37,15 @@ POLL_S: Final = 1.0
 POLL_S_MAX: Final = 30.0
 NONCE_TRIES: Final = 10
 ANSWER_BYTES_MAX: Final = 1 << 18
+PAUSE_S_MAX: Final = 7 * 86_400  # the longest period of Let's Encrypt's rate limits
+
+
+class AskedToWait(ServerFailed):
+    """The CA has refused a request, and has said when to try again."""
+
+    def __init__(self, problem: str, pause_s: float) -> None:
+        super().__init__(problem)
+        self.pause_s = round(min(pause_s, PAUSE_S_MAX))
 
 
 class JobOptions(AcmeOptions, frozen=True, kw_only=True):
@@ -100,8 +110,7 @@ class Account:
                 raise ServerFailed(f"validation has failed: {errors[0].get('detail') if errors else 'no reason given'}")
             if found["status"] not in waiting:
                 return found
-            pause = answer.headers.get("retry-after", "")
-            await asyncio.sleep(min(max(POLL_S, int(pause[:6]) if pause.isdecimal() else 0), POLL_S_MAX))
+            await asyncio.sleep(min(max(POLL_S, retry_after_s(answer, time.time())), POLL_S_MAX))
 
     def _signed(self, url: str, payload: dict[str, Any] | None) -> bytes:
         header = encoded(json.dumps({"alg": "ES256", "nonce": self._nonce, "url": url, **self._signer}).encode())
@@ -127,7 +136,9 @@ def _accepted(answer: httpx.Response) -> httpx.Response:
     if answer.is_success:
         return answer
     is_problem = answer.headers.get("content-type", "").startswith("application/problem+json")
-    raise ServerFailed(answer.json().get("detail", "") if is_problem else f"it answers with HTTP {answer.status_code}")
+    problem = answer.json().get("detail", "") if is_problem else f"it answers with HTTP {answer.status_code}"
+    pause_s = retry_after_s(answer, time.time())
+    raise AskedToWait(problem, pause_s) if pause_s else ServerFailed(problem)
 
 
 async def _order(account: Account, options: JobOptions) -> Issued:
@@ -180,6 +191,8 @@ def order(file: Path) -> int:
     except ConfigurationError as error:
         line, code = f"{CAUSE}{error}", 2
     except (ServerFailed, OSError, httpx.HTTPError) as error:
+        if isinstance(error, AskedToWait):
+            print(f"{PAUSE}{error.pause_s}", file=sys.stderr)
         line, code = f"{CAUSE}the ACME server: {' '.join(problem_of(error).split())}", 1
     except (ValueError, LookupError, TypeError, AttributeError, httpx.InvalidURL):
         line, code = f"{CAUSE}the ACME server's answer is malformed: check the option directory", 1

@@ -13,6 +13,7 @@ OPTIONS_FILE: Final = f"options{MANAGED}"
 SOCKETS: Final = "sockets"  # in a program's directory, a link to the folders with the sockets behind HAProxy
 HAPROXY_PATH: Final = "/usr/sbin/haproxy"
 CAUSE: Final = "watchword: "  # begins the line in which a program says why it ends
+PAUSE: Final = "retry after seconds: "  # begins a line of a job that a server has asked to wait
 
 
 class Order(msgspec.Struct, frozen=True):

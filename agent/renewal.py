@@ -22,6 +22,7 @@ from agent.certificates import is_due
 from agent.leases import holding
 from agent.plans import Plan, plan_of
 from agent.processes import Launcher, Supervised, short
+from agent.program_files import PAUSE
 from cluster.state.site.records import RENEWAL
 from frontends.site import services
 from frontends.site.browsers import Entrance, entrances_of
@@ -129,7 +130,7 @@ class Renewal:
                 occasion, due = self._occasion(), self._due()
                 seconds = min((pause_s(time.monotonic() - since_s, each.chain) for each in due), default=0)
                 for each in due:
-                    await self._order(each)
+                    seconds = max(seconds, await self._order(each))
                 await self._pause(seconds, served, occasion)
                 if self._served is not served or self._occasion() == occasion:
                     return  # the next attempt may be another machine's
@@ -140,9 +141,11 @@ class Renewal:
         while time.monotonic() < deadline and self._served is served and self._occasion() == occasion:  # noqa: ASYNC110
             await asyncio.sleep(LOOK_S)
 
-    async def _order(self, served: Served) -> None:
+    async def _order(self, served: Served) -> float:
+        """Returns the pause that the CA has asked for, or 0."""
         assert served.order is not None, "only those are due"
         entrance, problems = served.entrance, self._problems
+        lines: list[bytes] = []
         try:
             job = Supervised(served.order, self._launcher, self._log)
             try:
@@ -156,8 +159,10 @@ class Renewal:
             elif chain:
                 await self._client.store_certificate(entrance.secret, value)
                 self._log.info("acme_renewed", host=entrance.host)
-                return
+                return 0
         except (OSError, WatchwordError) as error:
             problem = short(f"it can't be stored ({error})")
         problems[entrance.host] = problem or "the job has returned no certificate"
         self._log.error("acme_failed", host=entrance.host, why=problems[entrance.host])
+        asked = (each.strip().removeprefix(PAUSE.encode()) for each in lines if each.startswith(PAUSE.encode()))
+        return max((float(each) for each in asked if each.isdigit()), default=0)

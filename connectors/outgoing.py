@@ -12,6 +12,7 @@ import urllib.request
 from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Iterable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
+from email.utils import parsedate_to_datetime
 from http.cookiejar import CookieJar, DefaultCookiePolicy
 from pathlib import Path
 from typing import Annotated, Any, Final, Generic, Protocol, TypeVar
@@ -328,6 +329,14 @@ _PROBLEMS: Final[tuple[tuple[tuple[type[Exception], ...], str], ...]] = (
     ((ConnectionError, EOFError, httpx.ReadError, httpx.RemoteProtocolError), "the connection was closed too early"),
     ((ssl.SSLError,), "the TLS handshake failed"),
 )
+
+
+def retry_after_s(answer: httpx.Response, now_s: float) -> float:
+    """The pause that a server asks for (RFC 9110, section 10.2.3), or 0. `now_s` is the Unix time."""
+    text = answer.headers.get("retry-after", "").strip()
+    with suppress(ValueError, OverflowError):
+        return float(text) if text.isdecimal() else max(0.0, parsedate_to_datetime(text).timestamp() - now_s)
+    return 0.0
 
 
 def problem_of(error: BaseException) -> str:

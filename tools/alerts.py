@@ -51,4 +51,6 @@ async def send_test(session: Session, config: InsteadOfSiteOption = None) -> Exi
     rows = [{"channel": name, "error": problem or None} for name, problem in problems.items()]
     lines = (f"{name}: {problem or 'accepted'}" for name, problem in problems.items())
     session.output.answer({"ok": is_ok, "channels": rows}, *lines)
+    if problems.get("webhook") == "":
+        session.output.note("Look for the message in your channel. Some services accept a format and then drop it.")
     return ExitCode.OK if is_ok else ExitCode.REJECTED

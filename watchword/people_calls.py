@@ -71,10 +71,12 @@ class PeopleCalls(Calls):
         ]
 
     async def take_mail(
-        self, lease: people.HeldLease, most: int, *, request_id: str | None = None
+        self, lease: people.HeldLease, most: int, *, only_urgent: bool = False, request_id: str | None = None
     ) -> people.TakeMailResponse:
         """Take up to `most` (1 to 50) emails that are due, oldest first. Call `finish_mail` for each of them."""
-        request = people.TakeMailRequest(request_id=self._request_id(request_id), lease=lease, most=most)
+        request = people.TakeMailRequest(
+            request_id=self._request_id(request_id), lease=lease, most=most, only_urgent=only_urgent
+        )
         return await self._call(lambda stubs: stubs.people.TakeMail, request)
 
     async def finish_mail(

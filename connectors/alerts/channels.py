@@ -4,7 +4,7 @@ import secrets
 import time
 from dataclasses import dataclass, field
 from email.headerregistry import Address
-from typing import NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol
 
 import httpx
 
@@ -15,14 +15,21 @@ from connectors.mail.errors import MailServerUnavailable
 from connectors.mail.message import Letterhead, compose, message_id
 from connectors.mail.refusals import explained
 from connectors.mail.templates import Text
-from connectors.outgoing import HttpAccess, http_client, problem_of
+from connectors.outgoing import HttpAccess, http_client, problem_of, retry_after_s
+
+REFUSALS: Final = frozenset({400, 413, 422})  # HTTP statuses that may be due to the message's contents
 
 
 class Result(NamedTuple):
-    """A message that has arrived may still have a `problem`, if it has not reached all recipients."""
+    """A message that has arrived may still have a `problem`, if it has not reached all recipients.
+
+    `is_refused`: the same message would be refused again. `pause_s`: the server has asked us to wait this long.
+    """
 
     has_arrived: bool
     problem: str = ""
+    is_refused: bool = False
+    pause_s: float = 0.0
 
 
 class Channel(Protocol):
@@ -37,7 +44,7 @@ class Email:
 
     async def send(self, message: Message) -> Result:
         connection, text = MailServer(self.server), Text(message.subject, message.text)
-        has_arrived, problem = False, ""
+        has_arrived, problem, is_refused = False, "", False
         try:
             for number, to in enumerate(self.recipients, 1):
                 identifier = message_id(secrets.token_hex(16), "alerts")
@@ -48,11 +55,12 @@ class Email:
                     has_arrived = True
                 else:
                     problem = f"the mail server did not accept recipient {number}: {explained(delivery.why)}"
+                    is_refused = is_refused or delivery.fate is Fate.NEVER
         except MailServerUnavailable as error:
             problem = str(error)
         finally:
             await connection.close()
-        return Result(has_arrived, problem)
+        return Result(has_arrived, problem, is_refused and not has_arrived)
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,10 +78,12 @@ class Endpoint:
                 http_client(self.access) as client,
                 client.stream(method, self.url, content=body, headers=headers) as answer,
             ):
-                problem = "" if answer.is_success else f"it answers with HTTP {answer.status_code}"
+                if answer.is_success:
+                    return Result(has_arrived=True)
+                problem, is_refused = f"it answers with HTTP {answer.status_code}", answer.status_code in REFUSALS
+                return Result(False, problem, is_refused, retry_after_s(answer, time.time()))
         except (httpx.HTTPError, OSError, UnicodeError) as error:
-            problem = problem_of(error)
-        return Result(not problem, problem)
+            return Result(False, problem_of(error))
 
 
 @dataclass(frozen=True, slots=True)

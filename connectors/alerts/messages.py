@@ -5,8 +5,9 @@ Names and reasons come from users. They never reach a subject line, and can't ad
 
 import re
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
+from itertools import zip_longest
 from typing import Final
 
 import msgspec
@@ -33,8 +34,9 @@ EVENTS: Final = {
 }
 HEADINGS: Final = {PROBLEM: "Problem", RESOLVED: "Resolved", **EVENTS, GAP: "Events missing", TEST: "Test alert"}
 LINE_CHARACTERS_MAX: Final = 700
-TEXT_CHARACTERS_MAX: Final = 12_000  # chat services refuse long messages
+CHAT_CHARACTERS_MAX: Final = 1_900  # of subject and text together: Discord takes 2,000, and a block in Slack 3,000
 HEADINGS_IN_SUBJECT: Final = 3
+_MORE: Final = "- …"
 # What chat services read as HTML, Markdown, a mention or a link. No way of escaping works in all of them.
 _MARKUP: Final = re.compile(r"[<>\[\]*~|&]|(?<![^\W_])[@_]|_(?![^\W_])|:(?=//)")
 _FULL_WIDTH: Final = 0xFEE0  # the distance from an ASCII character to its full-width form
@@ -56,6 +58,7 @@ class Message(Struct, frozen=True):
     subject: str
     text: str
     alerts: Sequence[Alert]
+    chat_text: str  # with as many lines of each kind as chat services take
 
 
 def alert_of(event: AuditEvent) -> Alert:
@@ -69,23 +72,47 @@ def alert_of(event: AuditEvent) -> Alert:
 
 def message_of(alerts: Sequence[Alert], organization: str, machine: str) -> Message:
     """Word the alerts, with the most urgent kind first. `machine` is the one that sends them."""
+    counts = _counts(alerts)
+    titles = {kind: f"{heading} ({counts[kind]:,})" for kind, heading in HEADINGS.items() if counts[kind]}
+    lines = {title: [f"- {_one_line(e.text)}" for e in alerts if e.kind == kind] for kind, title in titles.items()}
+    summary = ", ".join([*titles.values()][:HEADINGS_IN_SUBJECT]) + (", …" if len(titles) > HEADINGS_IN_SUBJECT else "")
+    footer = f"Sent by {machine}. For details, run `watchword status` or `watchword events search`."
+    subject = _one_line(f"Watchword at {organization}: {summary}" if organization else f"Watchword: {summary}")
+    fitting = _fitting(lines, CHAT_CHARACTERS_MAX - len(subject) - len(_text_of({}, footer)))
+    return Message(subject, _text_of(lines, footer), alerts, _text_of(fitting, footer))
+
+
+def without_details(alerts: Sequence[Alert]) -> list[Alert]:
+    """Only the number of each kind, for a receiver that has refused the whole message."""
+    return [Alert(kind, "the receiving server has refused the details", count=n) for kind, n in _counts(alerts).items()]
+
+
+def _counts(alerts: Sequence[Alert]) -> Counter[str]:
     counts = Counter[str]()
     for each in alerts:
         counts[each.kind] += each.count
-    titles = {kind: f"{heading} ({counts[kind]:,})" for kind, heading in HEADINGS.items() if counts[kind]}
-    text = "\n\n".join(
-        "\n".join([title, *(f"- {_one_line(each.text)}" for each in alerts if each.kind == kind)])
-        for kind, title in titles.items()
-    )
-    summary = ", ".join([*titles.values()][:HEADINGS_IN_SUBJECT]) + (", …" if len(titles) > HEADINGS_IN_SUBJECT else "")
-    footer = f"Sent by {machine}. For details, run `watchword status` or `watchword events search`."
-    subject = f"Watchword at {organization}: {summary}" if organization else f"Watchword: {summary}"
-    return Message(_one_line(subject), f"{text}\n\n{footer}\n", alerts)
+    return counts
+
+
+def _text_of(lines: Mapping[str, Sequence[str]], footer: str) -> str:
+    return "\n\n".join([*("\n".join([title, *own]) for title, own in lines.items()), f"{footer}\n"])
+
+
+def _fitting(lines: Mapping[str, Sequence[str]], room: int) -> dict[str, list[str]]:
+    """Keep every title, and take the kinds' lines in turn while they fit. So many of one kind hide no other."""
+    kept: dict[str, list[str]] = {title: [] for title in lines}
+    room -= sum(len(f"{title}\n{_MORE}\n\n") for title in lines)
+    for row in zip_longest(*lines.values()):
+        for title, line in zip(lines, row, strict=True):
+            if line is not None and len(line) < room:
+                kept[title].append(line)
+                room -= len(line) + 1
+    return {title: own + [_MORE] * (len(own) < len(lines[title])) for title, own in kept.items()}
 
 
 def webhook_body(message: Message, template: str) -> bytes:
     """Build the webhook's JSON. `template` is empty, or JSON with {subject} and {text} inside its strings."""
-    values = {"subject": _inert(message.subject), "text": _inert(_cut(message.text, TEXT_CHARACTERS_MAX))}
+    values = {"subject": _inert(message.subject), "text": _inert(message.chat_text)}
     if not template:
         return msgspec.json.encode({**values, "alerts": message.alerts})
     escaped = {name: msgspec.json.encode(value).decode()[1:-1] for name, value in values.items()}

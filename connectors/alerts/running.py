@@ -15,9 +15,10 @@ import msgspec
 from msgspec.structs import replace
 from structlog.typing import FilteringBoundLogger
 
+from connectors.alerts.channels import Result
 from connectors.alerts.collecting import Collector, Delivered, Problems
 from connectors.alerts.configuration import Configuration
-from connectors.alerts.messages import EVENTS, GAP, PROBLEM, Alert, alert_of, message_of
+from connectors.alerts.messages import EVENTS, GAP, PROBLEM, Alert, alert_of, message_of, without_details
 from connectors.certificates import cluster_client
 from connectors.lease import always_under_lease
 from connectors.outgoing import Failover
@@ -32,6 +33,7 @@ from watchword.v1.problems_pb2 import SiteProblem
 
 LEASE: Final = "watchword/alerts"
 HEARTBEAT_MS: Final = 60_000
+PAUSE_S_MAX: Final = 3600.0  # whatever a server asks for
 CHECKS_PER_COLLECTION: Final = 6
 FAILURES_MAX: Final = 6  # attempts in a row on every channel; then another machine may try
 STORED_BYTES_MAX: Final = 32 * 1024  # the limit of PutConnector
@@ -66,6 +68,7 @@ class Alerter:
         }
         self._servers = {name: Failover([name], "alerts") for name in self._collectors}
         self._failures = dict.fromkeys(self._collectors, 0)
+        self._paused_until_ms = dict.fromkeys(self._collectors, 0)
         self._lease: HeldLease | None = None
         self._giving_up = asyncio.Event()
         self._stored = b""
@@ -99,7 +102,8 @@ class Alerter:
         await asyncio.gather(*map(self._send, self._collectors))
         if lease is not None and has_quorum:
             await self._store(lease)
-            if is_reading and problems.is_complete and not problems.current and not any(self._failures.values()):
+            is_told = bool(self._collectors) or not problems.current  # without a channel, only the heartbeat tells
+            if is_reading and problems.is_complete and is_told and not any(self._failures.values()):
                 await self._call_heartbeat()
             if min(self._failures.values(), default=0) >= FAILURES_MAX:
                 self._giving_up.set()
@@ -140,18 +144,26 @@ class Alerter:
 
     async def _send(self, name: str) -> None:
         collector = self._collectors[name]
-        if (batch := collector.due(self._wall_ms())) is None:
+        if self._wall_ms() < self._paused_until_ms[name] or (batch := collector.due(self._wall_ms())) is None:
             return
-        message = message_of(batch.alerts(), self._configuration.options.organization, socket.gethostname())
-        result = await self._configuration.channels[name].send(message)
+        result = await self._deliver(name, batch.alerts())
+        if result.is_refused:  # it would stay in the way of all later alerts
+            self._log.warning("alert_failed", channel=name, why=result.problem)
+            result = await self._deliver(name, without_details(batch.alerts()))
+        if result.pause_s:
+            self._paused_until_ms[name] = self._wall_ms() + round(min(result.pause_s, PAUSE_S_MAX) * 1000)
         self._report(name, result.problem)
         self._failures[name] = 0 if result.has_arrived else self._failures[name] + 1
         if result.has_arrived:
             collector.sent(batch, self._wall_ms())
             self._log.info("alert_sent", channel=name, topic=batch.topic)
 
+    async def _deliver(self, name: str, alerts: Sequence[Alert]) -> Result:
+        message = message_of(alerts, self._configuration.options.organization, socket.gethostname())
+        return await self._configuration.channels[name].send(message)
+
     async def _call_heartbeat(self) -> None:
-        """A failure is only logged. The outside service notices it, and as a problem it would stop the heartbeat."""
+        """A failure is only logged. The outside service notices it."""
         if self._configuration.heartbeat and abs(self._wall_ms() - self._heartbeat_ms) >= HEARTBEAT_MS:
             self._heartbeat_ms = self._wall_ms()
             if problem := (await self._configuration.heartbeat.call()).problem:

@@ -38,6 +38,7 @@ _NO_ADDRESS = tuple(
 )
 # Emails a minute by default. Exchange Online accepts 30, and alerts need some of them.
 PACES = {"smtp.office365.com": 25, "smtp.gmail.com": 60}
+DAILY_LIMITS = {"smtp.office365.com": 10_000, "smtp.gmail.com": 2_000}  # for one mailbox
 PORTS = {"starttls": 587, "first": 465, "none": 25}
 
 
@@ -71,6 +72,11 @@ class Configuration:
         """The pause after each email, which keeps the connector within the provider's rate limit."""
         per_minute = self.options.per_minute or PACES.get(self.server.host.lower())
         return 60 / per_minute if per_minute else 0.0
+
+    @property
+    def per_day(self) -> int | None:
+        """The provider's daily limit, if it is known."""
+        return self.options.per_day or DAILY_LIMITS.get(self.server.host.lower())
 
     def sample(self, kind: str, language: str) -> Text:
         """Render an email with example values."""

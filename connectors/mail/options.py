@@ -70,4 +70,5 @@ class Options(ConnectorOptions, frozen=True, forbid_unknown_fields=True, kw_only
     accent_color: Accent = ""
     help_url: HelpUrl = ""
     per_minute: Annotated[int, Meta(ge=1, le=60_000)] | None = None
+    per_day: Annotated[int, Meta(ge=10, le=10_000_000)] | None = None
     lease: LeaseName = "mail"

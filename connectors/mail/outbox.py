@@ -1,16 +1,18 @@
 """Sends the emails in the cluster's outbox: takes them under the lease, submits them, and records the results."""
 
 import asyncio
-import json
+import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any, Final, NoReturn, Protocol
 
+import msgspec
 from structlog.typing import FilteringBoundLogger
 
 from connectors.errors import ConfigurationError
 from connectors.mail.configuration import Configuration
+from connectors.mail.daily_limit import Memory, counted, has_had_its_share
 from connectors.mail.delivery import Delivery, Fate, MailServer
 from connectors.mail.errors import MailServerUnavailable
 from connectors.mail.message import compose, message_id, parse_address
@@ -21,6 +23,7 @@ from watchword.v1.people_pb2 import (
     MAIL_KIND_CHOOSE_PIN,
     MAIL_KIND_ENROLMENT,
     MAIL_KIND_UPDATED_USER,
+    Connector,
     FinishMailRequest,
     HeldLease,
     ListMailResponse,
@@ -51,11 +54,13 @@ class Cluster(Protocol):
 
     async def list_mail(self, *, page_size: int) -> ListMailResponse: ...
 
-    async def take_mail(self, lease: HeldLease, most: int) -> TakeMailResponse: ...
+    async def take_mail(self, lease: HeldLease, most: int, *, only_urgent: bool) -> TakeMailResponse: ...
 
     async def finish_mail(
         self, lease: HeldLease, mail_id: str, outcome: Outcome.ValueType, *, retry_after_s: float, error: str
     ) -> None: ...
+
+    async def get_connector(self, name: str) -> Connector | None: ...
 
     async def put_connector(self, lease: HeldLease, memory: bytes) -> None: ...
 
@@ -81,7 +86,9 @@ class Outbox:
         log: FilteringBoundLogger,
         *,
         interval_s: float = 0.0,
+        per_day: int | None = None,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
+        wall_ms: Callable[[], int] = lambda: time.time_ns() // 1_000_000,
     ) -> None:
         self._cluster = cluster
         self._configuration = configuration
@@ -90,10 +97,12 @@ class Outbox:
         self._log = log
         self._sleep = sleep
         self._interval_s = interval_s
+        self._per_day, self._wall_ms = per_day, wall_ms
+        self._sent: dict[int, int] = {}  # as in `Memory`
         self._is_at_limit = False  # whether the provider named its daily limit in the last round
         # Emails that the mail server has accepted, but the cluster has not recorded yet. They survive a lost lease.
         self._accepted: set[str] = set()
-        self._recorded_error: str | None = None  # None if the cluster's record is unknown
+        self._recorded: Memory | None = None  # None if the cluster's record is unknown
         self._round_error = ""  # the error, if the server was at fault for a message in the last round that had mail
         self._more = 0  # emails that were waiting besides the last ones taken, and may be due
         self._not_due = 0  # emails that were waiting when none was due
@@ -105,14 +114,17 @@ class Outbox:
 
         Raises MailServerUnavailable after several attempts, so that a connector on another machine can try.
         """
-        self._recorded_error = None  # another connector may have recorded another error
+        self._recorded = None  # another connector may have recorded another error, and sent emails
+        if self._per_day and (stored := await self._cluster.get_connector(lease.name)) is not None:
+            with suppress(msgspec.DecodeError):
+                self._sent = msgspec.json.decode(stored.memory, type=Memory).sent
         self._not_due = 0  # emails that were taken under another lease are due now
         failures = 0
         while True:
             try:
                 begun = await self.send_some(lease)
             except MailServerUnavailable as error:
-                await self._record_server_error(lease, str(error))
+                await self._record(lease, str(error))
                 failures += 1
                 if failures == SERVER_TRIES_MAX:
                     raise
@@ -143,7 +155,7 @@ class Outbox:
         if not waiting or self._is_none_due(waiting):
             return 0
         await self._servers[0].open()  # first, so that an outage does not count as a failed attempt
-        answer = await self._cluster.take_mail(lease, len(self._servers))
+        answer = await self._cluster.take_mail(lease, len(self._servers), only_urgent=self._count(0))
         taken = answer.mails
         self._more = answer.waiting if taken else 0
         # This count is from before the call, so an email that has arrived since then changes it at the next poll.
@@ -156,8 +168,15 @@ class Outbox:
         # A server that greets us may still break off every message, so only a round with mail clears that error.
         if taken:
             self._round_error = next((end for end in ends if isinstance(end, str) and end), "")
-        await self._record_server_error(lease, self._round_error)
+        await self._record(lease, self._round_error)
         return len(taken)
+
+    def _count(self, more: int) -> bool:
+        """Count emails toward a known daily limit. Returns whether only urgent ones may be sent now."""
+        if self._per_day is None:
+            return False
+        self._sent = counted(self._sent, more, self._wall_ms())
+        return has_had_its_share(self._sent, self._per_day)
 
     def _is_none_due(self, waiting: int) -> bool:
         """Whether probably no email is due: recently none was, and the same number is waiting now."""
@@ -183,6 +202,7 @@ class Outbox:
         match delivery.fate:
             case Fate.ACCEPTED:
                 self._accepted.add(mail.mail_id)
+                self._count(1)
                 await self._finish(lease, mail, Outcome.OUTCOME_SENT)
             case Fate.NEVER:
                 await self._finish(lease, mail, Outcome.OUTCOME_FAILED, error=delivery.why)
@@ -240,14 +260,15 @@ class Outbox:
         name = Outcome.Name(outcome).removeprefix("OUTCOME_").lower()
         self._log.info(f"mail_{name}", mail_id=mail.mail_id, error=error)
 
-    async def _record_server_error(self, lease: HeldLease, error: str) -> None:
-        """Store the mail server's error for `watchword mail status`; empty if there is none."""
-        if error == self._recorded_error:
+    async def _record(self, lease: HeldLease, error: str) -> None:
+        """Store the mail server's error, which is empty if there is none, and the count of emails."""
+        is_holding = self._count(0)
+        if (memory := Memory(error, self._sent, is_holding)) == self._recorded:
             return
-        if error:
+        if error and (self._recorded is None or error != self._recorded.trouble):
             self._log.warning("mail_server_unavailable", error=error)
-        await self._cluster.put_connector(lease, json.dumps({"trouble": error}).encode())
-        self._recorded_error = error
+        await self._cluster.put_connector(lease, msgspec.json.encode(memory))
+        self._recorded = memory
 
 
 def _values_of(mail: Mail, enrolment_url: str) -> dict[str, Any]:

@@ -24,7 +24,13 @@ async def run(configuration: Configuration, log: FilteringBoundLogger) -> NoRetu
     async with cluster_client(configuration.profile) as client:
         servers = [MailServer(configuration.server) for _ in range(options.server.connections)]
         outbox = Outbox(
-            client, configuration, servers, await cluster_id(client), log, interval_s=configuration.interval_s
+            client,
+            configuration,
+            servers,
+            await cluster_id(client),
+            log,
+            interval_s=configuration.interval_s,
+            per_day=configuration.per_day,
         )
         sending = asyncio.ensure_future(always_under_lease(client, options.lease, outbox.work, log))
         try:

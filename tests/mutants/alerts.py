@@ -27,7 +27,7 @@ MUTANTS = tuple(
         ("quorum", Alerter.check, "has_quorum and lease is None", "lease is None",
          f"{_ALERTER}without_a_quorum_the_last_machine_sends_and_later_gives_the_all_clear", "silence"),
         ("heartbeat", Alerter.check, "not problems.current", "True",
-         f"{_ALERTER}the_heartbeat_is_called_only_while_all_is_well", "a heartbeat during a problem"),
+         f"{_ALERTER}a_heartbeat_without_a_channel_stops_at_any_problem", "a heartbeat during a problem"),
         ("lines", messages._one_line, "each.isprintable()", "True", _TEXT, "a name added lines"),
         ("markup", messages._inert, " + _FULL_WIDTH", "", _TEXT, "markup"),
         ("lease", leases._check_role, "(name == ALERTS) is not (Role.ALERTS in context.roles)", "False",

@@ -4,6 +4,7 @@ import asyncio
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
+import httpx
 import pytest
 import structlog
 
@@ -49,7 +50,7 @@ async def test_a_new_machine_or_a_check_ends_the_pause(monkeypatch):
     client, checks, orders = AsyncMock(), Checks(list, None), asyncio.Queue()
     client.acquire_lease.return_value, client.follow_site.return_value = SimpleNamespace(epoch=1), SiteProgress()
     renewing = renewal.Renewal(client, None, BEHIND, structlog.get_logger(), checks.occasion)
-    monkeypatch.setattr(renewing, "_order", orders.put)
+    monkeypatch.setattr(renewing, "_order", AsyncMock(side_effect=lambda served: orders.put_nowait(served) or 0))
     await renewing.take(delivery(ACME, ["portal"]), 0)
     running = asyncio.create_task(renewing.run())
     try:
@@ -60,6 +61,24 @@ async def test_a_new_machine_or_a_check_ends_the_pause(monkeypatch):
         running.cancel()
         await asyncio.wait({running})
     assert (orders.qsize(), checks.occasion()) == (0, (5, 2))
+
+
+async def test_a_ca_that_asks_for_a_pause_gets_it(monkeypatch, capsys):
+    async def limited(_file):
+        acme._accepted(httpx.Response(429, headers={"Retry-After": "7200"}))
+
+    monkeypatch.setattr(acme, "_value", limited)
+    assert await asyncio.to_thread(acme.order, None) == 1
+    job = AsyncMock()
+    job.run_job.return_value = capsys.readouterr().err.encode().splitlines(), "it answers with HTTP 429"
+    monkeypatch.setattr(renewal, "Supervised", lambda *_: job)
+    client = AsyncMock()
+    client.acquire_lease.return_value, client.follow_site.return_value = SimpleNamespace(epoch=1), SiteProgress()
+    renewing = renewal.Renewal(client, None, BEHIND, structlog.get_logger(), lambda: None)
+    monkeypatch.setattr(renewing, "_pause", pause := AsyncMock())
+    await renewing.take(delivery(ACME, ["portal"]), 0)
+    await renewing._take_turn()
+    assert pause.call_args.args[0] == 7200
 
 
 def test_the_first_machine_does_not_spend_an_attempt_on_its_own_start():

@@ -1,17 +1,20 @@
 """The order of the outbox, the notice after a lockout, and the lease of the alerts connector."""
 
+import msgspec
 import pytest
 
-from cluster.state.clients.commands import AcquireLease
+from cluster.services.problems.services import _of_mail
+from cluster.state.clients.commands import AcquireLease, PutConnector
 from cluster.state.clients.leases import ALERTS
 from cluster.state.core.codec import pack
 from cluster.state.core.records import AccessContext, Role
 from cluster.state.mail import outbox, reads
-from cluster.state.mail.commands import FinishMail, Outcome, TakeMail
+from cluster.state.mail.commands import FinishMail, Outcome, TakeMail, TakeUrgentMail
 from cluster.state.mail.records import AWAITED_MAILS, MAILS, NOTICE_MAILS, MailKind
 from cluster.state.sessions.commands import MailConfirmation, SendEnrollment
 from cluster.state.sign_in.commands import Verify
 from cluster.state.users.commands import DeleteUser, PutUser, UnlockUser
+from connectors.mail.daily_limit import Memory
 from tests.support.state.accounts import CLIENTS, PORTAL, Accounts
 from tests.support.state.fixtures import FRONTEND, Driver, new_state
 
@@ -56,6 +59,28 @@ def test_codes_and_then_notices_go_before_a_rollout(monkeypatch):
     cluster = during_a_rollout(8)
     kinds = [send_next(cluster) for _ in range(7)]
     assert kinds == [MailKind.CONFIRMATION, MailKind.LOCKED_OUT, *[MailKind.ENROLMENT] * 5], "urgent email waited"
+
+
+def test_invitations_can_be_left_in_the_queue():
+    cluster = during_a_rollout(9)
+    epoch = cluster.network.epochs["mail"]
+    cluster.ok(TakeUrgentMail("mail", epoch, 50), client=CLIENTS[Role.CONNECTOR], request_id="urgent")
+    taken = [mail.kind for _, mail in reads.begun_by(cluster.state, "urgent", epoch)]
+    assert taken == [MailKind.CONFIRMATION, MailKind.LOCKED_OUT]
+
+
+def test_invitations_that_wait_for_the_daily_limit_are_no_problem():
+    def problems(memory, minutes=0):
+        command = PutConnector("mail", cluster.network.epochs["mail"], msgspec.json.encode(memory))
+        cluster.ok(command, client=CLIENTS[Role.CONNECTOR])
+        return [each.name for each in _of_mail(cluster.state, cluster.now_ms + (20 + minutes) * 60_000)]
+
+    cluster, paced = during_a_rollout(9), Memory("", {0: 8}, is_holding=True)
+    assert problems(paced) == ["mail_waits"], "urgent email waits"
+    send_next(cluster)
+    send_next(cluster)
+    assert problems(paced) == []
+    assert problems(paced, minutes=60) == problems(Memory("refused", {0: 8})) == problems(Memory("")) == ["mail_waits"]
 
 
 def test_command_version_7_keeps_its_order_and_has_no_notice():

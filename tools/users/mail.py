@@ -155,7 +155,8 @@ async def status(
         waiting = await client.list_mail(page_size=SHOWN_MAX)
         failed = await client.list_mail(page_size=SHOWN_MAX, failed=True)
         remembered = await client.get_connector(lease)
-    trouble = json.loads(remembered.memory)["trouble"] if remembered and remembered.memory else ""
+    memory = json.loads(remembered.memory) if remembered and remembered.memory else {}
+    trouble = memory.get("trouble", "")
     since_ms = remembered.updated_ms if remembered and trouble else None
     mails = [*failed.mails, *waiting.mails]
     if session.output.as_json:
@@ -166,6 +167,10 @@ async def status(
         session.output.answer({}, f"{waiting.waiting} waiting, {waiting.failed} failed")
         if trouble:
             session.output.answer({}, f"since {moment(since_ms or 0)}: {trouble}")
+        if memory.get("is_holding") and waiting.waiting:
+            session.output.answer(
+                {}, "Invitations have used their share of the daily limit, and continue within a day."
+            )
         if mails:
             session.output.table(COLUMNS, [mail_row(mail_document(each)) for each in mails], CORE)
     return ExitCode.REJECTED if trouble or waiting.failed else ExitCode.OK

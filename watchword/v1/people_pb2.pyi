@@ -578,9 +578,12 @@ class TakeMailRequest(_message.Message):
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     LEASE_FIELD_NUMBER: _builtins.int
     MOST_FIELD_NUMBER: _builtins.int
+    ONLY_URGENT_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     most: _builtins.int
     """1 to 50."""
+    only_urgent: _builtins.bool
+    """Leaves invitations and reminders in the queue. It has no effect before command version 9."""
     @_builtins.property
     def lease(self) -> Global___HeldLease: ...
     def __init__(
@@ -589,10 +592,11 @@ class TakeMailRequest(_message.Message):
         request_id: _builtins.str = ...,
         lease: Global___HeldLease | None = ...,
         most: _builtins.int = ...,
+        only_urgent: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["lease", b"lease"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["lease", b"lease", "most", b"most", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["lease", b"lease", "most", b"most", "only_urgent", b"only_urgent", "request_id", b"request_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

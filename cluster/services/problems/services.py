@@ -14,7 +14,7 @@ from cluster.state.challenges.records import HOUR_MS, LEASE_OF
 from cluster.state.clients.reads import get_client, list_leases
 from cluster.state.clients.records import CONNECTORS
 from cluster.state.mail import reads as mail_reads
-from cluster.state.mail.records import MAILS
+from cluster.state.mail.records import AWAITED_MAILS, MAILS, NOTICE_MAILS
 from cluster.state.rules.sourced_groups import SourcedGroup, is_directory
 from cluster.state.sign_in import failure_budget
 from cluster.state.sign_in.problems import MAIL_WAITS_MS
@@ -104,6 +104,24 @@ def _memory_of(state: State, name: str) -> _Memory:
         return _Memory()
 
 
+class _MailMemory(msgspec.Struct):
+    """A part of `connectors.mail.daily_limit.Memory`."""
+
+    trouble: str
+    sent: dict[int, int]
+
+
+def _is_mail_paced(state: State, now_ms: int) -> bool:
+    """Whether a working connector spreads invitations over days. While they wait, it stores its count every hour."""
+    stored = state.read(CONNECTORS, b"mail")
+    if stored is None or stored.updated_ms < now_ms - HOUR_MS - MAIL_WAITS_MS:
+        return False
+    try:
+        return not msgspec.json.decode(stored.memory, type=_MailMemory).trouble
+    except msgspec.DecodeError:  # it knows no daily limit
+        return False
+
+
 def _of_mail(state: State, now_ms: int) -> Iterator[SiteProblem]:
     failed = mail_reads.failed(state)
     if failed:
@@ -111,7 +129,8 @@ def _of_mail(state: State, now_ms: int) -> Iterator[SiteProblem]:
             "emails could not be delivered: `watchword mail status` says why; `watchword mail retry` sends them again"
         )
         yield notice("mail_failed", text, count=failed)
-    oldest = next(state.keys_from(MAILS, b""), None)
+    tables = (AWAITED_MAILS, NOTICE_MAILS) if _is_mail_paced(state, now_ms) else (MAILS,)
+    oldest = min((key for table in tables for key in islice(state.keys_from(table, b""), 1)), default=None)
     mail = None if oldest is None else state.read(MAILS, oldest)
     if mail is not None and mail.created_ms < now_ms - MAIL_WAITS_MS:
         text = "emails are queued: check that the email connector is running and can reach the mail server"

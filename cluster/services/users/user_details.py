@@ -32,7 +32,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Result
 from cluster.state.first_factor.commands import ReportLockoutPolicy
 from cluster.state.mail import reads as mail_reads
-from cluster.state.mail.commands import FinishMail, Outcome, RetryMail, TakeMail
+from cluster.state.mail.commands import FinishMail, Outcome, RetryMail, TakeMail, TakeUrgentMail
 from cluster.state.mail.records import INVITED, Mail
 from cluster.state.sessions import links
 from cluster.state.sessions.records import LINKS
@@ -168,7 +168,9 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
     # Mail
 
     async def TakeMail(self, request: messages.TakeMailRequest, context: Context) -> messages.TakeMailResponse:
-        command = TakeMail(*held_lease(request.lease), fields.within("most", request.most, 1, limits.MAILS_TAKEN_MAX))
+        is_urgent = request.only_urgent and self._gateway.state.identity.command_version >= TakeUrgentMail.SINCE
+        kind = TakeUrgentMail if is_urgent else TakeMail
+        command = kind(*held_lease(request.lease), fields.within("most", request.most, 1, limits.MAILS_TAKEN_MAX))
         drawn = self._random_bytes(links.RANDOM_BYTES)  # for the secrets of links
         await self._gateway.change(command, request.request_id, context, drawn)
         state = self._gateway.state

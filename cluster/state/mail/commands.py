@@ -16,6 +16,14 @@ class TakeMail(UnderLease, frozen=True):
     most: int
 
 
+class TakeUrgentMail(TakeMail, frozen=True):
+    """Takes only the emails that users wait for, and security notices."""
+
+    KIND = 928
+    SINCE = 9
+    ACCESS = TakeMail.ACCESS
+
+
 class Outcome(IntEnum):
     """The result of an attempt to send an email. The numbers match the gRPC API."""
 

@@ -20,7 +20,7 @@ from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import Table, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.mail.commands import FinishMail, Outcome, RetryMail, TakeMail
+from cluster.state.mail.commands import FinishMail, Outcome, RetryMail, TakeMail, TakeUrgentMail
 from cluster.state.mail.records import (
     AWAITED_MAILS,
     INVITED,
@@ -79,9 +79,10 @@ def put(
             transaction.write(NOTICE_MAILS, key, True)
 
 
-def next_in_line(keys_of: Callable[[Table[Any]], Sequence[bytes]]) -> list[bytes]:
+def next_in_line(keys_of: Callable[[Table[Any]], Sequence[bytes]], *, only_urgent: bool = False) -> list[bytes]:
     """Return the ids of the emails that one command looks at: the urgent ones, and then the oldest."""
-    return [*dict.fromkeys(key for table in (*_URGENT, MAILS) for key in keys_of(table)[:LOOKED_AT_MAX])]
+    tables = _URGENT if only_urgent else (*_URGENT, MAILS)
+    return [*dict.fromkeys(key for table in tables for key in keys_of(table)[:LOOKED_AT_MAX])]
 
 
 def _dequeue(transaction: Transaction, mail_id: bytes) -> None:
@@ -217,14 +218,14 @@ def withhold_links(transaction: Transaction, user_id: str, context: Context) -> 
     return tuple(events)
 
 
-@handles(TakeMail)
+@handles(TakeMail, TakeUrgentMail)
 def take_mail(transaction: Transaction, command: TakeMail, context: Context) -> Result:
     """Take the next emails that are due, up to `most`, and set their `begun_by` to this request."""
     check_lease(transaction, command.lease, command.epoch, context)
     if not 0 < command.most <= MAILS_TAKEN_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "most")
     taken, events = 0, []
-    for key in next_in_line(transaction.before):
+    for key in next_in_line(transaction.before, only_urgent=isinstance(command, TakeUrgentMail)):
         mail = transaction.read(MAILS, key)
         assert mail is not None, "every key of the table has a record"
         if mail.begun_epoch == command.epoch or context.now_ms < mail.next_ms:

@@ -29,12 +29,16 @@ PER_HOUR = 8
 class Inbox:
     def __init__(self, site):
         self.site, self.messages, self.problem = site, [], ""
+        self.attempts, self.pause_s, self.forbidden = 0, 0, None
 
     async def send(self, message=None):
         await self.site.meanwhile()
+        self.attempts += 1
+        if self.forbidden and self.forbidden in message.text:
+            return Result(False, "it answers with HTTP 400", is_refused=True)
         if not self.problem:
             self.messages.append((self.site.now_ms, message))
-        return Result(not self.problem, self.problem)
+        return Result(not self.problem, self.problem, pause_s=self.pause_s)
 
     call = send
 
@@ -51,9 +55,10 @@ class Site:
         self.email, self.webhook, self.heartbeat = Inbox(self), Inbox(self), Inbox(self)
         self.machines, self.holding = [self.new_machine(), self.new_machine()], None
 
-    def new_machine(self):
+    def new_machine(self, *, has_channels=True):
         options = Options(profile="", webhook="file:url", per_hour=PER_HOUR)
-        configuration = Configuration(options, None, {"email": self.email, "webhook": self.webhook}, self.heartbeat)
+        channels = {"email": self.email, "webhook": self.webhook} if has_channels else {}
+        configuration = Configuration(options, None, channels, self.heartbeat)
         return Alerter(self, configuration, structlog.wrap_logger(structlog.ReturnLogger(), []), lambda: self.now_ms)
 
     async def give_lease(self, number):
@@ -203,14 +208,48 @@ async def test_a_machine_that_reaches_no_channel_gives_up_the_lease(site):
     assert isinstance(site.holding.exception(), Unavailable)
 
 
-async def test_the_heartbeat_is_called_only_while_all_is_well(site):
+async def test_the_heartbeat_goes_on_while_alerts_can_be_delivered(site):
+    site.problems = [BACKUPS]
+    await site.run(240)
+    assert len(site.heartbeat.messages) == 4
+    site.problems, site.email.problem = [], "down"
+    await site.run(80)
+    site.heartbeat.messages.clear()
+    await site.run(120)
+    site.email.problem, site.has_quorum = "", False
+    await site.run(120)
+    assert site.heartbeat.messages == []
+
+
+async def test_a_heartbeat_without_a_channel_stops_at_any_problem(site):
+    await site.machines[0].stop_reading()
+    site.machines = [site.new_machine(has_channels=False)]
+    await site.give_lease(0)
     await site.run(120)
     assert len(site.heartbeat.messages) == 2
     site.problems = [BACKUPS]
     await site.run(120)
-    site.problems, site.has_quorum = [], False
-    await site.run(120)
     assert len(site.heartbeat.messages) == 2, "a heartbeat during a problem"
+
+
+async def test_a_refused_message_blocks_no_later_one(site):
+    site.webhook.forbidden = "anna"
+    site.happens("bypass_issued", 30)
+    await site.run(100)
+    site.problems = [BACKUPS]
+    await site.run(100)
+    assert (site.webhook.count("bypass_issued"), site.webhook.count("problem", BACKUPS.name)) == (30, 1)
+    assert "anna" in site.email.messages[0][1].text
+
+
+async def test_a_server_that_asks_for_a_pause_gets_it(site):
+    site.webhook.problem, site.webhook.pause_s, site.problems = "it answers with HTTP 429", 300, [BACKUPS]
+    await site.run(100)
+    site.webhook.problem, site.webhook.pause_s = "", 0
+    await site.run(200)
+    assert (site.webhook.attempts, site.email.count("problem")) == (1, 1)
+    await site.run(100)
+    assert site.webhook.count("problem") == 1
 
 
 async def test_more_problems_than_the_cluster_can_remember_are_announced_once(site):

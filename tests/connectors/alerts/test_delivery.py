@@ -1,13 +1,19 @@
 """Alerts at a real Postfix and an HTTP server on loopback, also from a site of three machines."""
 
 import json
+import re
 import threading
+import time
+import tomllib
+from email.utils import formatdate
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
 import pytest
 
 from agent.program_files import OPTIONS_FILE
-from connectors.alerts.messages import alert_of, message_of
+from connectors.alerts.channels import Result
+from connectors.alerts.messages import HEADINGS, Alert, alert_of, message_of, webhook_body
 from connectors.errors import ConfigurationError
 from tests.support.end_to_end.running import wait_for
 from tests.support.mail.postfix import PASSWORD, USER, Postfix
@@ -25,7 +31,8 @@ class Receiver(BaseHTTPRequestHandler):
         self.do_GET()
 
     def do_GET(self):
-        self.send_response(202 if self.path == "/right" else 404)
+        self.send_response(self.server.status if self.path == "/right" else 404)
+        self.send_header("Retry-After", self.server.retry_after)
         self.end_headers()
 
     def log_message(self, *_):
@@ -43,6 +50,7 @@ def postfix():
 def receiver():
     with ThreadingHTTPServer(("127.0.0.1", 0), Receiver) as server:
         server.bodies, server.url = [], f"http://127.0.0.1:{server.server_port}"
+        server.status, server.retry_after = 202, ""
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
         yield server
         server.shutdown()
@@ -71,12 +79,36 @@ async def test_a_name_with_markup_and_line_breaks_stays_text(postfix, receiver, 
     message = message_of([alert_of(AuditEvent(kind="user_locked", user_id=NAME))], "Example", "vpn-1")
     for site in (site_of(postfix, receiver, "it"), site_of(postfix, receiver, webhook_body='{"card": ["{text}"]}')):
         for channel in configured(tmp_path, *site).channels.values():
-            assert await channel.send(message) == (True, "")
+            assert await channel.send(message) == Result(has_arrived=True)
     (email,), (standard, custom) = postfix.arrived("it"), receiver.bodies
     assert (email["Subject"], email.get_content_type()) == ("Watchword at Example: User locked out (1)", "text/plain")
     assert [len(each.splitlines()) for each in (email.get_content(), standard["text"])] == [4, 4], "a name added lines"
     assert [each for each in ("<", "[", "*", "_c", "@all", "://") if each in standard["text"]] == [], "markup"
     assert (standard["alerts"][0]["user"], custom) == (NAME, {"card": [standard["text"]]})
+
+
+async def test_a_webhook_says_whether_the_message_is_at_fault_and_how_long_to_wait(receiver, tmp_path):
+    channel = configured(tmp_path, {"alerts": {"webhook": "secret:hook"}}, {"hook": f"{receiver.url}/right"}).channels
+    answers = [(413, ""), (429, "120"), (503, formatdate(time.time() + 3600, usegmt=True)), (503, "soon"), (429, "²")]
+    found = []
+    for receiver.status, receiver.retry_after in answers:
+        result = await channel["webhook"].send(message_of([Alert("test", "")], "", "vpn-1"))
+        found.append((result.is_refused, round(result.pause_s / 120)))
+    assert found == [(True, 0), (False, 1), (False, 30), (False, 0), (False, 0)]
+
+
+@pytest.mark.parametrize("length", [60, 5_000])
+def test_the_manuals_bodies_fit_chat_services_and_show_every_kind(length):
+    manual = (Path(__file__).parents[3] / "docs" / "monitoring.md").read_text()
+    discord, teams = (
+        tomllib.loads(e)["webhook_body"] for e in re.findall(r"(?s)```toml\n(webhook_body.*?)```", manual)
+    )
+    alerts = [Alert(kind, f"{kind} ".ljust(length, "x")) for kind in HEADINGS for _ in range(20)]
+    message = message_of(alerts, "o" * 256, "m" * 63)
+    text = json.loads(webhook_body(message, discord))["content"]
+    assert len(message.subject + text) <= 1_900
+    assert [each for each in HEADINGS.values() if f"{each} (20)" not in text] == []
+    assert json.loads(webhook_body(message, teams))["attachments"][0]["content"]["body"][1]["text"] == text
 
 
 def test_the_test_alert_names_each_failure_but_no_url(postfix, receiver, tmp_path, capsys):

@@ -185,7 +185,7 @@ async def test_another_connectors_server_error_is_cleared() -> None:
     sending._sleep = stop
     with pytest.raises(asyncio.CancelledError):
         await sending.work(LEASE)
-    assert cluster.memory == [b'{"trouble": ""}']
+    assert cluster.memory == [b'{"trouble":""}']
 
 
 async def test_logs_have_neither_names_nor_pins() -> None:

@@ -9,8 +9,8 @@ from connectors.mail.configuration import load_configuration
 from connectors.mail.delivery import Delivery, Fate, greeting
 from connectors.mail.outbox import LIMIT_RETRY_S, Outbox
 from connectors.mail.refusals import judged
-from tests.support.mail.outbox import LEASE, Cluster, Server
-from watchword.v1.people_pb2 import MAIL_KIND_LOCKED_OUT, Mail
+from tests.support.mail.outbox import LEASE, Cluster, Server, outbox
+from watchword.v1.people_pb2 import MAIL_KIND_LOCKED_OUT, MAIL_KIND_NEW_USER, Mail
 
 
 async def first_pause(folder, host, server, more=""):
@@ -41,6 +41,24 @@ async def test_the_daily_limit_pauses_the_queue_and_is_reported(tmp_path):
     pause_s, cluster = await first_pause(tmp_path, "mail.example.org", server)
     assert (pause_s, [outcome for _, outcome, _, _ in cluster.finished]) == (LIMIT_RETRY_S, ["RETRY"] * 2)
     assert b"no more email for now" in cluster.memory[-1]
+
+
+async def test_a_rollout_leaves_part_of_the_daily_limit_for_urgent_email():
+    cluster = Cluster(*(Mail(mail_id=str(n), kind=MAIL_KIND_NEW_USER, to="a@example.org") for n in range(20)))
+
+    async def idle(_seconds):
+        raise asyncio.CancelledError
+
+    async def sent_at(hour):
+        """Each time, another machine's connector has the lease."""
+        server = Server()
+        with pytest.raises(asyncio.CancelledError):
+            await outbox(cluster, server, sleep=idle, per_day=10, wall_ms=lambda: round(hour * 3_600_000)).work(LEASE)
+        return len(server.sent)
+
+    assert await sent_at(0.9) == 8
+    cluster.mails.append(Mail(mail_id="urgent", kind=MAIL_KIND_LOCKED_OUT, to="a@example.org"))
+    assert [await sent_at(hour) for hour in (1, 24.8, 25, 26)] == [1, 0, 7, 1]
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,15 @@ from connectors.mail.errors import MailServerUnavailable
 from connectors.mail.message import Letterhead
 from connectors.mail.outbox import Outbox
 from connectors.mail.templates import Templates
-from watchword.v1.people_pb2 import FinishMailRequest, HeldLease, ListMailResponse, Mail, TakeMailResponse
+from watchword.v1.people_pb2 import (
+    MAIL_KIND_LOCKED_OUT,
+    Connector,
+    FinishMailRequest,
+    HeldLease,
+    ListMailResponse,
+    Mail,
+    TakeMailResponse,
+)
 
 LEASE = HeldLease(name="mail", epoch=1)
 
@@ -33,8 +41,9 @@ class Cluster:
     async def list_mail(self, *, page_size: int) -> ListMailResponse:
         return ListMailResponse(waiting=len(self.mails))
 
-    async def take_mail(self, lease: HeldLease, most: int) -> TakeMailResponse:
-        taken = [mail for mail in self.mails if not mail.next_ms][:most]
+    async def take_mail(self, lease: HeldLease, most: int, *, only_urgent: bool) -> TakeMailResponse:
+        due = (mail for mail in self.mails if not mail.next_ms)
+        taken = [mail for mail in due if not only_urgent or mail.kind == MAIL_KIND_LOCKED_OUT][:most]
         return TakeMailResponse(mails=taken, waiting=len(self.mails) - len(taken))
 
     async def finish_mail(
@@ -44,6 +53,9 @@ class Cluster:
         name = FinishMailRequest.Outcome.Name(outcome).removeprefix("OUTCOME_")  # type: ignore[arg-type]
         self.finished.append((mail_id, name, retry_after_s, error))
         self.mails = [mail for mail in self.mails if mail.mail_id != mail_id]
+
+    async def get_connector(self, name: str) -> Connector | None:
+        return Connector(memory=self.memory[-1]) if self.memory else None
 
     async def put_connector(self, lease: HeldLease, memory: bytes) -> None:
         self.memory.append(memory)
@@ -71,7 +83,7 @@ class Server:
         pass
 
 
-def outbox(cluster: Cluster, *servers: Server, url: str = "", sleep: Any = None) -> Outbox:
+def outbox(cluster: Cluster, *servers: Server, url: str = "", sleep: Any = None, **more: Any) -> Outbox:
     configuration: Any = SimpleNamespace(
         enrolment_url=url,
         letterhead=Letterhead(Address("", "watchword", "example.org")),
@@ -82,4 +94,4 @@ def outbox(cluster: Cluster, *servers: Server, url: str = "", sleep: Any = None)
         await asyncio.sleep(0)
 
     log = structlog.get_logger()
-    return Outbox(cluster, configuration, servers, "c1", log, sleep=sleep or pass_by)  # type: ignore[arg-type]
+    return Outbox(cluster, configuration, servers, "c1", log, sleep=sleep or pass_by, **more)  # type: ignore[arg-type]
