@@ -2,6 +2,7 @@
 
 A change is checked before a running program is stopped. Machines restart programs in turns, under a lease. If a change
 fails here, this machine returns to its last good revision and reports the cause, and the others don't take the change.
+The cause may pass, so the machine tries again, and the others follow once it succeeds.
 """
 
 import asyncio
@@ -44,6 +45,9 @@ FOLLOW_S: Final = 1.0
 TURN_WAIT_S: Final = 300.0  # after this time a machine goes on without its turn, so that no other can stop it for good
 SETTLE_S: Final = 3.0  # lets gateways that have failed over finish, before the next machine restarts
 REVIEW_S: Final = 86_400.0  # between two checks for certificates that need renewal
+# A failed change is tried again after RETRY_S, and the pause then doubles. If an attempt has stopped a working program,
+# the pause grows up to REVIEW_S.
+RETRY_S, RETRY_S_MAX = 15.0, 120.0
 REPORT_S: Final = 30.0  # an unchanged report is repeated, since a restore forgets it; that costs no log entry
 
 
@@ -74,6 +78,8 @@ class Agent:
         self._progress: SiteProgress | None = None  # as the nodes last told it
         self._dealt_with: SiteProgress | None = None
         self._problem = ""  # why the latest change has failed here
+        self._has_interrupted = False  # whether the latest attempt has stopped a working program
+        self._pause_s, self._due_s = 0.0, time.monotonic() + REVIEW_S  # until the delivery is taken again
         self._reported = (MachineReport(), 0.0)
         self._trouble = ""  # with the cluster, as it was last logged
 
@@ -86,10 +92,9 @@ class Agent:
             with suppress(SiteError):  # such as an option that this release doesn't have; the cluster's file decides
                 await self._switch(await self._plans(self._good, None))
             on_started()
-            reviewed_s = time.monotonic()
             while True:
-                if time.monotonic() > reviewed_s + REVIEW_S:
-                    self._dealt_with, reviewed_s = None, time.monotonic()
+                if time.monotonic() > self._due_s or self._backups.has_recovered():
+                    self._dealt_with = None
                 try:
                     await self._step()
                 except WatchwordError as error:
@@ -148,6 +153,7 @@ class Agent:
         if await self._authority.install(self._client, self._kept, progress.authority):
             self._dealt_with = None
         if progress != self._dealt_with:
+            is_repeated, self._has_interrupted = self._dealt_with is None, False
             await certificates.renew_own(self._client, self._profile)
             await self._learn(progress.endpoints)
             if progress.changed_ms:
@@ -157,10 +163,16 @@ class Agent:
                 self._keep(Delivery())
                 await self._renewal.take(self._good, 0)
                 self._dealt_with = progress
+            self._plan_next_attempt(is_repeated=is_repeated)
         await self._offsite.review(self._client)
         await self._report()
         await self._authority.report(self._client, [each.plan for each in self._running.values()])
         self._trouble = ""
+
+    def _plan_next_attempt(self, *, is_repeated: bool) -> None:
+        longest_s = REVIEW_S if self._has_interrupted else RETRY_S_MAX
+        self._pause_s = min(max(RETRY_S, 2 * self._pause_s * is_repeated), longest_s) if self._problem else 0.0
+        self._due_s = time.monotonic() + (self._pause_s or REVIEW_S)
 
     async def _learn(self, members: Sequence[str]) -> None:
         """Use the addresses of all nodes, beside those in the profile. The programs get them without a restart."""
@@ -241,6 +253,7 @@ class Agent:
             checks = await asyncio.gather(*(each.check() for each in replacing))
             causes = dict(zip(replacing, checks, strict=True))
             if not any(checks):
+                self._has_interrupted = self._has_interrupted or bool(replacing)
                 stops_pages = any(each.plan.command in {"web", HAPROXY} for each in replacing)
                 async with self._floating.handed_over() if stops_pages else nullcontext():
                     causes = dict(zip(new, await asyncio.gather(*map(self._replace, new)), strict=True))

@@ -9,6 +9,7 @@ import time
 from asyncio.subprocess import DEVNULL, PIPE
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -18,6 +19,7 @@ from agent.machine.ownership import other_owner
 from agent.processes import short
 from cluster.node.configuration.options import SITE_BACKUPS, load_configuration
 from cluster.node.errors import NodeError
+from cluster.node.offload import WorkerThread, run_in
 from datastore.errors import UnusableKey
 from datastore.recipients import parse_recipient
 from frontends.site.machine_options import MachineOptions
@@ -29,7 +31,8 @@ from watchword.v1.site_pb2 import ConnectionReport, Delivery, ProgramReport
 SERVICE: Final = "backups"
 ASK_S: Final = 3.0  # between two questions to the node
 RELOAD_S: Final = 5.0  # how long a report waits for the node to take a new table
-MOUNT_S: Final = 10.0
+LOOK_UP_S: Final = 3.0  # how long a change waits for a new folder
+WRITE_S: Final = 20.0
 _HEADING: Final = "# The agent writes this file from the site file. Change it with `watchword site edit`.\n"
 _PROBLEMS: Final = ("archive_", "backup_", "pruning_", "configuration_refused")  # how the node's names begin
 _WRITE: Final = """import os, sys, tempfile
@@ -42,20 +45,24 @@ except OSError as error:
 """
 _UNKNOWN: Final = "this machine's node does not answer, or its configuration can't be read"
 _NOT_BEGUN: Final = "the node has not begun to use the backup folder"
+_HANGS: Final = "the backup folder is not responding; check its mount"
 
 
-def table_for(delivery: Delivery, allowed: Sequence[str]) -> Tables | None:
-    """The table for the node, with links resolved; None if it gets none. Blocks on the disk. Raises SiteError."""
+class FolderHangs(Exception):
+    """The backup folder has not answered yet. That says nothing about the configuration."""
+
+
+def table_for(delivery: Delivery) -> Tables | None:
+    """The node's options, with the folder as it is written; None if the node gets none. Raises SiteError."""
     table = tables_in(delivery.file).get(SERVICE) if SERVICE in delivery.services else None
     if table is None:
         return None
-    directory = allowed_folder(table.get("directory", ""), allowed)
     for recipient in table.get("recipients", ()):
         try:
             parse_recipient("it", recipient)
         except UnusableKey as error:
             raise SiteError(f"backups.recipients: {error}") from error
-    return {**{option: each for option, each in table.items() if option != "offsite"}, "directory": str(directory)}
+    return {option: each for option, each in table.items() if option != "offsite"}
 
 
 def allowed_folder(given: str, allowed: Sequence[str]) -> Path:
@@ -107,7 +114,7 @@ async def write_to(folder: Path, owner: tuple[int, int] | None) -> str:
         sys.executable, "-IS", "-c", _WRITE, folder, stdin=DEVNULL, stderr=PIPE, env={}, **account
     )
     try:
-        _, said = await asyncio.wait_for(process.communicate(), 2 * MOUNT_S)
+        _, said = await asyncio.wait_for(process.communicate(), WRITE_S)
     finally:
         with suppress(ProcessLookupError):
             process.kill()
@@ -130,9 +137,22 @@ class NodeBackups:
         self._is_wanted = False
         self._problem = _NOT_BEGUN
         self._asked_s = self._written_s = float("-inf")
+        self._folder: tuple[str, Path] | None = None  # as it is written, and with links resolved
+        self._look_up: tuple[str, asyncio.Future[Path]] | None = None  # of another folder, until its result is used
+        self._hangs = False
+
+    def has_recovered(self) -> bool:
+        """Says once that a folder that hung has answered, so that the delivery is taken again."""
+        if self._hangs and self._look_up is not None and self._look_up[1].done():
+            self._hangs = False
+            return True
+        return False
 
     async def take(self, delivery: Delivery, *, only_check: bool = False) -> str:
-        """Give the node the delivery's table, or remove it. Returns why that is not possible, or ""."""
+        """Give the node the delivery's table, or remove it. Returns why that is not possible, or "".
+
+        While a new folder hangs, the node keeps its table, and only the service has a problem.
+        """
         if not self._options.node:
             return ""
         self._is_wanted = SERVICE in delivery.services
@@ -143,6 +163,8 @@ class NodeBackups:
                 await asyncio.to_thread(write_table, path, table)
                 if table != self._table:
                     self._table, self._written_s, self._asked_s = table, time.monotonic(), float("-inf")
+        except FolderHangs:
+            return ""
         except SiteError as error:
             return short(str(error))
         except OSError as error:
@@ -150,18 +172,38 @@ class NodeBackups:
         return ""
 
     async def table_of(self, delivery: Delivery) -> Tables | None:
-        """Raises SiteError."""
-        try:
-            async with asyncio.timeout(MOUNT_S):
-                return await asyncio.to_thread(table_for, delivery, self._options.backup_folders)
-        except TimeoutError:
-            raise SiteError("backups.directory: the folder is not responding", advice="check the mount") from None
+        """The table for the node, with links resolved. Raises SiteError and FolderHangs."""
+        if (table := await asyncio.to_thread(table_for, delivery)) is None:
+            self._look_up = None
+            return None
+        return {**table, "directory": str(await self._resolved(table.get("directory", "")))}
+
+    async def _resolved(self, given: str) -> Path:
+        """Only a new folder is looked up, in a thread of its own, and only the first caller waits for it."""
+        if self._look_up is not None and self._look_up[0] != given:
+            self._look_up = None
+        if self._folder is not None and self._folder[0] == given:
+            return self._folder[1]
+        if self._look_up is None:
+            worker = WorkerThread("backup-folder")
+            found = run_in(worker, partial(allowed_folder, given, self._options.backup_folders))
+            found.add_done_callback(lambda _found: worker.close(wait=False))
+            self._look_up = given, found
+            await asyncio.wait({found}, timeout=LOOK_UP_S)
+        if not (found := self._look_up[1]).done():
+            self._hangs = True
+            raise FolderHangs
+        self._look_up, self._hangs = None, False
+        self._folder = given, found.result()
+        return self._folder[1]
 
     async def reports(self, client: Client) -> Iterable[ProgramReport]:
         """The service's entry in the machine's report, if this machine has the service."""
         if not self._is_wanted:
             return ()
-        if time.monotonic() > self._asked_s + ASK_S:
+        if self._look_up is not None:
+            self._problem, self._asked_s = _HANGS, float("-inf")
+        elif time.monotonic() > self._asked_s + ASK_S:
             found = problem_in(await self._node_status(client))
             while found == _NOT_BEGUN and time.monotonic() < self._written_s + RELOAD_S:
                 await asyncio.sleep(0.25)

@@ -156,6 +156,9 @@ class Host:
     def has(self, unit: str) -> bool:
         return _systemctl("cat", unit).returncode == 0
 
+    def is_enabled(self, unit: str) -> bool:
+        return _systemctl("is-enabled", unit).stdout.strip() == b"enabled"
+
     def active_units(self) -> list[str]:
         listed = _systemctl("list-units", "--plain", "--no-legend", "--state=active", "watchword*").stdout
         return [line.split()[0] for line in listed.decode(errors="replace").splitlines()]
@@ -173,7 +176,10 @@ class Host:
         """Start the unit now and at each boot, even if systemd had given up on it."""
         with contextlib.suppress(FailedPrecondition):  # a unit that never ran has nothing to reset
             self.systemctl("reset-failed", unit)
-        self.systemctl("enable", "--now", unit)
+        if self.is_enabled(unit):
+            self.systemctl("start", unit)  # `enable` reloads systemd, which waits for a share that hangs
+        else:
+            self.systemctl("enable", "--now", unit)
 
 
 @interruptible()

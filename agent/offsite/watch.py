@@ -10,7 +10,7 @@ from pathlib import Path
 
 import msgspec
 
-from agent.backups import ASK_S, NodeBackups
+from agent.backups import ASK_S, FolderHangs, NodeBackups
 from agent.offsite.copying import FOLDER_FILE
 from agent.offsite.progress import Freshness, Progress, progress_in
 from agent.plans import Plan
@@ -39,7 +39,8 @@ class OffsiteWatch:
         if not self._options.node:
             return None
         folder = await asyncio.to_thread(_own_folder, Path(self._options.node))
-        folder = folder or (await self._backups.table_of(delivery) or {}).get("directory")
+        with suppress(FolderHangs):
+            folder = folder or (await self._backups.table_of(delivery) or {}).get("directory")
         return replace(plan, files=plan.files | {FOLDER_FILE: os.fsencode(folder)}) if folder else None
 
     async def review(self, client: Client) -> None:

@@ -2,11 +2,13 @@
 
 import asyncio
 import os
+import threading
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
+from agent import backups as agents_backups
 from agent.backups import NodeBackups, write_table
 from cluster.node.configuration.options import SITE_BACKUPS, load_configuration
 from cluster.node.errors import ConfigurationError
@@ -51,6 +53,27 @@ async def test_only_allowed_folders_reach_the_node(tmp_path: Path) -> None:
     assert await backups.take(Delivery()) == ""
     assert load_configuration(stage.file).backups is None
     assert await NodeBackups(MachineOptions()).take(delivery(table("/elsewhere"))) == "", "it has no node"
+
+
+async def test_a_folder_that_hangs_fails_only_the_service_and_only_while_it_hangs(tmp_path, monkeypatch):
+    def look_up(given, _allowed):
+        looked_up.append(given)
+        assert answers.wait(60)
+        return Path(given)
+
+    looked_up, answers, stage = [], threading.Event(), Stage(tmp_path)
+    monkeypatch.setattr(agents_backups, "allowed_folder", look_up)
+    monkeypatch.setattr(agents_backups, "LOOK_UP_S", 0)
+    backups = NodeBackups(MachineOptions(node=str(stage.file)))
+    assert [await backups.take(delivery(table("/mnt/share"))) for _ in range(3)] == [""] * 3
+    assert ["not responding" in each.problem for each in await backups.reports(None)] == [True]
+    assert (backups.has_recovered(), load_configuration(stage.file).backups) == (False, None)
+    answers.set()
+    await asyncio.to_thread(wait_for, backups.has_recovered, "the folder's answer")
+    for text in (table("/mnt/share"), table("/mnt/share", "keep_daily = 3")):
+        assert await backups.take(delivery(text)) == ""
+        assert (backups.has_recovered(), load_configuration(stage.file).backups) == (False, Path("/mnt/share"))
+    assert looked_up == ["/mnt/share"], "a change has touched the share again"
 
 
 async def test_the_node_follows_the_file_unless_it_has_a_directory_of_its_own(tmp_path: Path) -> None:

@@ -85,6 +85,9 @@ class FolderHost(Host):
     def why_taken(self, address):
         return f"another host has the address {address}" * (str(address) == "192.0.2.1")
 
+    def is_enabled(self, _unit):
+        return False
+
     def active_units(self):
         return [unit for unit, each in self.processes.items() if each.process.poll() is None]
 
