@@ -576,6 +576,7 @@ class ErrorKind(Enum):
     GROUP_MANAGED = _precondition(
         "a directory or an import folder gives the user this group", "remove the user from the group there", "group"
     )
+    GROUP_AMBIGUOUS = _precondition('several groups have the name "{group}"', "write it with its source", "groups")
     SCOPE_GROUPS_MAX = _precondition(
         f"the scopes of all helpdesks together would have more than {staff_records.SCOPE_GROUPS_MAX:,} groups",
         "nest several groups in one directory group",

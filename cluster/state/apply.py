@@ -51,6 +51,7 @@ from cluster.state.handlers import CURRENT
 from cluster.state.loading import load_store
 from cluster.state.members import membership
 from cluster.state.members.records import COMPARED, COMPARISON
+from cluster.state.rules import group_uses
 from cluster.state.rules import revisions as rule_revisions
 from cluster.state.rules.deciding import NO_RULES
 from cluster.state.rules.records import ACTIVE, DIRECTORY_REPORTS, RULE_LISTS, RuleList
@@ -233,6 +234,10 @@ class State:
         """The sorted keys of the committed records that have this term."""
         return self._store.find(table, term)
 
+    def has(self, table: Table[Any], term: bytes) -> bool:
+        """Whether any committed record has this term."""
+        return self._store.count_of(table, term) > 0
+
     def pieces(self, table: Table[Any]) -> Frozen:
         """Return an immutable view of a table. A piece that has not changed stays the same object."""
         return self._store.pieces(table)
@@ -414,6 +419,7 @@ class State:
             result = self.vocabulary.rows[envelope.kind].handler(transaction, command, context)
             if context.command_version >= features.REVOCATION:
                 result = revocation.follow(self, transaction, command, result, context)
+            group_uses.follow(transaction, context)
         except Refused as refused:
             return refused.result, None
         except (MemoryError, RecursionError, OSError):

@@ -147,6 +147,8 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     "application_group_unread": Plain(
         said("Applications that list the group %(subject)s refuse sign-ins until it is read."), UNREAD
     ),
+    "group_missing": Plain(said("The group %(subject)s doesn’t exist."), said("Correct its name, or create it.")),
+    "group_empty": Plain(said("The group %(subject)s has no members.")),
     "rule_waits": Plain(said("The new rules are not in effect until the group %(subject)s is read."), UNREAD),
     "rule_group_unreadable": Plain(said("Not all members of the group %(subject)s can be read.")),
     "rule_shuts_out": Plain(

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from msgspec import Struct
 from starlette.responses import Response
 
-from cluster.state.core.names import SOURCED_GROUP, SOURCED_GROUPS_BYTES_MAX
+from cluster.state.core.names import GROUP, SOURCED_GROUP, SOURCED_GROUPS_BYTES_MAX
 from frontends.errors import ConfigurationError
 from frontends.sign_in import finishing
 from frontends.sign_in.questions import Answered, Question
@@ -39,9 +39,9 @@ def check_groups(groups: Sequence[str], where: str) -> None:
         raise ConfigurationError(f"{where}: groups has more than {SOURCED_GROUPS_BYTES_MAX:,} bytes; list fewer groups")
     seen = set()
     for group in groups:
-        if not SOURCED_GROUP.fullmatch(group):
+        if not GROUP.fullmatch(group):
             raise ConfigurationError(
-                f"{where}: {group!r} is not a group with its source; write directory:NAME or local:NAME"
+                f"{where}: {group!r} is not the name of a group; write directory:NAME or local:NAME"
             )
         if (name := normalised_name(_name_of(group))) in seen:
             raise ConfigurationError(
@@ -51,7 +51,7 @@ def check_groups(groups: Sequence[str], where: str) -> None:
 
 
 def _name_of(group: str) -> str:
-    return group.partition(":")[2].strip(" ")
+    return (group.partition(":")[2] if SOURCED_GROUP.fullmatch(group) else group).strip(" ")
 
 
 def no_longer_valid(site: Site, question: Question) -> Response:

@@ -4,7 +4,8 @@ from cluster.services.problems import calls, listing
 from cluster.services.site import agents
 from cluster.state.clients import leases
 from cluster.state.core import vocabulary
-from cluster.state.rules.sourced_groups import SourcedGroup
+from cluster.state.rules import known_groups
+from cluster.state.rules.known_groups import KnownGroups
 from cluster.state.site import machines
 from cluster.state.staff import scopes
 from tests.mutants.credentials import editing
@@ -38,11 +39,11 @@ MUTANTS = tuple(
         ("undeclared", vocabulary.check_declaration, "if names_users or", "if", _DECLARED),
         ("unprotected", scopes._check_unprotected, "Membership.YES in found", "False", _EVERY),
         ("unscoped", scopes.check, "if scope and", "if False and", _EVERY),
-        ("unread-protection", scopes._check_unprotected, "Membership.UNKNOWN in found", "False", _UNREAD),
+        ("unread-protection", scopes._check_unprotected, "Membership.POSSIBLY in found", "False", _UNREAD),
         ("unread-scope", scopes._is_within, "is Membership.YES", "is not Membership.NO", _UNREAD),
-        ("missing-group", SourcedGroup.is_read, " and report.exists", "", _UNREAD),
-        ("unknown-source", SourcedGroup.membership, "not is_directory(reads, self.source)", "False", _UNREAD),
-        ("other-directory", SourcedGroup.membership, "details.source != self.source", "False", _SOURCE),
+        ("missing-group", KnownGroups.is_read, " and self.reports[group].exists", "", _UNREAD),
+        ("unknown-source", KnownGroups._in, "if must_exist else", "if False else", _UNREAD),
+        ("other-directory", known_groups._may_have, "account.directory == lease", "True", _SOURCE),
         ("namesakes", scopes._check_unprotected, "*resolver.namesakes(reads, user_id)", "", _SPELLING),
         ("stock", scopes.check, "(users and all", "(all", _STOCK),
         ("renewal", leases._check_machine, "name == RENEWAL", "False", _LEASE),

@@ -1,6 +1,7 @@
 """Mutants for what applications are told about users, optional PKCE, and the exits of the prompt."""
 
 from cluster.services.rules import assessing
+from cluster.state.rules import known_groups
 from cluster.state.users import claims as stored
 from frontends.oidc import asked
 from frontends.oidc.acr import AcrValues
@@ -36,7 +37,7 @@ MUTANTS = tuple(
         ("unread-group", claims.outcome_of, "if finished.accepted", "if True", _UNREAD),
         ("without-sign-in", stored.may_be_read, "len(recent) == ATTEMPTS_KEPT", "True", _READ),
         ("disabled-user", stored.may_be_read, " or not user.enabled", "", _READ),
-        ("namesake", stored.membership, "group.source not in {LOCAL, source}", "False", _READ),
+        ("namesake", known_groups._may_have, "purpose is not Purpose.CLAIM", "True", _READ),
         ("posing-group", claims.check_groups, "seen.add(name)", "pass", _NAMES),
         ("public-without-pkce", asked.check, " or client.needs_pkce", "", _PKCE),
         ("removed-challenge", Codes.exchange, "else not verifier", "else True", _PKCE),

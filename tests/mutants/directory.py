@@ -1,7 +1,6 @@
 """Mutants for what a directory hides, and for the commands that set up and check its connection."""
 
-from cluster.state.rules import memberships
-from cluster.state.rules.sourced_groups import SourcedGroup
+from cluster.state.rules import known_groups
 from cluster.state.site import directories
 from connectors.directory import (
     active_directory,
@@ -54,10 +53,10 @@ MUTANTS = (
     *_of(UNKNOWN, f"{HIDDEN}a_user_who_arrives_while_a_group_is_unreadable_may_be_a_member",
          ("possibly-new", rule_groups.follow_groups, "if unread else", "if False else", "unknown was allowed"),
          ("possibly-kept", rule_groups.memberships_of, '("", POSSIBLY)', '("",)', "unknown was allowed"),
-         ("possibly-denied", memberships.unknown_for, "index.for_groups(possible)", "0", "unknown was allowed"),
-         ("possibly-protected", SourcedGroup.membership, "POSSIBLY + self.name", "None", "unknown was allowed")),
+         ("possibly-denied", known_groups._names_of, "each.removeprefix(POSSIBLY)", "each", "unknown was allowed"),
+         ("possibly-protected", known_groups._stored, "POSSIBLY + group.name", "None", "unknown was allowed")),
     *_of(UNKNOWN, "rules/test_unknown_facts.py::test_a_group_stays_unknown_however_long_the_sites_directory_is_silent",
-         ("silent", memberships.unknown_for, "_is_of_site(reads, source)", "False", "unknown was allowed")),
+         ("silent", known_groups.of, "_is_of_site(reads, key)", "False", "unknown was allowed")),
     *_of(UNKNOWN, "rules/test_groups.py::test_a_member_whose_entry_has_a_new_id_may_still_be_one",
          ("possibly-moved", rule_groups.memberships_of, "stored.get(name, ())", "()", "unknown was allowed")),
     *_of("rules wait for every directory in use", f"{FROM_SITE}new_rules_do_not_wait_for_a_removed_directory",

@@ -4,7 +4,7 @@ from cluster.services.staff import history
 from cluster.state.browsers import finishing
 from cluster.state.challenges import challenge_ends
 from cluster.state.first_factor import deciding
-from cluster.state.rules import enforcement, memberships
+from cluster.state.rules import enforcement, known_groups
 from cluster.state.sign_in import tallies
 from cluster.state.tokens import account_links, passkeys
 from cluster.state.users import details, resolver, standing
@@ -39,7 +39,7 @@ _ROWS = {
     ],
     "a_local_user_gets_nothing_from_an_account_of_the_same_name": [
         ("local_adopted", details._adopt, "resolver.is_local(transaction, key)", "False"),
-        ("local_in_groups", memberships._stored, "is_local(reads, key)", "False"),
+        ("local_in_groups", known_groups.account_of, "is_local(reads, key)", "False"),
         ("local_exempted", resolver._is_other_account, "return True", "pass"),
     ],
     "the_console_marks_a_user_only_if_the_directory_has_no_such_account": [

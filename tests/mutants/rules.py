@@ -8,7 +8,7 @@ from pathlib import Path
 
 from cluster.services.rules import assessing
 from cluster.state.challenges import challenges
-from cluster.state.rules import deciding, enforcement, memberships, named_users, requirements, revisions, worst_case
+from cluster.state.rules import deciding, enforcement, known_groups, named_users, requirements, revisions, worst_case
 from cluster.state.sessions import portal_sign_ins
 from cluster.state.sign_in import authentication, exemptions
 from cluster.state.staff import protection
@@ -235,7 +235,7 @@ RULES = (
     _row(
         "groups_of_any_directory",
         LIST,
-        _always(memberships._stored, 'details.source in ("", lease)'),
+        _always(known_groups.account_of, 'directory in ("", each[0])'),
         "groups:the_groups_of_another",
     ),
     _row(
@@ -283,7 +283,7 @@ RULES = (
         "a key changed another spelling",
     ),
     _row("hidden_address", UNKNOWN, _always(enforcement.verdict_at, "is_lenient(reads)"), *_HIDDEN),
-    _row("hidden_group", UNKNOWN, editing(enforcement.facts_of, "~groups", "0"), *_HIDDEN),
+    _row("hidden_group", UNKNOWN, editing(enforcement.facts_of, "possible if", "0 if"), *_HIDDEN),
     _row("hidden_longest_remember", UNKNOWN, editing(worst_case.strictest, "min(", "max("), *_HIDDEN),
     _row("hidden_first_unenrolled", UNKNOWN, _always(worst_case._unenrolled, "len(choices) == 1"), *_HIDDEN),
     _row("at_any_hour", BINDS, editing(deciding.decide, " & holds[5]", ""), "schedules:a_rule_applies_only"),

@@ -30,7 +30,7 @@ async def test_the_connector_follows_protected_groups_and_scopes(org, tmp_path):
     assert await org.command(*words) == 0
     desk, connector = org.role("desk"), org.role("connector")
     assert await reason(desk.unlock_user("ben")) == "PROTECTION_PENDING"
-    assert problems(org) == ["protected_group_unread", "scope_group_unread"]
+    assert problems(org) == ["protected_group_unread", "group_missing", "scope_group_unread"]
     slapd = openldap.Slapd(tmp_path, "".join(ENTRIES))
     try:
         written(tmp_path / "password", openldap.READER_PASSWORD)
@@ -42,7 +42,7 @@ async def test_the_connector_follows_protected_groups_and_scopes(org, tmp_path):
         await follow_groups(connector, load_configuration(tmp_path / "directory.toml"), lease)
     finally:
         slapd.close()
-    assert problems(org) == []
+    assert problems(org) == ["group_missing"]  # local:Board
     assert [await reason(desk.unlock_user(name)) for name in names] == ["accepted", "PROTECTED_USER", "OUTSIDE_SCOPE"]
     pages = [await desk.explain_person(name) for name in names]
     assert [(each.refusal, bool(each.may)) for each in pages] == [
@@ -57,7 +57,7 @@ async def test_commands_set_and_show_a_scope(org, capsys):
     await org.add("bob")
     assert await org.command("user", "role", "bob", "helpdesk", "--groups", "local:B; local:A") == 0
     assert await org.command("user", "role", "bob", "helpdesk", "--groups", "") == 2
-    assert "with its source" in capsys.readouterr().err
+    assert "must name groups" in capsys.readouterr().err
     assert await org.command("user", "show", "bob") == 0
     assert "as helpdesk for local:A; local:B" in capsys.readouterr().out
     assert await org.command("api-key", "add", "desk", "--role", "helpdesk", "--groups", "local:A", "--json") == 0

@@ -10,7 +10,8 @@ from cluster.node.events.lines import lines_of
 from cluster.services.core.slices import at_once
 from cluster.services.staff import history
 from cluster.state.rules import memberships
-from cluster.state.rules.sourced_groups import Membership, SourcedGroup
+from cluster.state.rules.known_groups import Membership, Purpose, membership
+from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.sign_in import tallies
 from connectors.ldap import Session
 from tests.support.rules.directory import Connector
@@ -152,7 +153,9 @@ async def test_a_local_user_gets_nothing_from_an_account_of_the_same_name(firm):
     assert await connector.put("alex", "1") == "LOCAL_USER", LET_IN
     await connector.store_groups({"alex": ["admins"]}, ["admins"])
     assert not memberships.groups_of(org.node.state, b"alex"), LET_IN
-    assert SourcedGroup("directory", "admins").membership(org.node.state, "alex") is Membership.NO, LET_IN
+    assert (
+        membership(org.node.state, SourcedGroup("directory", "admins"), "alex", 0, Purpose.HELPDESK) is Membership.NO
+    ), LET_IN
     await org.apply(rule('action = "skip"'))
     assert (await org.assess("alex", "wiki", directory_id="1")).kind == "SECOND_FACTOR", LET_IN
     assert await org.command("user", "local", "alex", "--remove") == 0

@@ -170,11 +170,11 @@ def test_only_a_certificate_changes_protection_and_a_new_scope_ends_the_sessions
 
 def test_scopes_have_limits():
     cluster = Accounts()
-    for scope in ((), ("Berlin",), ("local: ",), ("local:a;local:b",), (f"local:{'x' * 1000}",) * 3):
+    for scope in ((), ("",), ("local: ",), ("local:a;local:b",), (f"local:{'x' * 1000}",) * 3):
         assert cluster.run(scoped_client(scope=scope)).field == "scope"
     for held in ((Role.AUDITOR,), (Role.HELPDESK, Role.OPERATOR), (Role.HELPDESK, Role.CONNECTOR)):
         assert cluster.run(scoped_client(roles=held)).field == "scope", "a scope would have had no effect"
-    assert cluster.run(SetSettings((("protected_groups", "Domain Admins"),))).field == "protected_groups"
+    assert cluster.run(SetSettings((("protected_groups", "directory:"),))).field == "protected_groups"
     for first in range(0, SCOPE_GROUPS_MAX, 100):
         cluster.ok(scoped_client(f"desk-{first}", tuple(f"local:{first + each}" for each in range(100))))
     assert cluster.run(scoped_client()).field == "scope_groups_max"

@@ -1,10 +1,9 @@
 """Memberships in local groups."""
 
 from cluster.state.core.results import Code
-from cluster.state.rules.sourced_groups import Membership, SourcedGroup
-from cluster.state.users import claims
+from cluster.state.rules.known_groups import Membership, Purpose, membership
+from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.users.commands import DeleteUser, PutUser, SetMembership
-from cluster.state.users.group_methods import groups_of
 from cluster.state.users.reads import get_details
 from tests.state.company import SCOPED, Company
 from tests.support.state.fixtures import reloaded
@@ -12,7 +11,7 @@ from tools.failover.revocations import revocations
 
 
 def groups(company, user_id):
-    return set(groups_of(get_details(company.state, user_id)))
+    return set(get_details(company.state, user_id).groups)
 
 
 def test_writing_the_released_fields_leaves_other_memberships_alone():
@@ -44,8 +43,8 @@ def test_a_local_membership_gives_nothing_that_is_tied_to_a_directorys_group():
     for name in ("Berlin", "directory:Berlin", "Domain Admins"):
         company.ok(SetMembership("outside", name, True))
     assert (company.unlocks("outside", SCOPED), company.unlocks("outside")) == ("outside_scope", "OK")
-    assert claims.membership(company.state, SourcedGroup.of("directory:Berlin"), "outside") is Membership.NO
-    assert claims.membership(company.state, SourcedGroup.of("local:Berlin"), "outside") is Membership.YES
+    for text, expected in (("directory:Berlin", Membership.NO), ("local:Berlin", Membership.YES)):
+        assert membership(company.state, SourcedGroup.of(text), "outside", company.now_ms, Purpose.CLAIM) is expected
     company.ok(SetMembership("outside", "Board", True))
     assert company.unlocks("outside") == "protected_user"
 

@@ -145,6 +145,12 @@ def a_passkey_is_added(site):
     assert site.add_passkey(site.by_code("anna")).token_id
 
 
+def a_rule_names_a_group_with_its_source(site):
+    site.user("anna", group="Staff")
+    site.set_rule(Rule("rule", groups=("local:staff",), action=Action.DENY))
+    site.run(Assess("anna", "vpn"), client=FRONTEND, access=AccessContext("vpn", "", True))
+
+
 def _load_more(site, table, records):
     more = [(table.name, key, table.encode(record)) for key, record in records]
     site.state, site.log = State.load(site.state.position, sorted([*site.state.records(), *more])), None
@@ -189,6 +195,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_machine_is_drained,
         a_code_is_typed_again,
         a_passkey_is_added,
+        a_rule_names_a_group_with_its_source,
     ),
 }
 

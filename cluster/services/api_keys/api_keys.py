@@ -42,7 +42,9 @@ class ApiKeysService(api_keys_pb2_grpc.ApiKeysServicer):
             fields.within("lifetime_ms", request.lifetime_ms, records.LIFETIME_MS_MIN, records.LIFETIME_MS_MAX),
         )
         if request.scope:
-            command = AddScopedApiKey(**asdict(command), scope=scope_in(request.scope, command.roles))
+            command = AddScopedApiKey(
+                **asdict(command), scope=scope_in(self._gateway.state, request.scope, command.roles)
+            )
         await self._gateway.change(command, request.request_id, context)
         key = self._gateway.state.read(API_KEYS, command.name.encode())
         assert key is not None, "names are never removed"

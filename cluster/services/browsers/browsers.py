@@ -102,7 +102,7 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         self, request: messages.FinishSignInRequest, context: Context
     ) -> messages.FinishSignInResponse:
         """The claims are read after the command, since results are remembered. A later entry may have changed them."""
-        command = _finish_command(request)
+        command = _finish_command(request, self._gateway.state.identity.command_version)
         result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
         state, cause = self._gateway.state, command.ANSWER.of(result)
         if command.claims is None or cause not in {"", finishing.GROUPS_UNKNOWN}:
@@ -134,12 +134,12 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         )
 
 
-def _finish_command(request: messages.FinishSignInRequest) -> FinishSignIn:
+def _finish_command(request: messages.FinishSignInRequest, command_version: int) -> FinishSignIn:
     for name, values in (("method", Proof), ("first", FirstProof), ("account_check", AccountCheck)):
         if getattr(request, name) not in list(values):
             raise invalid(name, f"must be a value of {values.__name__}")
     email = fields.bounded("claims.email", request.claims.email, limits.USER_TEXT_BYTES_MAX)
-    claims = WantedClaims(checked_groups(request.claims.groups), request.claims.needs_email, email)
+    claims = WantedClaims(checked_groups(request.claims.groups, command_version), request.claims.needs_email, email)
     return FinishSignIn(
         fields.user_id(request.user_id),
         Proof(request.method),

@@ -57,7 +57,9 @@ class ClientAdministration(administration_pb2_grpc.AdministrationServicer):
         check_may_issue(self._gateway.state)
         command = AddClient(name, roles, sha256(key).digest(), limits.CLIENT_LIFETIME_MS, self._issuer_until_ms())
         if request.scope:
-            command = AddScopedClient(**asdict(command), scope=scope_in(request.scope, command.roles))
+            command = AddScopedClient(
+                **asdict(command), scope=scope_in(self._gateway.state, request.scope, command.roles)
+            )
         await self._gateway.change(command, request.request_id, context)
         found = client_reads.client_with(self._gateway.state, name, self._serial(request.request_id, key))
         if found is None:

@@ -7,6 +7,7 @@ from typing import Final
 import msgspec
 
 from cluster.services.challenges.phone_operations import routes_of
+from cluster.services.problems import groups
 from cluster.services.rules import review
 from cluster.state.apply import State
 from cluster.state.challenges import reads as challenge_reads
@@ -15,13 +16,10 @@ from cluster.state.clients.reads import get_client, list_leases
 from cluster.state.clients.records import CONNECTORS
 from cluster.state.mail import reads as mail_reads
 from cluster.state.mail.records import AWAITED_MAILS, MAILS, NOTICE_MAILS
-from cluster.state.rules.sourced_groups import SourcedGroup, is_directory
 from cluster.state.sign_in import failure_budget
 from cluster.state.sign_in.problems import MAIL_WAITS_MS
 from cluster.state.site.records import NEEDS
-from cluster.state.staff import scopes
 from cluster.state.staff.records import WAITING_CHANGES
-from cluster.state.users import claims
 from watchword.problems import ACCOUNT_REFUSED, critical, notice, warning
 from watchword.v1.problems_pb2 import SiteProblem
 
@@ -64,8 +62,7 @@ def of_state(state: State, now_ms: int) -> Iterator[SiteProblem]:
     yield from _of_connectors(state, now_ms)
     yield from _of_mail(state, now_ms)
     yield from _of_directories(state)
-    yield from islice(_of_helpdesk_groups(state, now_ms), review.WARNINGS_MAX)
-    yield from islice(_of_application_groups(state), review.WARNINGS_MAX)
+    yield from islice(groups.problems(state, now_ms), review.WARNINGS_MAX)
     yield from _of_phones(state)
     yield from _of_sign_ins(state, now_ms)
     for each in islice(review.problems(state, now_ms), review.WARNINGS_MAX):
@@ -152,35 +149,6 @@ def _of_directories(state: State) -> Iterator[SiteProblem]:
         for trouble in sorted(_TROUBLES.keys() & memory.troubles):
             text = f"the directory {name} {_TROUBLES[trouble]}; `watchword directory status` has details"
             yield warning(f"directory_{trouble}", text, subject=name)
-
-
-def _of_helpdesk_groups(state: State, now_ms: int) -> Iterator[SiteProblem]:
-    protected = set(scopes.protected_groups(state))
-    for group in (*sorted(protected), *sorted(scopes.scope_groups(state, now_ms) - protected)):
-        if group.is_read(state):
-            continue
-        advice = _advice_for_unread(state, group)
-        if group in protected:
-            text = f'helpdesks can\'t change users until the protected group "{group}" is read: {advice}'
-            yield warning("protected_group_unread", text, subject=str(group))
-        else:
-            text = f'the group "{group}" in a helpdesk\'s scope grants nothing until it is read: {advice}'
-            yield warning("scope_group_unread", text, subject=str(group))
-
-
-def _of_application_groups(state: State) -> Iterator[SiteProblem]:
-    for group in claims.application_groups(state):
-        if not group.is_read(state):
-            text = f'applications that list the group "{group}" refuse sign-ins until it is read'
-            yield warning("application_group_unread", f"{text}: {_advice_for_unread(state, group)}", subject=str(group))
-
-
-def _advice_for_unread(state: State, group: SourcedGroup) -> str:
-    if not is_directory(state, group.source):
-        return f"check that a directory connector named {group.source} is running"
-    if group.report(state) is None:
-        return "see `watchword directory status`"
-    return "correct its name, which the directory does not have"
 
 
 def _of_phones(state: State) -> Iterator[SiteProblem]:

@@ -7,7 +7,7 @@ from typing import Any, Final, NamedTuple
 from cluster.services.rules import traits
 from cluster.services.rules.rule_file import DAY_MS, last_day
 from cluster.state.apply import State
-from cluster.state.rules import enforcement, memberships, named_users, requirements, revisions
+from cluster.state.rules import enforcement, known_groups, named_users, requirements, revisions
 from cluster.state.rules.deciding import RuleIndex, UserFacts, decide, folded
 from cluster.state.rules.records import (
     CONSOLE,
@@ -131,11 +131,12 @@ def _users(
     examples: dict[_Kind, str] = {}
     labels: set[str] = set()
     for key, count in samples:
-        user, groups = state.read(USERS, key), memberships.groups_of(state, key)
-        labels.update(groups)
+        user, account = state.read(USERS, key), known_groups.account_of(state, key)
+        labels.update(account.local_groups)
         if user is not None and user.enabled:
             kind = _Kind(
-                named_users.rules_for(state, index, key.decode()) & index.for_groups(groups),
+                named_users.rules_for(state, index, key.decode())
+                & known_groups.of(state, now_ms).rules_of(index, account)[0],
                 methods := requirements.usable_methods(state, None, key, now_ms),
                 Proof.PASSKEY in methods and bool(requirements.usable_methods(state, _FOR_PASSKEYS, key, now_ms)),
                 not methods and requirements.is_unenrolled(state, key, now_ms),

@@ -14,7 +14,7 @@ from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
-from cluster.services.rules import review, rule_file, time_zones, traits
+from cluster.services.rules import group_checks, review, rule_file, time_zones, traits
 from cluster.services.rules.assessing import requirement_message
 from cluster.services.rules.current_file import with_names
 from cluster.services.sign_in.hashing import HashPool
@@ -23,7 +23,7 @@ from cluster.state.clients.records import CONNECTORS, Connector
 from cluster.state.core import features
 from cluster.state.core.records import AccessContext
 from cluster.state.core.results import Refused
-from cluster.state.rules import enforcement, memberships, named_users, requirements, revisions
+from cluster.state.rules import enforcement, group_uses, known_groups, memberships, named_users, requirements, revisions
 from cluster.state.rules.commands import PutMemberships, PutRulesPart, ReplaceRules, ReportGroups
 from cluster.state.rules.deciding import RuleIndex, folded, packed_address
 from cluster.state.rules.records import (
@@ -31,17 +31,15 @@ from cluster.state.rules.records import (
     FORWARDED,
     MEMBERSHIPS,
     OWN_APPLICATIONS,
-    RULE_LISTS,
-    WAITING,
     Action,
     GroupReport,
 )
+from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.site import revisions as site_revisions
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import CONTENT_BYTES_MAX, PART_BYTES_MAX, REVISIONS, Parts
-from cluster.state.staff import scopes
-from cluster.state.users import blocks, claims, resolver
-from cluster.state.users.records import USERS
+from cluster.state.users import blocks, resolver
+from cluster.state.users.records import NOBODY, USER_DETAILS, USERS
 from watchword.text_files import UnusableFile
 from watchword.toml_files import bounded_toml_of
 from watchword.v1 import rules_pb2 as messages
@@ -120,6 +118,7 @@ class RulesService(rules_pb2_grpc.RulesServicer):
         if len(packed) > CONTENT_BYTES_MAX:
             raise invalid("file", "must have fewer entries")
         state = self._gateway.state
+        group_checks.checked(state, group_uses.Use.RULES, index.groups.named)
         awaited = [] if request.at_once else revisions.awaited_groups(state, index, state.position.stamp_ms)
         answer = messages.ReplaceRulesResponse(rules=len(index.rules), awaited_groups=awaited)
         if request.dry_run:
@@ -182,13 +181,12 @@ class RulesService(rules_pb2_grpc.RulesServicer):
         """Connectors ask every few seconds, so this needs no log entry."""
         state, lease = self._gateway.state, fields.lease_name(request.lease)
         refuse_newer(state, features.ACCESS_RULES)
-        waiting = revisions.index_of(state, state.read(RULE_LISTS, WAITING))
-        report = state.read(DIRECTORY_REPORTS, lease.encode())
-        limiting = (*scopes.protected_groups(state), *scopes.scope_groups(state, state.position.stamp_ms))
-        sourced = (each.name for each in (*limiting, *claims.application_groups(state)) if each.source == lease)
+        report, now_ms = state.read(DIRECTORY_REPORTS, lease.encode()), state.position.stamp_ms
         return messages.GetWantedGroupsResponse(
             requested_ms=(state.read(CONNECTORS, lease.encode()) or Connector()).requested_ms,
-            names=sorted({*state.access_rules.groups.named, *waiting.groups.named, *sourced}),
+            names=sorted(
+                group_uses.wanted_from(known_groups.of(state, now_ms), group_uses.in_use(state, now_ms), lease)
+            ),
             reported=[_group(each, lease) for each in (report.groups if report else ())],
         )
 
@@ -256,11 +254,19 @@ def explained(state: State, user_id: str, place: AccessContext) -> messages.Expl
             )
             for number, rule in enumerate(index.rules)
         ],
-        groups=sorted(set(memberships.groups_of(state, key))),
+        groups=_groups_of(state, key),
         user_exists=user is not None,
         user_ambiguous=resolver.resolve(state, user_id).match is resolver.Match.AMBIGUOUS,
         user_barred=user is not None and (not user.enabled or blocks.is_blocked(state, key, now_ms)),
     )
+
+
+def _groups_of(state: State, key: bytes) -> list[str]:
+    """The names of the groups in which the user is for certain."""
+    known, account = known_groups.of(state, state.position.stamp_ms), known_groups.account_of(state, key)
+    listed = memberships.with_sources(state, key, state.read(USER_DETAILS, key) or NOBODY)
+    groups = (SourcedGroup(source, folded(name)) for source, name in listed)
+    return sorted({each.name for each in groups if known.membership(each, account) is known_groups.Membership.YES})
 
 
 def _content(state: State, parts: Parts) -> bytes:

@@ -2,7 +2,7 @@
 
 The console's index of users stores each user's traits, and updates them as records change. So traits come only from
 the user's own records, never from settings or the time. They must cover all that `requirements.usable_methods`,
-`requirements.is_unenrolled`, `working_factors.has_any` and `memberships.groups_of` read from these records.
+`requirements.is_unenrolled`, `working_factors.has_any` and `known_groups.account_of` read from these records.
 """
 
 from collections.abc import Generator, Hashable, Iterable, Iterator

@@ -10,9 +10,11 @@ from grpc import aio
 from cluster.services.core import fields
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
+from cluster.services.rules import group_checks
 from cluster.services.tokens.passkeys import as_origin
 from cluster.state.challenges.records import Expected
 from cluster.state.core.commands import Command
+from cluster.state.rules.group_uses import Use
 from cluster.state.settings.changes import PASSKEYS_EXIST
 from cluster.state.settings.commands import SetSettings
 from cluster.state.settings.declarations import SETTINGS_RANGES, SETTINGS_TEXTS
@@ -44,6 +46,8 @@ class SettingsAdministration(administration_pb2_grpc.AdministrationServicer):
 
     async def SetSettings(self, request: messages.SetSettingsRequest, context: Context) -> messages.SetSettingsResponse:
         command = SetSettings(settings_values(request.settings))
+        if groups := str(dict(command.values).get("protected_groups", "")):
+            group_checks.checked(self._gateway.state, Use.PROTECTION, groups.split(";"))
         lost = await self._lose_passkeys(command, context) if request.lose_passkeys else 0
         await self._gateway.change(command, request.request_id, context)
         return messages.SetSettingsResponse(passkeys_lost=lost)

@@ -2,6 +2,7 @@
 
 from cluster.services.core import fields
 from cluster.services.errors import invalid
+from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.site.branding import COLOR, TEXT_CHARACTERS_MAX
 from cluster.state.site.peers import DISPLAY_NAME_BYTES_MAX
 from cluster.state.site.records import Branding, Details
@@ -29,8 +30,7 @@ def details_in(given: messages.ApplicationDetails, certified_groups: tuple[str, 
 
 
 def _sources(groups: tuple[str, ...]) -> dict[str, str]:
-    parts = (each.partition(":") for each in groups)
-    return {normalised_name(name.strip(" ")): source for source, _, name in parts}
+    return {normalised_name(name): source for source, name in map(SourcedGroup.of, groups)}
 
 
 def branding_in(request: messages.ChangeBrandingRequest) -> Branding:

@@ -10,7 +10,7 @@ from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from cluster.services.site.new_options import new_options
-from cluster.state.core.names import SOURCED_GROUP
+from cluster.state.core.names import GROUP
 from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.site.declarations import DESTINATIONS, ENTRA_NAME, ROUTES, SERVICE_OF
 from cluster.state.site.records import FLOATING_ADDRESSES_MAX, FileFacts, display_option
@@ -85,7 +85,7 @@ def _groups(tables: dict[str, Any]) -> Iterator[str]:
     for options in _applications(tables).values():
         groups = options.get("groups")
         for text in groups if isinstance(groups, list) else ():
-            if isinstance(text, str) and SOURCED_GROUP.fullmatch(text):
+            if isinstance(text, str) and GROUP.fullmatch(text):
                 yield str(SourcedGroup.of(text))
 
 

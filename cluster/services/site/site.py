@@ -15,6 +15,7 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.refusals import refusal
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.rules import group_checks
 from cluster.services.rules.current_file import with_names
 from cluster.services.site.agents import AgentCalls, report_message, services_in
 from cluster.services.site.console_changes import branding_in, details_in
@@ -29,6 +30,7 @@ from cluster.state.core.store import SINGLE
 from cluster.state.members import locations
 from cluster.state.members.commands import SetLocation
 from cluster.state.rules import named_users
+from cluster.state.rules.group_uses import Use
 from cluster.state.rules.records import RULE_LISTS
 from cluster.state.rules.requirements import OTHER_NAMES_MAX
 from cluster.state.site import applications, console_origin, kept, machines, revisions, upgrades
@@ -141,6 +143,7 @@ class SiteService(AgentCalls):
         index = applications.index_of(state)
         if given.HasField("details"):
             details = details_in(given.details, index.extended.groups.get(name, ()))
+            group_checks.checked(state, Use.CLAIMS, details.groups)
             command = ChangeDetailedApplication(replaces, name, wanted, request.new_secret, details)
         offer = index.offers.get(given.kind)
         keys = [each for each in (offer.need.secrets if offer else ()) if state.packed(SECRETS, each.encode()) is None]
@@ -326,6 +329,8 @@ async def _packed_facts(state: State, command: ActivateSite) -> bytes:
         refuse_newer(state, features.GUARDED_SITE)
     if len("".join(facts.groups).encode()) > (most := APPLICATION_GROUPS_BYTES_MAX):
         raise invalid("file", f"must list groups of at most {most:,} bytes in all applications together")
+    if not isinstance(command, RevertSite):
+        group_checks.checked(state, Use.CLAIMS, facts.groups)
     if len(packed := msgspec.msgpack.encode(facts)) > _FACTS_BYTES_MAX:
         raise invalid("file", "must change fewer servers and backup recipients at once")
     return packed

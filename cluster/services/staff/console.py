@@ -87,7 +87,9 @@ class ConsoleService(ConsoleReads):
             raise invalid("role", "must be ROLE_OPERATOR, ROLE_HELPDESK, ROLE_AUDITOR or unspecified")
         command = SetUserRole(fields.user_id(request.user_id), ROLES.get(request.role))
         if request.scope:
-            command = SetScopedRole(**asdict(command), scope=scope_in(request.scope, [command.role]))
+            command = SetScopedRole(
+                **asdict(command), scope=scope_in(self._gateway.state, request.scope, [command.role])
+            )
         await self._gateway.change(command, request.request_id, context)
         return messages.SetUserRoleResponse()
 

@@ -14,8 +14,9 @@ from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.state.apply import State
 from cluster.state.core import features
-from cluster.state.core.names import SOURCED_GROUP, SOURCED_GROUPS_BYTES_MAX, client_prefix
-from cluster.state.rules.sourced_groups import Membership, SourcedGroup
+from cluster.state.core.names import SOURCED_GROUPS_BYTES_MAX, client_prefix
+from cluster.state.rules.known_groups import Membership, Purpose, membership
+from cluster.state.rules.sourced_groups import SourcedGroup, is_spelling
 from cluster.state.tokens.commands import LinkPasskey
 from cluster.state.users import claims, identities
 from cluster.state.users.commands import BindAccount, ReleaseAccount, SetLocal
@@ -63,7 +64,7 @@ class IdentityAuthentication(authentication_pb2_grpc.AuthenticationServicer):
 
     async def GetClaims(self, request: messages.GetClaimsRequest, context: Context) -> messages.GetClaimsResponse:
         user_id = fields.user_id(request.user_id)
-        groups = checked_groups(request.groups)
+        groups = checked_groups(request.groups, self._gateway.state.identity.command_version)
         state = await self._gateway.fresh(context)
         refuse_newer(state, features.CLAIMS)
         client = current_caller().identity.removeprefix(client_prefix(state.identity.cluster_id))
@@ -124,21 +125,22 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
         )
 
 
-def checked_groups(groups: Sequence[str]) -> tuple[str, ...]:
+def checked_groups(groups: Sequence[str], command_version: int) -> tuple[str, ...]:
     """Raises CallError (INVALID_ARGUMENT)."""
     fields.bounded("groups", ";".join(groups), SOURCED_GROUPS_BYTES_MAX)
-    if not all(map(SOURCED_GROUP.fullmatch, groups)):
-        raise invalid("groups", "must name each group with its source, such as directory:Berlin")
+    if not all(is_spelling(each, command_version) for each in groups):
+        raise invalid("groups", "must name groups, such as directory:Berlin")
     return tuple(groups)
 
 
 def claims_message(state: State, user_id: str, groups: Sequence[str]) -> messages.GetClaimsResponse:
-    found = {each: claims.membership(state, SourcedGroup.of(each), user_id) for each in groups}
+    now_ms = state.position.stamp_ms
+    found = {each: membership(state, SourcedGroup.of(each), user_id, now_ms, Purpose.CLAIM) for each in groups}
     return messages.GetClaimsResponse(
         signed_in=True,
         permanent_id=identities.permanent_id(state, user_id).hex(),
         name=get_details(state, user_id).display_name,
         email=claims.email_of(state, user_id),
         groups=[each for each, member in found.items() if member is Membership.YES],
-        unknown_groups=[each for each, member in found.items() if member is Membership.UNKNOWN],
+        unknown_groups=[each for each, member in found.items() if member is Membership.POSSIBLY],
     )

@@ -17,9 +17,10 @@ from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.rules import enforcement, requirements
 from cluster.state.rules.deciding import Verdict
+from cluster.state.rules.known_groups import Membership, Purpose, membership
 from cluster.state.rules.records import Rule
 from cluster.state.rules.requirements import Outcome, Requirement
-from cluster.state.rules.sourced_groups import Membership, SourcedGroup
+from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import refusals, tallies
 from cluster.state.sign_in.records import ATTEMPTS
@@ -112,9 +113,8 @@ def _check_claims(reads: Reads, command: FinishSignIn, context: Context) -> str:
         return ""
     if not claims.may_be_read(reads, command.user_id, context.client_short, context.now_ms):
         return ENDED
-    if any(
-        claims.membership(reads, SourcedGroup.of(each), command.user_id) is Membership.UNKNOWN for each in wanted.groups
-    ):
+    groups = map(SourcedGroup.of, wanted.groups)
+    if Membership.POSSIBLY in (membership(reads, e, command.user_id, context.now_ms, Purpose.CLAIM) for e in groups):
         return GROUPS_UNKNOWN
     email = claims.email_of(reads, command.user_id)
     if wanted.needs_email and not email:

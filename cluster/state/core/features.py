@@ -71,6 +71,7 @@ URGENT_MAIL: Final = 8  # awaited emails and security notifications are sent fir
 # Version 9, release 0.5.0
 COMPLETE_UNLOCK: Final = 9  # Unlock also clears the password tries from unknown addresses
 FAMILIAR_NETWORKS: Final = 9  # an IPv6 address is familiar together with its /64 network
+GROUP_IDENTITIES: Final = 9  # groups have one spelling everywhere, and are bound to their sources and permanent IDs
 LATE_CODES: Final = 9  # a correct code that has just expired or was just accepted is no failure
 LINKED_PASSKEYS: Final = 9  # a passkey records the account with whose password it was used; adoptions are recorded
 MAINTENANCE_LEASE: Final = 9  # only agents hold the lease of `watchword drain`

@@ -26,7 +26,9 @@ LOCATION: Final = re.compile(r"[a-z0-9][a-z0-9._-]{0,31}")
 LOCATION_FORM: Final = "1 to 32 lowercase letters, digits or . _ -, beginning with a letter or digit"
 LEASE_NAME: Final = re.compile(r"[A-Za-z0-9._@/-]{1,64}")
 # SOURCE:NAME, which `rules.sourced_groups` describes. The limit is that of a whole list.
-SOURCED_GROUP: Final = re.compile(rf"{LEASE_NAME.pattern}: *[^; \x00-\x1f][^;\x00-\x1f]{{0,1023}}")
+_GROUP_NAME: Final = r"[^; \x00-\x1f][^;\x00-\x1f]{0,1023}"
+SOURCED_GROUP: Final = re.compile(rf"{LEASE_NAME.pattern}: *{_GROUP_NAME}")
+GROUP: Final = re.compile(rf"(?:{SOURCED_GROUP.pattern}|(?!{LEASE_NAME.pattern}:){_GROUP_NAME})")  # or a bare NAME
 SOURCED_GROUPS_BYTES_MAX: Final = 2_048
 SERIAL_NUMBER: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:/-]{0,63}")  # of a token
 KEK_ID: Final = re.compile(r"[0-9a-f]{16}")  # the id of a key-encryption key

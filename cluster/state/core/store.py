@@ -205,6 +205,16 @@ class Transaction:
                 (keys.add if packed is not None and term in table.terms(key, packed) else keys.discard)(key)
         return sorted(keys)
 
+    def has(self, table: Table[Any], term: bytes) -> bool:
+        """Whether any record has this term. Unlike `find`, it takes no longer if there are many."""
+        assert table.terms is not None, "the table has an index"
+        count = self._store.count_of(table, term)
+        for (name, key), packed in self.writes.items():
+            if name == table.name:
+                for sign, each in ((1, packed), (-1, self._store.packed(table, key))):
+                    count += sign * (each is not None and term in table.terms(key, each))
+        return count > 0
+
     def count_before(self, table: Table[Any], term: bytes) -> int:
         """The number of records that have this term, without this transaction's changes."""
         return self._store.count_of(table, term)

@@ -7,13 +7,14 @@ from typing import Final
 
 from msgspec.structs import asdict, replace
 
+from cluster.state.core import features
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import SERVICE
 from cluster.state.core.records import AccessContext, PageAccess, Role
 from cluster.state.core.results import Code, Event, Reason, Refused, RuleEvent
 from cluster.state.core.store import SINGLE
-from cluster.state.rules import memberships, named_users
+from cluster.state.rules import known_groups, named_users
 from cluster.state.rules.deciding import NO_VERDICT, RuleIndex, UserFacts, Verdict, decide, folded, packed_address
 from cluster.state.rules.records import CONSOLE, METHODS, OWN_APPLICATIONS, PORTAL, Action, NarrowedRule, Rule
 from cluster.state.sessions.records import Proof
@@ -95,8 +96,9 @@ def facts_of(reads: Reads, index: RuleIndex, user_id: str, now_ms: int) -> UserF
     users, key = named_users.rules_for(reads, index, user_id), user_id.encode()
     if not index.groups.named:
         return UserFacts(users, index.groups.free)
-    groups = index.for_groups(memberships.groups_of(reads, key))
-    return UserFacts(users, groups, memberships.unknown_for(reads, index, key, now_ms) & ~groups)
+    known = known_groups.of(reads, now_ms, index)
+    groups, possible = known.rules_of(index, known_groups.account_of(reads, key))
+    return UserFacts(users, groups, possible if known.command_version >= features.EXTENDED_RULES else 0)
 
 
 def is_lenient(reads: Reads) -> bool:

@@ -22,6 +22,7 @@ FORWARDED_MAX: Final = 200_000
 PROBLEM_BYTES_MAX: Final = 200
 # A directory connector that has not reported for this long is considered removed, so new rules don't wait for it.
 SILENT_MS: Final = 7 * 24 * 3600 * 1000
+MISSES_UNTIL_GONE: Final = 2  # complete runs that don't find a group's permanent ID
 PORTAL: Final = "portal"
 CONSOLE: Final = "console"
 OWN_APPLICATIONS: Final = frozenset({PORTAL, CONSOLE})
@@ -125,6 +126,31 @@ class DirectoryReport(Record, frozen=True):
     groups: tuple[GroupReport, ...]
 
 
+class BoundName(Record, frozen=True):
+    """What a bare name in use means. A local group in use has one too, which says that it has had members.
+
+    `sources` are empty until such a group exists. `is_inherited`: the rules had the name at the upgrade, when it
+    matched the groups of all sources. A later namesake still gets their restrictions, but nothing that they grant.
+    """
+
+    source: str
+    name: str
+    sources: tuple[str, ...] = ()
+    is_inherited: bool = False
+    is_ambiguous: bool = False
+
+
+class BoundGroup(Record, frozen=True):
+    """The entry that a directory follows under a name in use. rules.proto describes the fields."""
+
+    name: str
+    id: str = ""
+    entry: str = ""
+    misses: int = 0
+    foreign: tuple[str, ...] = ()
+    is_released: bool = False
+
+
 class Forwarded(Record, frozen=True):
     """A user's latest sign-in that was forwarded to another RADIUS server. The table's key is the user's name."""
 
@@ -135,6 +161,8 @@ class Forwarded(Record, frozen=True):
 RULE_LISTS: Final = Table("rule_lists", RuleList, unpacked=True)
 RULE_ENTRIES: Final = Table("rule_entries", Entries)
 DIRECTORY_REPORTS: Final = Table("directory_reports", DirectoryReport)
+BOUND_NAMES: Final = Table("bound_names", tuple[BoundName, ...])  # at most one record, under the key SINGLE
+BOUND_GROUPS: Final = Table("bound_groups", tuple[BoundGroup, ...])  # by the directory's lease
 # These two are keyed by name, and also hold directory accounts that are no users of the cluster. A membership
 # is a pair of a connector's lease and the account's groups in that directory.
 MEMBERSHIPS: Final = Table("memberships", tuple[tuple[str, tuple[str, ...]], ...], in_order=True)

@@ -4,7 +4,8 @@ A list that names a directory group waits until the connectors have stored the g
 list stays in effect; otherwise "VPN for one group" would at first admit no one.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from functools import lru_cache
 from typing import Final
 
 import msgspec
@@ -18,7 +19,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.rules import differences, enforcement, memberships, named_users
+from cluster.state.rules import differences, enforcement, known_groups, memberships, named_users
 from cluster.state.rules.commands import PutRulesPart, ReplaceRules, ReportGroups
 from cluster.state.rules.deciding import NO_RULES, RuleIndex, decide
 from cluster.state.rules.records import (
@@ -42,7 +43,7 @@ from cluster.state.rules.records import (
 )
 from cluster.state.sessions.records import Proof
 from cluster.state.site import contents, kept
-from cluster.state.site.records import NEEDS, PARTS_OF_CONTENT_MAX, UPLOADS
+from cluster.state.site.records import PARTS_OF_CONTENT_MAX, UPLOADS
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens import device_trust
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
@@ -110,6 +111,18 @@ def groups_in(rules: Sequence[Rule]) -> set[str]:
     return {group for rule in rules for group in rule.groups}
 
 
+def stored_groups(reads: Reads, keys: Iterable[bytes]) -> set[str]:
+    """The groups that the lists under these keys name, as they are written."""
+    lists = (reads.read(RULE_LISTS, key) for key in keys)
+    packed_lists = (contents.content_of(reads, each.rules) for each in lists if each and each.rules)
+    return set[str]().union(*map(_groups_of_packed, packed_lists))
+
+
+@lru_cache(maxsize=4)
+def _groups_of_packed(rules: bytes) -> frozenset[str]:
+    return frozenset(groups_in(_rules.decode(rules)))
+
+
 def directories(reads: Reads, now_ms: int) -> dict[str, DirectoryReport]:
     """The latest report of each directory connector that is still in use, by its lease."""
     reports = ((key.decode(), reads.read(DIRECTORY_REPORTS, key)) for key in reads.keys(DIRECTORY_REPORTS))
@@ -117,12 +130,10 @@ def directories(reads: Reads, now_ms: int) -> dict[str, DirectoryReport]:
 
 
 def awaited_groups(reads: Reads, index: RuleIndex, now_ms: int) -> list[str]:
-    """The groups of a list that some directory connector has not looked up yet, in order."""
-    named, reports = set(index.groups.named), directories(reads, now_ms).values()
-    if not reports and reads.packed(NEEDS, b"directory") is not None:
-        return sorted(named)  # the site's connector has not run yet
-    known = ({group.name for group in report.groups if group.is_known} for report in reports)
-    return sorted(set[str]().union(*(named - each for each in known)))
+    """The groups of a list that a directory connector has not looked up yet, or that are ambiguous, in order."""
+    known = known_groups.of(reads, now_ms)
+    groups = ((text, known.in_rule(text)) for text in sorted(index.groups.named))
+    return [text for text, group in groups if known.is_awaited(group) or known.is_ambiguous(reads, group)]
 
 
 @handles(ReplaceRules)

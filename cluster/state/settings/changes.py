@@ -8,6 +8,7 @@ from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.rules.sourced_groups import is_spelling
 from cluster.state.settings.commands import SetSettings
 from cluster.state.settings.declarations import DECLARATIONS, SETTINGS_RANGES, SETTINGS_TEXTS, settings_out_of_range
 from cluster.state.settings.records import SETTINGS, Settings
@@ -41,6 +42,10 @@ def set_settings(transaction: Transaction, command: SetSettings, context: Contex
     wrong = settings_out_of_range(after)
     if wrong is not None:
         raise Refused(Code.INVALID_ARGUMENT, wrong)
+    if not all(
+        is_spelling(each.lstrip(" "), context.command_version) for each in after.protected_groups.split(";") if each
+    ):
+        raise Refused(Code.INVALID_ARGUMENT, "protected_groups")
     if after.app_address and not _is_apart(after):
         raise Refused(Code.FAILED_PRECONDITION, "app_address")
     if after.passkey_domain != before.passkey_domain and transaction.count(PASSKEYS):

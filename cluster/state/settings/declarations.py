@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from enum import StrEnum
 from typing import Final, NamedTuple, TypeVar
 
-from cluster.state.core.names import LOCATION, SOURCED_GROUP, SOURCED_GROUPS_BYTES_MAX
+from cluster.state.core.names import GROUP, LOCATION, SOURCED_GROUPS_BYTES_MAX
 from cluster.state.core.records import COMMAND_VERSION_FIRST, REQUEST_IDS_KEPT_MS_MIN, Record
 from factors import pin as pins
 
@@ -619,8 +619,8 @@ class Settings(Record, frozen=True):
         "",
         TextForm(
             SOURCED_GROUPS_BYTES_MAX,
-            re.compile(f"(?:{SOURCED_GROUP.pattern}(?:; *{SOURCED_GROUP.pattern})*)?"),
-            "groups with their sources, such as directory:Domain Admins or local:Board, separated by semicolons",
+            re.compile(f"(?:{GROUP.pattern}(?:; *{GROUP.pattern})*)?"),
+            "groups, such as directory:Domain Admins or local:Board, separated by semicolons",
         ),
         Group.SECURITY,
         said("Groups whose members only operators can change"),

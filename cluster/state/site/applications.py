@@ -21,7 +21,7 @@ from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.rules.deciding import folded
-from cluster.state.rules.sourced_groups import SourcedGroup
+from cluster.state.rules.sourced_groups import SourcedGroup, is_spelling
 from cluster.state.site import contents, kept, revisions, upgrades, writing
 from cluster.state.site.commands import ChangeApplication, ChangeDetailedApplication
 from cluster.state.site.peers import has_plain_peers, wrong_details
@@ -79,6 +79,8 @@ def change_detailed_application(
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
     for field in wrong_details(wanted.kind, details):
         raise Refused(Code.INVALID_ARGUMENT, field)
+    if not all(is_spelling(each, context.command_version) for each in details.groups):
+        raise Refused(Code.INVALID_ARGUMENT, "groups")
     former = index.extended.details.get(command.name, Details())
     if details.display_name != former.display_name and folded(details.display_name) in _names(index, command.name):
         raise Refused(Code.FAILED_PRECONDITION, "application_conflict")

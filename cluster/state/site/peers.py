@@ -4,7 +4,7 @@ import re
 from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Final
 
-from cluster.state.core.names import PORT_MAX, SOURCED_GROUP, SOURCED_GROUPS_BYTES_MAX
+from cluster.state.core.names import GROUP, PORT_MAX, SOURCED_GROUPS_BYTES_MAX
 from cluster.state.site.records import WEB_KINDS, Application, Details
 
 NETWORKS_MAX: Final = 256
@@ -55,9 +55,7 @@ def is_plain_text(text: str, bytes_max: int) -> bool:
 
 def _are_groups(groups: tuple[str, ...]) -> bool:
     fit = len(groups) <= GROUPS_MAX and len(";".join(groups).encode()) <= SOURCED_GROUPS_BYTES_MAX
-    return fit and all(
-        SOURCED_GROUP.fullmatch(each) and is_plain_text(each, SOURCED_GROUPS_BYTES_MAX) for each in groups
-    )
+    return fit and all(GROUP.fullmatch(each) and is_plain_text(each, SOURCED_GROUPS_BYTES_MAX) for each in groups)
 
 
 def _are_accounts(names: tuple[str, ...]) -> bool:

@@ -93,7 +93,7 @@ class FileFacts(Record, frozen=True):
     console_url: str = ""
     added: tuple[str, ...] = ()
     removed: tuple[str, ...] = ()
-    groups: tuple[str, ...] = ()  # that applications list, with their sources
+    groups: tuple[str, ...] = ()  # that applications list
 
 
 class Need(Record, frozen=True):

@@ -10,12 +10,13 @@ from typing import Final
 from cluster.state.api_keys.records import API_KEYS
 from cluster.state.clients.records import ROLES
 from cluster.state.core.commands import NOT_ADMINISTRATIVE, Command
-from cluster.state.core.context import Context, Reads
-from cluster.state.core.names import SOURCED_GROUP, SOURCED_GROUPS_BYTES_MAX
+from cluster.state.core.context import Context, Reads, command_version_of
+from cluster.state.core.names import SOURCED_GROUPS_BYTES_MAX
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused
 from cluster.state.core.store import SINGLE
-from cluster.state.rules.sourced_groups import Membership, SourcedGroup, groups_in
+from cluster.state.rules.known_groups import Membership, Purpose, membership
+from cluster.state.rules.sourced_groups import SourcedGroup, groups_in, is_spelling
 from cluster.state.settings.records import SETTINGS
 from cluster.state.staff import protection
 from cluster.state.staff.records import SCOPE_GROUPS_MAX, STAFF
@@ -33,24 +34,26 @@ def check(reads: Reads, command: Command, context: Context) -> None:
         return  # a synchronization must disable an administrator who has left, and it decides the memberships anyway
     users = list(protection.concerned(reads, command))
     for user_id in users:
-        _check_unprotected(reads, user_id)
+        _check_unprotected(reads, user_id, context.now_ms)
     scope = [SourcedGroup.of(each) for each in _scope_of(reads, context)]
     # An unassigned token belongs to no scope.
-    if scope and not (users and all(_is_within(reads, scope, user_id) for user_id in users)):
+    if scope and not (users and all(_is_within(reads, scope, user_id, context.now_ms) for user_id in users)):
         raise Refused(Code.PERMISSION_DENIED, "outside_scope")
 
 
-def _check_unprotected(reads: Reads, user_id: str) -> None:
+def _check_unprotected(reads: Reads, user_id: str, now_ms: int) -> None:
     names = (user_id, *resolver.namesakes(reads, user_id))
-    found = {group.membership(reads, name) for group in protected_groups(reads) for name in names}
+    found = {
+        membership(reads, group, name, now_ms, Purpose.HELPDESK) for group in protected_groups(reads) for name in names
+    }
     if Membership.YES in found:
         raise Refused(Code.PERMISSION_DENIED, "protected_user")
-    if Membership.UNKNOWN in found:
+    if Membership.POSSIBLY in found:
         raise Refused(Code.PERMISSION_DENIED, "protection_pending")
 
 
-def _is_within(reads: Reads, scope: Sequence[SourcedGroup], user_id: str) -> bool:
-    return any(group.membership(reads, user_id) is Membership.YES for group in scope)
+def _is_within(reads: Reads, scope: Sequence[SourcedGroup], user_id: str, now_ms: int) -> bool:
+    return any(membership(reads, group, user_id, now_ms, Purpose.HELPDESK) is Membership.YES for group in scope)
 
 
 def _scope_of(reads: Reads, context: Context) -> tuple[str, ...]:
@@ -88,20 +91,20 @@ def scope_groups(reads: Reads, now_ms: int) -> set[SourcedGroup]:
     return set(map(SourcedGroup.of, set(texts())))
 
 
-def problem_of(scope: Sequence[str], roles: Collection[Role | None]) -> str:
+def problem_of(scope: Sequence[str], roles: Collection[Role | None], command_version: int) -> str:
     """Why these roles can't have this scope, or an empty string."""
     if Role.HELPDESK not in roles or Role.OPERATOR in roles or Role.CONNECTOR in roles:
         return "needs the role helpdesk, and can't be combined with operator or connector"
     if len(";".join(scope).encode()) > SOURCED_GROUPS_BYTES_MAX:
         return f"must be at most {SOURCED_GROUPS_BYTES_MAX:,} bytes"
-    if not scope or not all(map(SOURCED_GROUP.fullmatch, scope)):
-        return "must name each group with its source, such as directory:Berlin or local:Contractors"
+    if not scope or not all(is_spelling(each, command_version) for each in scope):
+        return "must name groups, such as directory:Berlin or local:Contractors"
     return ""
 
 
 def checked(reads: Reads, scope: tuple[str, ...], roles: Collection[Role | None], now_ms: int) -> tuple[str, ...]:
     """Return a new scope if it is valid. FAILED_PRECONDITION: `scope_groups_max`."""
-    if problem_of(scope, roles):
+    if problem_of(scope, roles, command_version_of(reads)):
         raise Refused(Code.INVALID_ARGUMENT, "scope")
     if len(scope_groups(reads, now_ms).union(map(SourcedGroup.of, scope))) > SCOPE_GROUPS_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "scope_groups_max")

@@ -2,7 +2,7 @@
 
 from cluster.state.core.context import Reads
 from cluster.state.core.store import SINGLE
-from cluster.state.rules.sourced_groups import LOCAL, Membership, SourcedGroup, is_directory
+from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.sign_in.records import ATTEMPTS, ATTEMPTS_KEPT
 from cluster.state.site.records import APPLICATION_GROUPS
 from cluster.state.users import blocks, identities
@@ -26,14 +26,6 @@ def email_of(reads: Reads, user_id: str) -> str:
     """The user's email address, unless another user has it too. Applications link accounts by it."""
     email = (reads.read(USER_DETAILS, user_id.encode()) or NOBODY).mail
     return email if len(reads.find(USER_DETAILS, email_term(email))) == 1 else ""
-
-
-def membership(reads: Reads, group: SourcedGroup, user_id: str) -> Membership:
-    """A directory's groups count only for its own users. Others may merely share a name with its accounts."""
-    source = (reads.read(USER_DETAILS, user_id.encode()) or NOBODY).source
-    if group.source not in {LOCAL, source} and is_directory(reads, group.source):
-        return Membership.NO
-    return group.membership(reads, user_id)
 
 
 def application_groups(reads: Reads) -> list[SourcedGroup]:

@@ -45,6 +45,7 @@ class Method(IntEnum):
 BY_PHONE_NUMBER: Final = frozenset({Method.PHONE_CALL, Method.TEXT_MESSAGE})
 # In a directory's memberships, this precedes a group that an account may be in. Groups' own names have no capitals.
 POSSIBLY: Final = "POSSIBLY "
+FOREIGN: Final = " "  # precedes SOURCE:NAME of another directory's group. Names never begin with a space.
 
 # Converts the text in a command to the stored value. It returns None if the text is not allowed.
 Parser = Callable[[str], Any]

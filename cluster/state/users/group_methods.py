@@ -13,15 +13,9 @@ from cluster.state.users.records import GROUP_METHODS, Method, UserDetails
 GROUPS_MAX: Final = 1_000
 
 
-def groups_of(details: UserDetails) -> list[str]:
-    """Return the user's group names. `group` may list several, or be a single name that contains a semicolon."""
-    names = (name.strip() for name in f"{details.group};{details.other_groups}".split(";"))
-    return [name for name in dict.fromkeys((details.group, *names)) if name]
-
-
 def methods_of(reads: Reads, details: UserDetails) -> frozenset[Method]:
     """Return the methods that the user may use, including those of groups. Token codes are always allowed."""
-    allowed = (reads.read(GROUP_METHODS, name.encode()) or () for name in groups_of(details))
+    allowed = (reads.read(GROUP_METHODS, name.encode()) or () for name in details.groups)
     return details.methods.union(*allowed)
 
 

@@ -1,5 +1,6 @@
 """The records and tables of users. The rules in `core.records` apply."""
 
+from functools import lru_cache
 from typing import Final
 from unicodedata import combining, normalize
 
@@ -61,6 +62,11 @@ class UserDetails(Record, frozen=True):
         return "; ".join(filter(None, (self.further_groups, *self.added_groups)))
 
     @property
+    def groups(self) -> tuple[str, ...]:
+        """The names of all local groups. `group` may list several, or be a single name that contains a semicolon."""
+        return _group_names(self.group, self.other_groups)
+
+    @property
     def methods(self) -> frozenset[Method]:
         """The methods that the user may use. Token codes are always included; passkeys need no permission."""
         return frozenset((self.method, *self.allowed)) - {Method.UNSPECIFIED, Method.PASSKEY} | {Method.OATH_TOKEN}
@@ -81,6 +87,12 @@ class UserDetails(Record, frozen=True):
     @property
     def phones(self) -> tuple[str, ...]:
         return tuple(phone for phone in (self.phone, self.backup_phone) if phone)
+
+
+@lru_cache(maxsize=1024)
+def _group_names(group: str, other_groups: str) -> tuple[str, ...]:
+    names = (name.strip() for name in f"{group};{other_groups}".split(";"))
+    return tuple(name for name in dict.fromkeys((group, *names)) if name)
 
 
 NOBODY: Final = UserDetails()  # the details of a user who has none
@@ -133,9 +145,15 @@ def email_term(email: str) -> bytes:
     return b"\xff" + plain.casefold().encode()
 
 
-def _source_id_and_email(_key: bytes, packed: bytes) -> list[bytes]:
+def group_term(name: str) -> bytes:
+    """The index term of a local group. It ignores the case of ASCII letters, and is no UTF-8 either."""
+    return b"\xfe" + name.encode().lower()
+
+
+def _terms_of_details(_key: bytes, packed: bytes) -> list[bytes]:
     details = USER_DETAILS.decode(packed)
     terms = [details.source_id.encode()] if details.source_id else []
+    terms += set(map(group_term, details.groups))
     return [*terms, email_term(details.mail)] if details.mail else terms
 
 
@@ -151,7 +169,7 @@ USER_DETAILS: Final = Table(
     UserDetails,
     later_fields=len(UserDetails.__struct_fields__) - _USER_FIELDS_AT_FIRST,
     of_user=True,
-    terms=_source_id_and_email,
+    terms=_terms_of_details,
 )  # by user id
 GROUP_METHODS: Final = Table("group_methods", tuple[Method, ...])  # by the group's name
 BLOCKS: Final = Table("blocks", Block, of_user=True)  # by user id

@@ -5,6 +5,7 @@ from contextlib import closing
 
 import pytest
 
+from cluster.state.rules.known_groups import Purpose, membership
 from cluster.state.rules.sourced_groups import SourcedGroup
 from connectors.directory.active_directory import entry_of
 from connectors.directory.hidden_members import certain_users
@@ -196,7 +197,10 @@ async def test_the_next_holder_of_a_name_has_groups_after_one_run(tmp_path):
 async def test_a_user_who_arrives_while_a_group_is_unreadable_may_be_a_member(tmp_path):
     async def standing(name):
         kinds = [(await org.assess(name, application)).kind for application in ("wiki", "vpn")]
-        return SourcedGroup.of("directory:staff").membership(org.node.state, name).name, *kinds
+        state = org.node.state
+        return membership(
+            state, SourcedGroup.of("directory:staff"), name, state.position.stamp_ms, Purpose.HELPDESK
+        ).name, *kinds
 
     staff = f"cn=staff,{GROUPS}"
     entries = [
@@ -217,7 +221,7 @@ async def test_a_user_who_arrives_while_a_group_is_unreadable_may_be_a_member(tm
             slapd.change(examples.entry("anna"))
             for _ in range(2):
                 await connector.sync()
-                assert await standing("anna") == ("UNKNOWN", "DENY", "NO_FACTOR"), "unknown was allowed"
+                assert await standing("anna") == ("POSSIBLY", "DENY", "NO_FACTOR"), "unknown was allowed"
             assert await standing("berta") == ("NO", "NO_FACTOR", "NO_FACTOR")
             slapd.change(modification(staff, "description"))
             await connector.sync()

@@ -1,0 +1,143 @@
+"""Lists all that names groups, and binds each bare name to the only group that has it.
+
+A row in USES is enough for a group to be followed by its directory's connector, bound, and reported in `status`.
+A name has one meaning in all uses, and keeps it while any of them has the name.
+"""
+
+from collections.abc import Callable, Iterable, Mapping
+from enum import Enum, auto
+from typing import Any, Final, NamedTuple
+
+from msgspec.structs import replace
+
+from cluster.state.api_keys.records import API_KEYS
+from cluster.state.clients.records import ROLES
+from cluster.state.core import features
+from cluster.state.core.context import Context, Reads, command_version_of
+from cluster.state.core.store import IDENTITY, SINGLE, Table, Transaction
+from cluster.state.rules import known_groups, revisions
+from cluster.state.rules.deciding import folded
+from cluster.state.rules.known_groups import KnownGroups
+from cluster.state.rules.records import (
+    ACTIVE,
+    BOUND_GROUPS,
+    BOUND_NAMES,
+    DIRECTORY_REPORTS,
+    RULE_LISTS,
+    WAITING,
+    BoundName,
+)
+from cluster.state.rules.sourced_groups import BARE, LOCAL, SourcedGroup
+from cluster.state.settings.records import SETTINGS
+from cluster.state.site import kept
+from cluster.state.site.records import APPLICATION_GROUPS, NEEDS
+from cluster.state.staff import scopes
+from cluster.state.staff.records import STAFF
+from cluster.state.users import claims
+from cluster.state.users.records import USER_DETAILS, group_term
+
+
+class Use(Enum):
+    RULES = auto()
+    PROTECTION = auto()
+    SCOPES = auto()
+    CLAIMS = auto()
+
+
+class Declaration(NamedTuple):
+    """`tables` are those that `groups` reads. `place` completes "the group X in …"."""
+
+    tables: tuple[Table[Any], ...]
+    groups: Callable[[Reads, int], Iterable[SourcedGroup]]  # from the state and the time
+    place: str
+
+
+def _of_rules(reads: Reads, now_ms: int, lists: Iterable[bytes] = (ACTIVE, WAITING)) -> Iterable[SourcedGroup]:
+    return map(known_groups.of(reads, now_ms).in_rule, revisions.stored_groups(reads, lists))
+
+
+USES: Final[Mapping[Use, Declaration]] = {
+    Use.RULES: Declaration((RULE_LISTS,), _of_rules, "the access rules"),
+    Use.PROTECTION: Declaration((SETTINGS,), lambda reads, _: scopes.protected_groups(reads), "protected_groups"),
+    Use.SCOPES: Declaration((STAFF, ROLES, API_KEYS), scopes.scope_groups, "a helpdesk's scope"),
+    Use.CLAIMS: Declaration(
+        (APPLICATION_GROUPS,), lambda reads, _: claims.application_groups(reads), "an application's `groups`"
+    ),
+}
+_WATCHED: Final = frozenset(
+    table.name for table in (IDENTITY, DIRECTORY_REPORTS, NEEDS, *(t for each in USES.values() for t in each.tables))
+)
+_WATCHED_OR_USERS: Final = _WATCHED | {USER_DETAILS.name}
+
+
+def in_use(reads: Reads, now_ms: int) -> dict[SourcedGroup, list[Use]]:
+    """Each group that is named somewhere, as it is written there, with its uses."""
+    found: dict[SourcedGroup, list[Use]] = {}
+    for use, declaration in USES.items():
+        for group in sorted(set(declaration.groups(reads, now_ms))):
+            found.setdefault(group, []).append(use)
+    return found
+
+
+def wanted_from(known: KnownGroups, groups: Iterable[SourcedGroup], lease: str) -> set[str]:
+    """The names that a directory's connector must follow. It may not have reported yet."""
+    return {
+        group.name
+        for group in groups
+        if lease in {each.source for each in known.meant_by(group)}
+        or (not group.source and (not known.meant_by(group) or known.names[group].is_inherited))
+    }
+
+
+def follow(transaction: Transaction, context: Context) -> None:
+    """Update the bindings after a command, if it has changed what names groups or which groups exist."""
+    written = [place for place in transaction.writes if place[0] in _WATCHED_OR_USERS]
+    if not written or (version := command_version_of(transaction)) < features.GROUP_IDENTITIES:
+        return
+    if features.GROUP_IDENTITIES in range(context.command_version + 1, version + 1):  # this command is the upgrade
+        texts = revisions.stored_groups(transaction, transaction.keys(RULE_LISTS))
+        _write_names(transaction, [BoundName(BARE, each, is_inherited=True) for each in sorted(texts)])
+    if any(table in _WATCHED or _joins_unbound(transaction, key, context.now_ms) for table, key in written):
+        _bind(transaction, context.now_ms)
+
+
+def _joins_unbound(reads: Reads, key: bytes, now_ms: int) -> bool:
+    """Whether the user is in a local group that a name in use is still looking for."""
+    if (details := reads.read(USER_DETAILS, key)) is None or not details.groups:
+        return False
+    known = known_groups.of(reads, now_ms)
+    named = (SourcedGroup(source, folded(name)) for name in details.groups for source in (BARE, LOCAL))
+    return any((bound := known.names.get(each)) and not bound.sources and not known.is_unread(each) for each in named)
+
+
+def _bind(transaction: Transaction, now_ms: int) -> None:
+    """The rules that `site revert` would restore keep their bindings too."""
+    known = known_groups.of(transaction, now_ms)
+    groups = sorted({*in_use(transaction, now_ms), *_of_rules(transaction, now_ms, [kept.RULES])})
+    _write_names(transaction, [_bound(transaction, known, each) for each in groups if each.source in (BARE, LOCAL)])
+    for lease in known.directories:
+        if before := transaction.read(BOUND_GROUPS, lease.encode()):
+            # Until the connector has dropped a group's members, its binding says what they are worth.
+            wanted = wanted_from(known, groups, lease)
+            after = tuple(e for e in before if e.name in wanted or SourcedGroup(lease, e.name) in known.reports)
+            if after != before:
+                transaction.write(BOUND_GROUPS, lease.encode(), after)
+
+
+def _bound(reads: Reads, known: KnownGroups, group: SourcedGroup) -> BoundName:
+    bound = known.names.get(group) or BoundName(*group)
+    if bound.sources or known.is_unread(group):
+        return bound
+    if group.source == LOCAL:
+        return replace(bound, sources=(LOCAL,) * reads.has(USER_DETAILS, group_term(group.name)))
+    sources = known.candidates(reads, group.name, is_inherited=bound.is_inherited)
+    return replace(bound, sources=sources, is_ambiguous=known.is_ambiguous(reads, group))
+
+
+def _write_names(transaction: Transaction, names: list[BoundName]) -> None:
+    if tuple(names) == (transaction.read(BOUND_NAMES, SINGLE) or ()):
+        return
+    if names:
+        transaction.write(BOUND_NAMES, SINGLE, tuple(names))
+    else:
+        transaction.delete(BOUND_NAMES, SINGLE)
