@@ -148,7 +148,8 @@ def a_passkey_is_added(site):
 def a_rule_names_a_group_with_its_source(site):
     site.user("anna", group="Staff")
     site.set_rule(Rule("rule", groups=("local:staff",), action=Action.DENY))
-    site.run(Assess("anna", "vpn"), client=FRONTEND, access=AccessContext("vpn", "", True))
+    access = AccessContext("vpn", "", password=True)
+    site.entry([pack(Assess("anna", "vpn"), request_id="deny", client=FRONTEND, access=access)])
 
 
 def _load_more(site, table, records):
