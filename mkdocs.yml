@@ -131,6 +131,7 @@ nav:
           - examples/README.md
       - Features:
           - rules-reference.md
+          - groups.md
           - radius-reference.md
           - ldap-reference.md
           - oidc-reference.md

@@ -1,7 +1,12 @@
 """The client's calls for groups."""
 
+from collections.abc import Iterable, Mapping
+
+from watchword import errors
 from watchword.calls import Calls, newer_call
+from watchword.site_calls import PART_BYTES
 from watchword.v1 import groups_pb2 as groups
+from watchword.v1.people_pb2 import HeldLease
 from watchword.verification import text
 
 
@@ -23,3 +28,45 @@ class GroupCalls(Calls):
         """Return a page of the local groups and of the directory groups that Watchword follows."""
         with newer_call():
             return await self._call(lambda stubs: stubs.console.ListGroups, request)
+
+    async def check_groups(self, names: Iterable[str], *, in_rules: bool = False) -> list[groups.GroupFinding]:
+        """Find the groups that exist nowhere, are gone, or share their name. A node before release 0.5 finds none."""
+        request = groups.CheckGroupsRequest(groups=[text("groups", each) for each in names], in_rules=in_rules)
+        try:
+            with newer_call():
+                return list((await self._call(lambda stubs: stubs.rules.CheckGroups, request)).findings)
+        except errors.FailedPrecondition as error:
+            if error.reason != "CLUSTER_VERSION":
+                raise
+            return []
+
+    async def rebind_group(self, group: str, *, request_id: str | None = None) -> None:
+        """Ask the connector to bind a directory's group, written SOURCE:NAME, to the group that has this name now."""
+        request = groups.RebindGroupRequest(request_id=self._request_id(request_id), group=text("group", group))
+        with newer_call():
+            await self._call(lambda stubs: stubs.rules.RebindGroup, request)
+
+    # For directory connectors
+
+    async def bind_groups(self, lease: HeldLease, bound: Iterable[groups.BoundGroup]) -> None:
+        """Replace the bindings of these groups."""
+        left = list(bound)
+        while left:
+            request = groups.BindGroupsRequest(request_id=self._request_id(None), lease=lease.name, epoch=lease.epoch)
+            while left and (not request.groups or request.ByteSize() + left[-1].ByteSize() < PART_BYTES):
+                request.groups.append(left.pop())
+            await self._call(lambda stubs: stubs.rules.BindGroups, request)
+
+    async def put_group_names(self, lease: HeldLease, parts: Mapping[int, str], *, is_complete: bool) -> None:
+        """Replace these parts of the list of all groups. groups.proto describes them."""
+        left = list(parts.items())
+        while True:
+            request = groups.PutGroupNamesRequest(
+                request_id=self._request_id(None), lease=lease.name, epoch=lease.epoch
+            )
+            while left and (not request.parts or request.ByteSize() + len(left[-1][1].encode()) < PART_BYTES):
+                request.parts.update([left.pop()])
+            request.is_complete = is_complete and not left
+            await self._call(lambda stubs: stubs.rules.PutGroupNames, request)
+            if not left:
+                return

@@ -131,9 +131,9 @@ class RuleCalls(Calls):
 
     # For directory connectors
 
-    async def get_wanted_groups(self, lease: str) -> rules.GetWantedGroupsResponse:
-        """The groups that the rules name, and the last report under this lease."""
-        request = rules.GetWantedGroupsRequest(lease=text("lease", lease))
+    async def get_wanted_groups(self, lease: str, *, with_digests: bool = False) -> rules.GetWantedGroupsResponse:
+        """The groups in use, their bindings, and the last report under this lease."""
+        request = rules.GetWantedGroupsRequest(lease=text("lease", lease), with_digests=with_digests)
         with newer_call():
             return await self._call(lambda stubs: stubs.rules.GetWantedGroups, request)
 

@@ -237,6 +237,9 @@ class ErrorKind(Enum):
         StatusCode.NOT_FOUND, "this sign-in is no longer recorded", "only the last ten are kept", "SignIn"
     )
     NO_SUCH_MAIL = _missing("mail", "mail status")
+    NO_SUCH_BOUND_GROUP = Row(
+        StatusCode.NOT_FOUND, "no directory follows such a group", "look for it with `watchword group list`", "Group"
+    )
     NO_SUCH_CONNECTOR = _missing("connector", "status")
     NO_SUCH_NODE = _missing("node", "node list")
     NO_INVITATION = Row(StatusCode.NOT_FOUND, "this cluster does not know the join token", _INVITE, "Invitation")

@@ -75,7 +75,16 @@ from cluster.state.members.commands import (
     SetLocation,
     TransferLeadership,
 )
-from cluster.state.rules.commands import Assess, PutMemberships, PutRulesPart, ReplaceRules, ReportGroups
+from cluster.state.rules.commands import (
+    Assess,
+    BindGroups,
+    PutGroupNames,
+    PutMemberships,
+    PutRulesPart,
+    RebindGroup,
+    ReplaceRules,
+    ReportGroups,
+)
 from cluster.state.sessions.commands import (
     AddOwnApp,
     CloseSession,
@@ -381,6 +390,10 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "ReplaceRules": ReplaceRules.ACCESS,
         "ExplainRules": allow(*READERS, console=True),
         "ListForwarded": allow(*READERS, console=True),
+        "CheckGroups": allow(*READERS, console=True),
+        "RebindGroup": RebindGroup.ACCESS,
+        "BindGroups": BindGroups.ACCESS,
+        "PutGroupNames": PutGroupNames.ACCESS,
         "GetWantedGroups": allow(Role.CONNECTOR),
         "ListMemberships": allow(Role.CONNECTOR),
         "PutMemberships": PutMemberships.ACCESS,

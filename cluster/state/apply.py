@@ -54,7 +54,7 @@ from cluster.state.members.records import COMPARED, COMPARISON
 from cluster.state.rules import group_uses
 from cluster.state.rules import revisions as rule_revisions
 from cluster.state.rules.deciding import NO_RULES
-from cluster.state.rules.records import ACTIVE, DIRECTORY_REPORTS, RULE_LISTS, RuleList
+from cluster.state.rules.records import ACTIVE, DIRECTORY_REPORTS, GROUP_LISTS, GROUP_NAMES, RULE_LISTS, RuleList
 from cluster.state.sessions import revocation, sessions
 from cluster.state.settings.records import SETTINGS, Rules, Settings
 from cluster.state.sign_in import continuations, tallies
@@ -72,7 +72,17 @@ R = TypeVar("R")
 _encode: Final = msgspec.msgpack.Encoder().encode
 # Connectors and nodes rewrite these tables all the time, and do so again after a restore.
 _ROUTINE: Final = frozenset(
-    each.name for each in (LEASES, CONNECTORS, DIRECTORY_REPORTS, LOCKOUT_POLICIES, COMPARISON, COMPARED)
+    each.name
+    for each in (
+        LEASES,
+        CONNECTORS,
+        DIRECTORY_REPORTS,
+        GROUP_LISTS,
+        GROUP_NAMES,
+        LOCKOUT_POLICIES,
+        COMPARISON,
+        COMPARED,
+    )
 )
 
 

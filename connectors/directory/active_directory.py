@@ -27,6 +27,7 @@ NEVER = 0x7FFF_FFFF_FFFF_FFFF
 SECONDS_1601_TO_1970 = 11_644_473_600
 # An account or group of another forest. Shorter SIDs are well-known identities, such as Authenticated Users.
 _FOREIGN = re.compile(r"CN=(S-1-5-21(?:-[0-9]+)+),CN=ForeignSecurityPrincipals,", re.IGNORECASE)
+_ESCAPED_BYTE = r"\\\1"
 _NUMBER = re.compile(r"-?[0-9]{1,19}")
 
 
@@ -87,6 +88,18 @@ def membership_changed(groups: Sequence[str], number: int) -> str:
 
 def id_of(entry: LdapEntry) -> str:
     return entry.value(ID).hex()
+
+
+def with_id(entry_id: str) -> str:
+    """A filter for the entry with this result of `id_of`. It is empty for the ID of another kind of directory."""
+    return f"({ID}={re.sub('(..)', _ESCAPED_BYTE, entry_id)})" if re.fullmatch("[0-9a-f]{32}", entry_id) else ""
+
+
+def sid_text(entry: LdapEntry) -> str:
+    """An entry's SID as text, such as S-1-5-21-1-2-3."""
+    sid = entry.value(SID)
+    numbers = (int.from_bytes(sid[start : start + 4], "little") for start in range(8, len(sid), 4))
+    return "-".join(map(str, ("S-1", int.from_bytes(sid[2:8], "big"), *numbers)))
 
 
 def entry_of(entry: LdapEntry, now_s: float, *, is_catalog: bool = False) -> Entry:

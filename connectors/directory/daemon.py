@@ -1,4 +1,4 @@
-"""Runs the directory connector at intervals, on request, after an approval, and for the rules' new groups."""
+"""Runs the directory connector at intervals, on request, after an approval, and for new groups."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -17,6 +17,7 @@ from connectors.errors import ConfigurationError
 from connectors.lease import HELD, under_lease
 from watchword.client import TIMEOUT_S_MAX, Client
 from watchword.errors import NotAllowed, ProfileError, WatchwordError
+from watchword.v1.rules_pb2 import GetWantedGroupsResponse
 
 POLL_S = 10.0  # between checks for an approval
 GROUPS_POLL_S = 2.0  # between checks for new groups, which need no log entry
@@ -62,9 +63,15 @@ async def _follow_new_groups(
             wanted = await wanted_groups(client, lease)
             if wanted is not None and wanted.requested_ms > known_request_ms and seconds > POLL_S:
                 return  # a shorter wait may follow a failed run, which must not be repeated any sooner
-            if wanted is not None and set(wanted.names) - {each.name for each in wanted.reported if each.known} - tried:
+            if wanted is not None and (new := _new_groups(wanted) - tried):
                 await under_lease(client, lease, partial(follow_groups, client, configuration))
-                tried.update(wanted.names)
+                tried.update(new)
+
+
+def _new_groups(wanted: GetWantedGroupsResponse) -> set[str]:
+    unread = set(wanted.names) - {each.name for each in wanted.reported if each.known}
+    foreign = {each.name for each in wanted.foreign} - {each.name for each in wanted.reported}
+    return unread | foreign | {each.name for each in wanted.bound if each.is_released}
 
 
 async def run_repeatedly(

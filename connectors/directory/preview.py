@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from connectors.directory.attributes import missing_attributes
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
-from connectors.directory.reading import Selection, check_ids, groups_named, reader_of, reader_of_items
+from connectors.directory.reading import Selection, check_ids, name_filter, reader_of, reader_of_items
 from connectors.directory.users import DirectoryUser, Problem, desired_users
 from connectors.ldap_entries import LdapEntry, escaped
 
@@ -56,10 +56,10 @@ async def check(configuration: Configuration) -> Preview:
 async def has_group(configuration: Configuration, name: str) -> bool:
     """Whether a group has exactly this short name."""
 
-    async def read(connection: Connection) -> list[str]:
-        return await groups_named(reader_of(connection, configuration.options), name)
+    async def read(connection: Connection) -> bool:
+        return bool(await reader_of(connection, configuration.options).find_groups(name_filter(name), ["cn"]))
 
-    return bool(await read_from_any(configuration.access, read))
+    return await read_from_any(configuration.access, read)
 
 
 async def groups(configuration: Configuration, part: str) -> list[tuple[str, str]]:

@@ -24,6 +24,7 @@ from connectors.ldap import GLOBAL_CATALOG_PORTS, InvalidFilter, Scope, endpoint
 from connectors.ldap_entries import LdapEntry, canonical_name, domain_of, escaped
 
 LDAP_ID = "entryUUID"
+GROUP_NAMES = ("cn", "sAMAccountName")
 LDAP_USERS = "(objectClass=person)"
 # Searches for changes overlap by this much, because clocks differ and replication takes time.
 OVERLAP_S = 300
@@ -47,10 +48,14 @@ class ChangedEntries:
 
 @dataclass(frozen=True, slots=True)
 class GroupMembers:
-    """The users that were found in a group. `problems` say why there may be others."""
+    """The users that were found in a group. `problems` say why there may be others.
+
+    `resolved`: how many members of another domain's group are of this domain, and have no members from a third.
+    """
 
     entries: list[Entry]
     problems: tuple[Problem, ...] = ()
+    resolved: int = 0
 
     @property
     def has_hidden(self) -> bool:
@@ -82,6 +87,14 @@ class Reader(Protocol):
 
     async def members(self, group: str) -> GroupMembers | None:
         """The users in the group with this distinguished name, or in a nested one. None if there is no such group."""
+        ...
+
+    async def read(self, name: str, attributes: Sequence[str]) -> LdapEntry | None:
+        """The entry with this distinguished name, if there is one."""
+        ...
+
+    async def foreign_members(self, members: Sequence[str]) -> GroupMembers:
+        """The users that the members of another domain's group stand for here, by SID or distinguished name."""
         ...
 
     async def mark(self) -> str:
@@ -148,16 +161,14 @@ async def reader_of_items(connection: Connection, configuration: Configuration) 
     return reader_of(connection, replace(options, items=tuple(items)))
 
 
-async def groups_named(reader: Reader, name: str) -> list[str]:
-    """The distinguished names of the groups with this short name."""
-    value = escaped(name)
-    return [each.name for each in await reader.find_groups(f"(|(cn={value})(sAMAccountName={value}))", ["cn"])]
+def name_filter(name: str) -> str:
+    return f"(|{''.join(f'({attribute}={escaped(name)})' for attribute in GROUP_NAMES)})"
 
 
 async def _distinguished_name(reader: Reader, item: ItemOptions, group: str) -> str:
     if "=" in group:
         return group
-    found = await groups_named(reader, group)
+    found = [each.name for each in await reader.find_groups(name_filter(group), ["cn"])]
     if not found:
         raise DirectoryRefused(
             f"items {item.name}: there is no group {group}",
@@ -193,6 +204,9 @@ class _Items:
         if not found:
             raise DirectoryRefused(f"{self._connection.server} reports no base", advice="set directory.base")
         return found
+
+    async def read(self, name: str, attributes: Sequence[str]) -> LdapEntry | None:
+        return await self._connection.read(name, attributes)
 
     async def _bases(self) -> list[str]:
         """The bases below which the directory has users, without those that lie below another."""
@@ -274,6 +288,26 @@ class ActiveDirectory(_Items):
         found = [await self._users(ItemOptions(group, (group,), base), "") for base in await self._bases()]
         entries = {entry.id: entry for entries in found for entry in entries}
         return GroupMembers([*entries.values()], (await self._missed_in((group,))).problems)
+
+    async def foreign_members(self, members: Sequence[str]) -> GroupMembers:
+        """A member that is not found counts as resolved: the SIDs of deleted accounts stay in other forests' groups."""
+        top = await self.top()
+        domain = await self._connection.read(top, [active_directory.SID])
+        own = active_directory.sid_text(domain) if domain else None
+        sids = [each for each in members if each.rpartition("-")[0] == own]
+        names = [each for each in members if "=" in each and domain_of(each) == domain_of(top)]
+        entries, groups = list[Entry](), list[GroupMembers]()
+        for any_of in (*filters_for(active_directory.SID, sids), *filters_for("distinguishedName", names)):
+            for base in await self._bases():
+                entries += await self._users(ItemOptions(base, base=base), any_of)
+            for group in await self.find_groups(any_of, ["objectClass"]):
+                groups += filter(None, [await self.members(group.name)])
+        beyond = sum(any(each.trouble is Trouble.OTHER_DOMAIN for each in group.problems) for group in groups)
+        return GroupMembers(
+            entries + [entry for group in groups for entry in group.entries],
+            tuple(problem for group in groups for problem in group.problems),
+            len(sids) + len(names) - beyond,
+        )
 
     async def _missed_in(self, groups: tuple[str, ...]) -> Missed:
         """What a search for the members of these groups misses. The result of the first call is cached."""
@@ -373,6 +407,10 @@ class Ldap(_Items):
             self._everyone = [entry for entries in found for entry in entries]
         members = await members_of(self._connection, await self._groups(), [group], run_searches=True)
         return GroupMembers(_ldap_entries(filter(members.has, self._everyone)), _problems_of(members))
+
+    async def foreign_members(self, members: Sequence[str]) -> GroupMembers:  # noqa: ARG002
+        """Only Active Directory domains have members in each other's groups."""
+        return GroupMembers([])
 
     async def top(self) -> str:
         """Return the root of the tree, if the account may read it: former users are often moved out of the base."""

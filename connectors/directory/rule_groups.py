@@ -1,27 +1,33 @@
-"""Follows the directory groups that access rules name, with the groups nested in them.
+"""Follows the directory groups that are in use, with the groups nested in them.
 
 The cluster stores these memberships apart from its users, so the items need not select the groups.
 """
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import Final
+from collections.abc import Collection, Iterable, Mapping
+from typing import Final, NamedTuple
 
 from cluster.state.core import features
-from cluster.state.users.fields import POSSIBLY
+from cluster.state.rules.records import GROUP_CHARACTERS_MAX, MISSES_UNTIL_GONE
+from cluster.state.users.fields import FOREIGN, POSSIBLY
+from connectors.directory import group_entries
 from connectors.directory.cluster import known_users
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
-from connectors.directory.reading import GroupMembers, Reader, groups_named, reader_of
+from connectors.directory.reading import GroupMembers, Reader, reader_of
 from connectors.directory.users import NAME_BYTES_MAX, Trouble
 from connectors.errors import DirectoryRefused, DirectoryUnavailable
 from watchword.client import Client
 from watchword.errors import FailedPrecondition
 from watchword.names import is_visible, normalised_name
+from watchword.v1.groups_pb2 import BoundGroup
 from watchword.v1.people_pb2 import HeldLease
 from watchword.v1.rules_pb2 import GetWantedGroupsResponse, RuleGroup
 
 PROBLEM_CHARACTERS_MAX: Final = 200
 PROBLEMS_MAX: Final = 20  # that are reported in full, so that the report fits into one request
+# The members from other domains that are passed to those domains' connectors: of one group, and of all.
+FOREIGN_BYTES_MAX: Final = 32_000
+ALL_FOREIGN_BYTES_MAX: Final = 256_000
 # Why a group may have members that were not found.
 INCOMPLETE: Final = {
     Trouble.HIDDEN_MEMBERS: "the directory hides members; let the account read all members and nested groups",
@@ -32,8 +38,16 @@ Found = GroupMembers | str | None
 """A group's members; or why it can't be read; or None if the directory has no such group."""
 
 
+class _Read(NamedTuple):
+    """`bound` has the bindings of the groups that were looked up. `missing` are those that were not found."""
+
+    found: dict[str, Found]
+    bound: dict[str, BoundGroup]
+    missing: list[BoundGroup]
+
+
 async def wanted_groups(client: Client, lease: str) -> GetWantedGroupsResponse | None:
-    """The groups that the rules name. None if the cluster is too old to have rules."""
+    """The groups in use. None if the cluster is too old to have rules."""
     try:
         return await client.get_wanted_groups(lease)
     except FailedPrecondition as error:
@@ -43,35 +57,73 @@ async def wanted_groups(client: Client, lease: str) -> GetWantedGroupsResponse |
 
 
 async def follow_groups(
-    client: Client, configuration: Configuration, lease: HeldLease, new_users: Collection[str] = ()
-) -> None:
-    """Store the members of each group that a rule names. A group that can't be read keeps its last members.
+    client: Client,
+    configuration: Configuration,
+    lease: HeldLease,
+    new_users: Collection[str] = (),
+    *,
+    by_names: bool = False,
+) -> list[BoundGroup]:
+    """Store the members of each group in use. A group that can't be read keeps its last members.
 
     `new_users` are about to be added. The last members say nothing about them, so they are possibly in such a group.
+    Returns the groups that the directory no longer has, and that are not gone yet, for `count_misses`.
     """
     wanted = await wanted_groups(client, lease.name)
     if wanted is None:
-        return
-    before = {each.name: each for each in wanted.reported}
-    found = await _read(configuration, wanted.names) if wanted.names else {}
-    for name, members in found.items():
-        if members is None and name in before and before[name].exists:
-            found[name] = "it was renamed or deleted, or the account may no longer read it"
+        return []
+    before, was_bound = {each.name: each for each in wanted.reported}, {each.name: each for each in wanted.bound}
+    found, bound, missing = await _read(configuration, wanted, by_names=by_names)
+    missing = [each for each in missing if each.id or before.get(each.name, RuleGroup()).exists]
+    for name in {each.name for each in missing} & {name for name, each in before.items() if each.exists}:
+        found[name] = "it was deleted, or the account may no longer read it"
+    # Members are stored only under a binding, or a namesake could get them after a crash. But the last members of a
+    # group that was gone must be replaced before it counts again.
+    changed = [
+        each for name, each in bound.items() if wanted.binds and each != was_bound.get(name, BoundGroup(name=name))
+    ]
+    await client.bind_groups(lease, [each for each in changed if each.name not in was_bound])
     if found or before:
-        stored = await client.list_memberships(lease.name)
-        attribute = configuration.options.attributes.user_name
-        desired = memberships_of(found, stored, attribute, {})
-        if desired != stored:
-            users = {each.id: each.user_id for each in await known_users(client, lease.name)}
-            desired = memberships_of(found, stored, attribute, users)
-        unread = {name for name, each in before.items() if each.exists and _is_unread(found.get(name))}
-        for name in new_users if unread else ():
-            desired[name] = _settled({*desired.get(name, ()), *(POSSIBLY + each for each in unread)})
-        if desired != stored and (await client.get_status()).command_version < features.POSSIBLE_MEMBERSHIPS:
-            desired = {name: own.intersection(found) for name, own in desired.items()}
-        changed = {name: desired.get(name, ()) for name in {*stored, *desired} if stored.get(name) != desired.get(name)}
-        await client.put_memberships(lease.name, lease.epoch, changed)
+        gone = {each.name for each in missing if each.id and each.misses >= MISSES_UNTIL_GONE}
+        unread = {name for name, each in before.items() if each.exists and _is_unread(found.get(name))} - gone
+        await _store_members(client, configuration, lease, found, dict.fromkeys(new_users if unread else (), unread))
+    await client.bind_groups(lease, [each for each in changed if each.name in was_bound])
     await client.report_groups(lease.name, lease.epoch, _report(found, before))
+    return [each for each in missing if wanted.binds and each.misses < MISSES_UNTIL_GONE]
+
+
+async def count_misses(client: Client, lease: HeldLease, missing: Iterable[BoundGroup]) -> None:
+    """Call this after a complete run with a full comparison, which shows that the account can still read at all."""
+    counted = [_changed(each, misses=each.misses + 1) for each in missing]
+    await client.bind_groups(lease, counted)
+
+
+def _changed(bound: BoundGroup, *, misses: int) -> BoundGroup:
+    """A copy, without the operator's request to look the group up again."""
+    return BoundGroup(
+        name=bound.name, id=bound.id, entry=bound.entry, new_name=bound.new_name, misses=misses, foreign=bound.foreign
+    )
+
+
+async def _store_members(
+    client: Client,
+    configuration: Configuration,
+    lease: HeldLease,
+    found: Mapping[str, Found],
+    possible: Mapping[str, set[str]],
+) -> None:
+    stored = await client.list_memberships(lease.name)
+    attribute = configuration.options.attributes.user_name
+    desired = memberships_of(found, stored, attribute, {})
+    if desired != stored:
+        users = {each.id: each.user_id for each in await known_users(client, lease.name)}
+        desired = memberships_of(found, stored, attribute, users)
+    for name, groups in possible.items():
+        desired[name] = _settled({*desired.get(name, ()), *(POSSIBLY + each for each in groups)})
+    if desired != stored and (await client.get_status()).command_version < features.POSSIBLE_MEMBERSHIPS:
+        desired = {name: own.intersection(found) for name, own in desired.items()}
+    changed = {name: desired.get(name, ()) for name in {*stored, *desired} if stored.get(name) != desired.get(name)}
+    await client.put_memberships(lease.name, lease.epoch, changed)
 
 
 def memberships_of(
@@ -107,30 +159,75 @@ def _is_unread(members: Found) -> bool:
     return members.has_hidden if isinstance(members, GroupMembers) else members is not None
 
 
-async def _read(configuration: Configuration, names: Sequence[str]) -> dict[str, Found]:
-    async def read(connection: Connection) -> dict[str, Found]:
-        reader = reader_of(connection, configuration.options)
-        return {name: await _members(reader, name) for name in names}
+async def _read(configuration: Configuration, wanted: GetWantedGroupsResponse, *, by_names: bool) -> _Read:
+    """If the directory can't be reached, no group is missing, and no binding changes."""
+    stored = {each.name: each for each in wanted.bound}
 
+    async def read(connection: Connection) -> _Read:
+        reader, result = reader_of(connection, configuration.options), _Read({}, {}, [])
+        for name in wanted.names:
+            try:
+                await _read_group(reader, stored.get(name) or BoundGroup(name=name), result, by_names=by_names)
+            except DirectoryRefused as error:
+                result.found[name] = error.message
+        if wanted.binds:
+            _pass_on_foreign(result)
+        for each in wanted.foreign:
+            try:
+                result.found[each.name] = await reader.foreign_members(each.foreign)
+            except DirectoryRefused as error:
+                result.found[each.name] = error.message
+        return result
+
+    names = [*wanted.names, *(each.name for each in wanted.foreign)]
     try:
-        return await read_from_any(configuration.access, read)
+        return await read_from_any(configuration.access, read) if names else _Read({}, {}, [])
     except (DirectoryRefused, DirectoryUnavailable) as error:
-        return dict.fromkeys(names, error.message)
+        return _Read(dict.fromkeys(names, error.message), {}, [])
 
 
-async def _members(reader: Reader, name: str) -> Found:
-    try:
-        groups = [name] if "=" in name else await groups_named(reader, name)
-        if len(groups) > 1:
-            return f"{len(groups)} groups have this name; write the distinguished name of one in the rule"
-        return await reader.members(groups[0]) if groups else None
-    except DirectoryRefused as error:
-        return error.message
+async def _read_group(reader: Reader, before: BoundGroup, result: _Read, *, by_names: bool) -> None:
+    name, entry = before.name, await group_entries.entry_of(reader, before, by_names=by_names)
+    if isinstance(entry, group_entries.Namesakes):
+        result.found[name] = f"{entry.count} groups have this name; write the distinguished name of one"
+        return
+    result.found[name] = members = await reader.members(entry.name) if entry else None
+    if entry is None or members is None:
+        result.bound[name] = _changed(before, misses=before.misses)
+        result.missing.append(result.bound[name])
+    elif members.has_hidden and before.id not in ("", group_entries.id_of(entry)):
+        result.bound[name] = _changed(before, misses=before.misses)  # the last members are not those of this entry
+        result.found[name] = INCOMPLETE[Trouble.HIDDEN_MEMBERS]
+    else:
+        place, new_name = (_shown(each) for each in (entry.name, group_entries.new_name_of(entry, name)))
+        result.bound[name] = BoundGroup(name=name, id=group_entries.id_of(entry), entry=place, new_name=new_name)
+        if members.has_hidden:  # so its last members from other domains stay too
+            result.bound[name].foreign.extend(before.foreign)
+
+
+def _shown(name: str) -> str:
+    return name if len(name) <= GROUP_CHARACTERS_MAX and is_visible(name) else ""
+
+
+def _pass_on_foreign(result: _Read) -> None:
+    """Move the members from other domains from each group's problems into its binding, as far as they fit."""
+    left = ALL_FOREIGN_BYTES_MAX
+    for name, bound in result.bound.items():
+        if isinstance(members := result.found[name], GroupMembers):
+            others = tuple(each for each in members.problems if each.trouble is not Trouble.OTHER_DOMAIN)
+            foreign = {*bound.foreign, *(each.who for each in members.problems if each.trouble is Trouble.OTHER_DOMAIN)}
+            size = sum(len(each.encode()) + 3 for each in foreign)
+            if size <= min(left, FOREIGN_BYTES_MAX) and all(map(_shown, foreign)):
+                bound.foreign[:], left = sorted(foreign), left - size
+                result.found[name] = GroupMembers(members.entries, others)
 
 
 def _report(found: Mapping[str, Found], before: Mapping[str, RuleGroup]) -> list[RuleGroup]:
     report, problems = [], 0
     for name, members in found.items():
+        if name.startswith(FOREIGN):
+            report += _foreign_report(name, members, before)
+            continue
         group, problem = RuleGroup(name=name, known=True), members if isinstance(members, str) else ""
         if isinstance(members, GroupMembers):
             group.exists, group.members = True, len(members.entries)
@@ -144,3 +241,10 @@ def _report(found: Mapping[str, Found], before: Mapping[str, RuleGroup]) -> list
             group.problem = text if problems <= PROBLEMS_MAX and text.isprintable() else "failed"
         report.append(group)
     return report
+
+
+def _foreign_report(name: str, members: Found, before: Mapping[str, RuleGroup]) -> list[RuleGroup]:
+    """Only a group with hidden members is reported as unknown, which makes all users possible members."""
+    if isinstance(members, GroupMembers):
+        return [RuleGroup(name=name, known=not members.has_hidden, members=members.resolved)]
+    return [before[name]] if name in before else []

@@ -15,6 +15,7 @@ from connectors.directory.attributes import check_losses, missing_attributes
 from connectors.directory.cluster import apply, known_users
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
+from connectors.directory.group_names import publish_names
 from connectors.directory.hidden_members import certain_users, possible_ids
 from connectors.directory.lockout_policy import read_policy
 from connectors.directory.plan import Action, Change, plan, replaced_users, still_enabled
@@ -26,7 +27,7 @@ from connectors.directory.reading import (
     hides_changes,
     reader_of_items,
 )
-from connectors.directory.rule_groups import follow_groups
+from connectors.directory.rule_groups import count_misses, follow_groups
 from connectors.directory.run_state import (
     ERROR_MAX,
     Memory,
@@ -188,11 +189,14 @@ class Run:
         approved = connector.approved if connector else ""
         requested_ms = connector.requested_ms if connector else 0
         full = full or requested_ms != memory.requested_ms
+        last_ms = memory.full_ms if memory.error else memory.begun_ms
         memory = msgspec.structs.replace(memory, begun_ms=now_ms(), requested_ms=requested_ms)
         try:
-            await follow_groups(self._client, self._configuration, self._lease)  # even if the rest fails or waits
-            full = full or by_names or is_full(memory, options, memory.begun_ms)
+            # Groups are followed even if the rest fails or waits.
+            missing = await follow_groups(self._client, self._configuration, self._lease, by_names=by_names)
+            full = full or by_names or bool(missing) or is_full(memory, options, memory.begun_ms)
             compared = await compare(self._client, self._configuration, memory, full=full, by_names=by_names)
+            await publish_names(self._client, self._configuration, self._lease, 0 if full else last_ms)
             waiting = required_approval(
                 compared.departures, compared.allowed, memory.waiting, approved, memory.begun_ms, full=compared.full
             )
@@ -206,6 +210,7 @@ class Run:
                     return compared
             refused = await self._apply(compared.changes, memory)
             await self._report_policy(compared)  # afterward, since it covers only the users who exist
+            await count_misses(self._client, self._lease, missing)
         except WatchwordError as error:
             refusals = memory.refusals + 1 if isinstance(error, DirectoryRefused) else 0
             await self._remember(msgspec.structs.replace(memory, error=str(error)[:ERROR_MAX], refusals=refusals))

@@ -177,7 +177,12 @@ class Company:
             self._past.run(command, by=STAFF_USER + staff, access=access)
 
     def _set_rule(self, **options: bool) -> None:
-        rule = {"name": "Sample: no contractors", "applications": ["demo"], "groups": ["Contractors"], "action": "deny"}
+        rule = {
+            "name": "Sample: no contractors",
+            "applications": ["demo"],
+            "groups": ["local:Contractors"],
+            "action": "deny",
+        }
         file = f"[[rules]]\n{tomli_w.dumps({**rule, **options})}".encode()
         packed, latest = revisions.packed(rules_in(file)), revisions.latest(self._past.state).revision
         replacement = ReplaceRules(latest, (sha256(file).digest(),), (sha256(packed).digest(),))

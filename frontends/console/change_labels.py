@@ -28,6 +28,8 @@ KINDS: Final = {
         "user_left": said("User left the directory"),
         "group_joined": said("Added to a group"),
         "group_left": said("Removed from a group"),
+        "group_rebind_requested": said("Rebinding of a group requested"),
+        "group_rebound": said("Group bound to another directory entry"),
         "change_waits": said("Change awaits approval"),
         "change_rejected": said("Change rejected"),
         "account_bound": said("Microsoft account linked"),

@@ -149,6 +149,14 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     ),
     "group_missing": Plain(said("The group %(subject)s doesn’t exist."), said("Correct its name, or create it.")),
     "group_empty": Plain(said("The group %(subject)s has no members.")),
+    "group_gone": Plain(
+        said("The group %(subject)s was deleted from the directory."),
+        said("Stop using it, or run “watchword group rebind” if it was created again."),
+    ),
+    "group_ambiguous": Plain(said("Several groups are named %(subject)s, so the name grants nothing.")),
+    "group_namesake": Plain(said("Another group has the name %(subject)s.")),
+    "group_renamed": Plain(said("The group %(subject)s was renamed in the directory.")),
+    "group_other_domain": Plain(said("The group %(subject)s has members from other domains.")),
     "rule_waits": Plain(said("The new rules are not in effect until the group %(subject)s is read."), UNREAD),
     "rule_group_unreadable": Plain(said("Not all members of the group %(subject)s can be read.")),
     "rule_shuts_out": Plain(

@@ -4,18 +4,23 @@ import json
 
 import pytest
 
+from connectors.directory.group_names import parts_of
+from connectors.ldap_entries import LdapEntry
 from frontends.console.notices import WRONG
 from tests.support.console.desk import Desk, desk, text_of
 from tests.support.portal.visitor import alert
-from tests.support.rules.organization import PHONE, organization
+from tests.support.rules.directory import Connector
+from tests.support.rules.organization import PHONE, organization, problems
+from tools.site.tighten_previews import PREVIEWS
 from watchword import errors
 from watchword.v1.console_pb2 import FindPeopleRequest
-from watchword.v1.groups_pb2 import ListGroupsRequest
+from watchword.v1.groups_pb2 import BoundGroup, ListGroupsRequest
 from watchword.v1.rules_pb2 import RuleGroup
 
 __all__ = ["desk"]
 
 NAME = "<i>R&D"
+MISSPELLED = RuleGroup(name="acounting", known=True)
 RULES = f"""
 [[rules]]
 name = "Researchers"
@@ -37,10 +42,14 @@ async def test_a_group_is_created_shown_picked_and_left(desk: Desk) -> None:
     assert "added to the group: 2" in text_of(await desk.send(asked, "/people/done"))
     accepted = await desk.cluster.frontend.verify("anna", desk.cluster.code("anna"))
     assert (accepted.accepted, accepted.group, accepted.further_groups) == (True, "vpn", NAME)
-    assert f"{NAME} Local 2 1 of 2 enrolled 1" in text_of(await desk.get("/groups"))
+    assert f"{NAME} Local Ready 2 1 of 2 enrolled 1" in text_of(await desk.get("/groups"))
     page = await desk.get("/group?name=<i>r%26d")
     assert [each in page.text for each in ("Researchers", "bert", "Nobody else", "<i>")] == [True, True, False, False]
-    for kind, text, value in (("groups", "r", NAME), ("users", "ber", "bert"), ("applications", "Cam", "campus")):
+    for kind, text, value in (
+        ("groups", "r", f"local:{NAME}"),
+        ("users", "ber", "bert"),
+        ("applications", "Cam", "campus"),
+    ):
         found = (await desk.get(f"/choices?kind={kind}&text={text}")).json()
         assert [each["value"] for each in found["choices"]] == [value]
     asked = await desk.send(page, "/people/several", do="leave", target=NAME, all="on")
@@ -49,6 +58,43 @@ async def test_a_group_is_created_shown_picked_and_left(desk: Desk) -> None:
     assert alert(await desk.get("/group?name=other")) == WRONG["no_such_group"]
     desk.browser.cookies.clear()
     assert (await desk.get("/choices?kind=users")).status_code == 403
+
+
+async def test_the_pickers_offer_unused_directory_groups_and_forms_refuse_other_names(desk: Desk) -> None:
+    connector = await Connector.of(desk.cluster)
+    await connector.store_groups({}, [])
+    names = ["VPN", "Accounting", *(f"App-VPN-{number}" for number in range(40))]
+    parts, _ = parts_of(LdapEntry(f"cn={each}", {"cn": (each.encode(),)}) for each in names)
+    await desk.cluster.role("connector").put_group_names(connector.lease, dict(enumerate(parts)), is_complete=True)
+    found = [each["value"] for each in (await desk.get("/choices?kind=groups&text=vpn")).json()["choices"]]
+    assert (found[:3], len(found)) == (["directory:VPN", "local:vpn", "directory:App-VPN-0"], 30)
+    assert "Accounting" not in text_of(await desk.get("/groups"))
+    assert "Accounting Directory Not in use" in text_of(await desk.get("/groups?text=acc"))
+    form = await desk.get("/rules/edit")
+    for typed, said in (
+        ("Acounting", "There is no group"),
+        ("VPN", "local:vpn; directory:VPN"),
+        ("Accounting", "Save"),
+    ):
+        assert said in text_of(await desk.send(form, "/rules/edit", name="One", groups=typed, revision="0"))
+    await desk.cluster.apply(RULES.replace(NAME, "Acounting"))
+    await desk.cluster.role("connector").report_groups("directory", connector.lease.epoch, [MISSPELLED])
+    assert "acounting – Doesn’t exist" in text_of(await desk.get("/groups"))
+    assert "No group has this name" in text_of(await desk.get("/group?name=acounting&source="))
+    assert "group_missing" in problems(desk.cluster)
+
+
+async def test_tighten_lists_the_groups_that_it_changes(tmp_path, capsys) -> None:
+    async with organization(tmp_path) as cluster:
+        own, other = await Connector.of(cluster), await Connector.of(cluster, "directory-b")
+        await other.put("bea", "1")
+        await cluster.apply(RULES.replace(f'"{NAME}"', '"directory:old", "directory:forest"'), at_once=True)
+        await own.store_groups({}, ["old", "forest"])
+        await other.store_groups({"bea": [" directory:forest"]}, [])
+        bound = [BoundGroup(name="old", misses=2), BoundGroup(name="forest", id="1", foreign=["S-1-5-21-1-2-3-4"])]
+        await cluster.role("connector").bind_groups(own.lease, bound)
+        affected = await PREVIEWS["lenient_directory"](cluster.operator, None)
+        assert [each.names for each in affected] == [["directory:old"], ["directory:forest"], ["bea"]]
 
 
 async def test_groups_of_one_name_stay_apart_and_an_unread_one_is_not_empty(tmp_path, capsys) -> None:

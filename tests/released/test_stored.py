@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import json
 import tomllib
@@ -10,9 +11,22 @@ from pathlib import Path
 import pyotp
 import pytest
 
-from tests.released.releases import HERE, PIN, PORT, PRINTED, TOTP_SECRET, StoredCluster, missing
-from tests.support.end_to_end.running import Process, code
+from cluster.state.core.commands import VERSION
+from tests.released.releases import (
+    COMMAND_VERSIONS,
+    HERE,
+    PIN,
+    PORT,
+    PRINTED,
+    TOTP_SECRET,
+    StoredCluster,
+    missing,
+    old_program,
+)
+from tests.support.end_to_end.running import COMMAND, Process, code
 from tests.support.long import long_except
+from watchword.client import Client
+from watchword.profile import load_profile
 
 pytestmark = pytest.mark.timeout(600)  # these tests wait for each other, and start many processes
 ARCHIVES = [(each.parent.name, each.name.removesuffix(".tar.gz")) for each in sorted(HERE.glob("*/cluster*.tar.gz"))]
@@ -92,6 +106,37 @@ def test_a_released_backup_is_restored(stored: StoredCluster, tmp_path: Path) ->
     assert stored.verify("anna", PIN + code(24)) == "ACCEPT"
     assert stored.verify("anna", PIN + stored.stored("recovery")["codes"][0]) == "REJECT"
     assert {user["user_id"] for user in stored.answer("user", "list")["users"]} >= {"anna", "dora"}
+
+
+async def decisions(stored: StoredCluster, version: int) -> dict[tuple[str, str], tuple[str, int]]:
+    """The deciding rule and its action for each user at each application, once the cluster has this version."""
+    async with Client(load_profile(Path(stored.environment["WATCHWORD_PROFILE"])), timeout_s=30) as client:
+        while (await client.get_status()).command_version < version:  # noqa: ASYNC110 - nothing announces it
+            await asyncio.sleep(0.1)
+        rules = tomllib.loads((await client.get_rules()).file.decode())["rules"]
+        applications = {"other", *(name for each in rules for name in each.get("applications", ()))}
+        users = [each.user_id for each in (await client.list_users(page_size=1_000)).users]
+        found = {(user, each): await client.explain_rules(user, each) for user in users for each in applications}
+    return {key: (each.rule, each.action) for key, each in found.items()}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("version", "archive"), [each for each in ARCHIVES if each[0] >= "0.3.0"])
+def test_stored_rules_decide_as_in_their_release(stored: StoredCluster, version: str, tmp_path: Path) -> None:
+    """`tests/state/test_group_identities.py` compares random rules and directories with the releases too."""
+    found = []
+    for program, known in ((old_program(version, tmp_path / "old"), COMMAND_VERSIONS[version]), (COMMAND, VERSION)):
+        for number in [*stored.nodes]:
+            stored.stop(number)
+        for number in (1, 2, 3):
+            stored.serve(number, program)
+        stored.until_serving()
+        found.append(asyncio.run(decisions(stored, known)))
+    assert any(rule for rule, _ in found[0].values())
+    assert found[1] == found[0]
+    (again := tmp_path / "rules.toml").write_text(stored.run("rules", "show")[1] + "\n# applied again\n")
+    assert stored.answer("rules", "apply", str(again), "--yes", "--now")["changed"]
+    assert asyncio.run(decisions(stored, VERSION)) == found[0]
 
 
 def test_what_is_missing_is_noticed() -> None:

@@ -1,7 +1,8 @@
-"""Things that happen to a company's accounts and users, and the two promises that each sign-in is checked against.
+"""Things that happen to a company's accounts and users, and the promises that each sign-in is checked against.
 
 Safety: no assertion names an account that is disabled, or whose password was never given.
 Access: an enabled user with the right password and device gets in, or `user show` names the reason.
+Groups: see `group_history`.
 
 Who gave which password is noted here, from what the users typed. The cluster is asked only what an operator can see:
 which users exist, with which account and devices. To add an operation, write a method and list it in `choices`.
@@ -22,6 +23,7 @@ from connectors.directory.run import synchronise
 from demo.directory.entries import BASE
 from demo.telephones.passkey import Browser
 from tests.sign_in.expected import AFTER_PASSWORD, FOR_STAFF, SESSIONS, WITH_PASSKEYS
+from tests.sign_in.group_history import GroupHistory
 from tests.support.radius.in_process import written
 from tests.support.rules.organization import ORIGIN
 from tests.support.sign_in.attempts import Admitted, Attempt
@@ -61,12 +63,14 @@ class History:
         self._adopted: set[str] = set()  # the IDs of accounts that got an existing user
         self._earned: set[tuple[str, str]] = set()  # a passkey, and an account whose password was given with it
         self._steps: list[str] = []
+        self.groups = GroupHistory(firm)
         self.seen = Counter[str]()
 
     async def start(self) -> None:
         firm = self._firm
         for service in APPLICATIONS:
             await firm.servers.port(service)  # their certificates are dated by the node's clock, which will run ahead
+        await self.groups.start()
         written(firm.folder / "reader", SERVICE_PASSWORD)
         options = {"profile": str(firm.org.profile("connector")), "directory": firm.ldap | {"kind": "ldap"}}
         options |= {"attributes": {"user_name": ["userPrincipalName"]}, "departures_max": 1000}
@@ -111,6 +115,7 @@ class History:
         yield 10, self.enroll, [each for each in with_room if not devices[each]], [PASSKEY], [True, True, False]
         yield 1, self.reset_pin, users
         yield 4, self.add_passkey, [each for each in working if self._owners[each.token_id].user_id in with_room]
+        yield from self.groups.choices(users)
         for weight, among in ((40, working), (2, self._devices)):
             for device in random.sample(among, min(1, len(among))):
                 shortcuts = [path for path, (method, *_) in SHORTCUTS.items() if method == device.method]
@@ -130,6 +135,7 @@ class History:
     async def delete_account(self, account: Account) -> None:
         account.enabled = False
         self._accounts.remove(account)
+        self.groups.forget(account)
 
     async def synchronize(self) -> None:
         unbound = [each for each in self._users if not self._source(each)]
@@ -137,6 +143,7 @@ class History:
         await self._look()
         self._adopted |= {*map(self._source, unbound)} - {""}
         assert not any(map(self._source, self._local)), "a local user was adopted"
+        await self.groups.check({name: self._source(name) for name in self._users}, self._local)
 
     async def import_user(self, name: str) -> None:
         await self._firm.org.add(name, token=False)
@@ -147,6 +154,7 @@ class History:
     async def delete_user(self, name: str) -> None:
         await self._operator.delete_user(name)
         self._local.discard(name)
+        self.groups.forget_user(self._source(name))
         self._adopted.discard(self._source(name))
 
     async def mark_local(self, name: str) -> None:

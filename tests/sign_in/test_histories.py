@@ -76,6 +76,24 @@ async def test_an_adopted_user_gives_the_password_once(tmp_path, cluster):
         assert it.seen == {"password": 1, "no password": 2}
 
 
+async def test_a_group_is_renamed_replaced_and_bound_anew(tmp_path):
+    async with history(tmp_path, "new") as it:
+        groups, (alex, kim) = it.groups, [await it.do(it.create_account, each) for each in ("alex", "kim")]
+        first = groups.bound["Kiosks"]
+        await it.do(groups.toggle_member, first, alex)
+        await it.do(it.synchronize)
+        await it.do(groups.rename_group, first, "Other")
+        await it.do(groups.toggle_member, await it.do(groups.create_group, "Kiosks"), kim)
+        await it.do(groups.join_local_group, "kim@example.org", "Kiosks")
+        await it.do(it.synchronize)
+        await it.do(groups.delete_group, first)
+        for _ in range(2):
+            await it.do(it.synchronize)
+        await it.do(groups.rebind, "Kiosks")
+        await it.do(it.synchronize)
+        assert groups.seen == {"member": 3, "last member": 1, "former member": 1}
+
+
 async def test_a_token_and_a_pin_from_staff_earn_no_passkey(tmp_path):
     async with history(tmp_path, "new") as it:
         await it.do(it.create_account, "alex")

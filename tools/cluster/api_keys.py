@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from tools.output import ExitCode
-from tools.scopes import GroupsOption, scope_of, with_scope
+from tools.scopes import GroupsOption, scope_of, warn_of_groups, with_scope
 from tools.session import Session, command, group
 from tools.times import moment, now_ms, seconds_option
 from watchword import errors
@@ -73,6 +73,7 @@ async def add(
 
     roles = [Role.Value(f"ROLE_{each.name}") for each in role]
     async with session.client() as client:
+        await warn_of_groups(client, scope_of(groups), session.output.note)
         try:
             key, added = await client.add_api_key(
                 name, roles, lifetime_ms=int(expires * 1000), networks=network or (), scope=scope_of(groups)

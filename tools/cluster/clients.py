@@ -9,7 +9,7 @@ import typer
 
 from tools.output import ExitCode, command_line
 from tools.prompt import STANDARD_INPUT
-from tools.scopes import GroupsOption, scope_of, with_scope
+from tools.scopes import GroupsOption, scope_of, warn_of_groups, with_scope
 from tools.session import Common, Session, command, group
 from tools.times import moment, now_ms
 from watchword import errors
@@ -150,6 +150,7 @@ async def add(
     directory = Path(name) if out is None else out
     with making_files(directory, name) as files:
         async with session.client() as client:
+            await warn_of_groups(client, scope_of(groups), session.output.note)
             try:
                 answer = await client.add_client(name, roles, files.request, scope=scope_of(groups))
             except errors.Unavailable as error:
@@ -186,6 +187,7 @@ async def _add_with_request(
     session: Session, name: str, roles: list[Any], scope: list[str], request: bytes
 ) -> ExitCode:
     async with session.client() as client:
+        await warn_of_groups(client, scope, session.output.note)
         answer = await client.add_client(name, roles, request, scope=scope)
     document = client_document(answer.client, now_ms())
     chain, root = answer.certificate_chain.decode(), answer.root_certificate.decode()

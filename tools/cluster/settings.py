@@ -6,6 +6,7 @@ import typer
 
 from tools.completion import setting_names
 from tools.output import ExitCode, is_terminal
+from tools.scopes import warn_of_groups
 from tools.session import Session, command, group
 from tools.times import as_written, milliseconds_in
 from watchword.errors import InvalidArgument
@@ -167,6 +168,7 @@ async def set_(
     """
     message = changed(words)
     async with session.client() as client:
+        await warn_of_groups(client, [*filter(None, message.protected_groups.split(";"))], session.output.note)
         lost = await client.set_settings(message, lose_passkeys=lose_passkeys)
         document = settings_document(message)
     given = {field.name: document[field.name] for field, _ in message.ListFields()}

@@ -9,6 +9,7 @@ import typer
 
 from cluster.state.site.declarations import KINDS
 from tools.output import ExitCode
+from tools.scopes import warn_of_groups
 from tools.session import Session, command, group
 from tools.site.files import read_file
 from watchword.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, WatchwordError
@@ -78,7 +79,7 @@ async def add(
         list[str] | None, _repeated("METADATA", "A SAML metadata file; with --acs-url, an entity ID.")
     ] = None,
     acs_url: Annotated[list[str] | None, _repeated("URL", "With --saml: a reply URL, instead of metadata.")] = None,
-    group: Annotated[list[str] | None, _repeated("SOURCE:NAME", "A group that the application may see.")] = None,
+    group: Annotated[list[str] | None, _repeated("GROUP", "A group that the application may see.")] = None,
     service_account: Annotated[
         list[str] | None, _repeated("NAME", "With --ldap: a name that binds without a second factor, such as a DN.")
     ] = None,
@@ -129,6 +130,7 @@ async def add(
         return text
 
     async with session.client() as client:
+        await warn_of_groups(client, group or (), session.output.note)
         if oidc and not subject and ("first_factor" in further or not await _keeps_names(client)):
             further["subject"] = Subject.PERMANENT_ID.value
         return await _report_added(session, client, name, await _changed(client, add_to), secret)

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from tools.output import ExitCode, Output
+from tools.scopes import warn_of_groups
 from tools.session import Session, command, group
 from tools.site.files import edited, read_file
 from tools.site.rules import replaced
@@ -109,6 +110,8 @@ async def apply_written(
         )
     await changes.check_new_options(client, given.text)
     await changes.check_secrets(client, tables, coming=kept.secrets if kept else ())
+    listed = [group for each in tables.get("applications", {}).values() for group in each.get("groups", ())]
+    await warn_of_groups(client, [*listed, *filter(None, settings.protected_groups.split(";"))], output.note)
     rule_lines, rules_revision = await _checked_rules(client, given, output)
     after = settings_document(settings)
     names = [field.name for field, _ in settings.ListFields()]

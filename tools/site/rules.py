@@ -165,10 +165,8 @@ async def replaced(
         ):
             break
         await asyncio.sleep(POLL_S)
-    known = {each.name for each in found.groups if each.exists}
-    for name in stored.awaited_groups if found.active_revision >= stored.revision else ():
-        if name not in known:
-            output.note(f'warning: no directory has the group "{name}", so it matches only users with this label')
+    for finding in await client.check_groups(stored.awaited_groups, in_rules=True):
+        output.note(f"warning: {finding.text}")
     for each in found.warnings:
         output.note(f"warning: {each.text}")
     return stored.revision, found.active_revision >= stored.revision

@@ -14,6 +14,7 @@ from watchword.client import Client
 from watchword.errors import FailedPrecondition
 from watchword.v1 import identities_pb2 as identities
 from watchword.v1.administration_pb2 import ROLE_CONSOLE, ROLE_EXEMPTIONS, ROLE_FRONTEND, ROLE_PORTAL
+from watchword.v1.groups_pb2 import GroupSummary, ListGroupsRequest
 
 
 class Affected(NamedTuple):
@@ -128,6 +129,37 @@ async def _users_without_password(client: Client, _output: Output) -> list[Affec
     return [each for selection, text in texts.items() for each in _named(text, await client.select_users(selection))]
 
 
+async def _changing_groups(client: Client) -> list[Affected]:
+    texts = {
+        "gone": "The directory no longer has these groups, so they stop granting anything. Correct their names first:",
+        "source": "These texts in the rules have matched nobody, and begin to name a group with its source:",
+        "other_domains": (
+            "The members of these groups from other domains begin to count. If one is a group that can't be read, all"
+            " users of its domain are possible members, and `watchword status` says so:"
+        ),
+    }
+    request, found = ListGroupsRequest(page_size=1_000), list[GroupSummary]()
+    while True:
+        page = await client.list_groups(request)
+        found += [each for each in page.groups if each.after_tighten]
+        request.page_token = page.next_page_token
+        if not request.page_token:
+            break
+    affected = [
+        each
+        for change, text in texts.items()
+        for each in _named(text, (f"{e.source}:{e.name}".lstrip(":") for e in found if e.after_tighten == change))
+    ]
+    if any(each.after_tighten == "other_domains" for each in found):
+        users = await client.select_users(identities.USER_SELECTION_IN_FOREIGN_GROUP)
+        affected += _named("These users become members of another domain's groups:", users)
+    return affected
+
+
+async def _users_and_groups(client: Client, output: Output) -> list[Affected]:
+    return await _users_without_password(client, output) + await _changing_groups(client)
+
+
 PREVIEWS: Final[Mapping[str, Callable[[Client, Output], Awaitable[list[Affected]]]]] = {
     "self_code_alone": _users_with_one_proof,
     "acr_any_method": _applications_with_acr,
@@ -138,5 +170,5 @@ PREVIEWS: Final[Mapping[str, Callable[[Client, Output], Awaitable[list[Affected]
     "pages_without_console": _machines,
     "passwords_by_name": _directories_apart,
     "subject_by_name": _only_later_commands,
-    "lenient_directory": _users_without_password,
+    "lenient_directory": _users_and_groups,
 }

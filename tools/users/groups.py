@@ -11,7 +11,7 @@ from watchword.errors import InvalidArgument, NotFound
 if TYPE_CHECKING:
     from watchword.v1.groups_pb2 import GroupSummary
 
-COLUMNS: Final = ("GROUP", "SOURCE", "MEMBERS", "ENROLLED", "RULES")
+COLUMNS: Final = ("GROUP", "SOURCE", "MEMBERS", "ENROLLED", "RULES", "STATE")
 MEMBER_COLUMNS: Final = ("USER", "NAME", "ENROLLED")
 PAGE_SIZE: Final = 1_000
 
@@ -26,17 +26,20 @@ def register(app: typer.Typer) -> None:
 
 
 @command(groups, "list", has_table=True)
-async def list_(session: Session) -> ExitCode:
+async def list_(
+    session: Session,
+    unused: Annotated[bool, typer.Option("--all", help="Also list the directory groups that nothing names.")] = False,
+) -> ExitCode:
     """List groups with their enrollment progress.
 
     A directory's group is listed if a rule, an application or a limit for helpdesks names it.
 
-    With --json: {"groups": [{"name", "source", "members", "enrolled", "rule_count", "problem"}]}; the numbers of
-    members are null if they are unknown
+    With --json: {"groups": [{"name", "source", "members", "enrolled", "rule_count", "problem", "state", "new_name"}]};
+    the numbers of members are null if they are unknown
     """
     from watchword.v1.groups_pb2 import ListGroupsRequest
 
-    request = ListGroupsRequest(page_size=PAGE_SIZE)
+    request = ListGroupsRequest(page_size=PAGE_SIZE, with_unused=unused)
     found: list[GroupSummary] = []
     async with session.client() as client:
         while True:
@@ -68,7 +71,12 @@ async def show(
 
     users: list[dict[str, Any]] = []
     async with session.client() as client:
-        found = list((await client.list_groups(ListGroupsRequest(name=name, source=source))).groups)
+        found = list((await client.list_groups(ListGroupsRequest(name=name, source=source, with_unused=True))).groups)
+        if not found and not source and ":" in name:
+            source, _, name = name.partition(":")
+            wanted = ListGroupsRequest(name=name, source=source, with_unused=True)
+            found = list((await client.list_groups(wanted)).groups)
+        found = [each for each in found if _state(each) != "unused"] or found
         if not found or not name:
             raise NotFound("there is no such group", advice="see `watchword group list`")
         if len(found) > 1:
@@ -116,6 +124,28 @@ async def remove(session: Session, name: GroupArgument, user: UsersArgument) -> 
     return await _set(session, name, user, member=False)
 
 
+@command(groups, "rebind")
+async def rebind(
+    session: Session, name: Annotated[str, typer.Argument(metavar="SOURCE:NAME", show_default=False)]
+) -> ExitCode:
+    """Bind a directory group to the group that has its name now.
+
+    Watchword follows a group by its permanent ID. Use this after the group was deleted and created again: the members
+    of the new group then get all that the name grants. The connector does it within seconds, if exactly one group has
+    the name.
+
+    With --json: {"group"}
+
+    For example: watchword group rebind directory:VPN
+    """
+    async with session.client() as client:
+        await client.rebind_group(name)
+    session.output.answer(
+        {"group": name}, f"The connector looks {name} up again. `watchword group list` shows the result."
+    )
+    return ExitCode.OK
+
+
 async def _set(session: Session, name: str, users: list[str], *, member: bool) -> ExitCode:
     async with session.client() as client:
         for each in dict.fromkeys(users):
@@ -135,13 +165,24 @@ def _document(found: "GroupSummary") -> dict[str, Any]:
         "enrolled": found.members - found.unenrolled if is_known else None,
         "rule_count": found.rule_count,
         "problem": found.problem or None,
+        "state": _state(found),
+        "new_name": found.new_name or None,
     }
 
 
+def _state(found: "GroupSummary") -> str | None:
+    """A node before release 0.5 doesn't say."""
+    from watchword.v1.groups_pb2 import GroupState
+
+    return GroupState.Name(found.state).removeprefix("GROUP_STATE_").lower() if found.state else None
+
+
 def _table(session: Session, found: list["GroupSummary"]) -> None:
-    keys = ("name", "source", "members", "enrolled", "rule_count")
+    keys = ("name", "source", "members", "enrolled", "rule_count", "state")
     rows = [["unknown" if each[key] is None else str(each[key]) for key in keys] for each in map(_document, found)]
     session.output.table(COLUMNS, rows, COLUMNS, empty="no groups: create one with `watchword group add GROUP USER`")
     for each in found:
+        if each.new_name:
+            session.output.note(f"{each.source}:{each.name} is now named {each.new_name}")
         if each.problem:
             session.output.note(f"{each.source} can't read {each.name}: {each.problem}")

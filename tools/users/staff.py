@@ -7,7 +7,7 @@ import typer
 
 from tools.output import ExitCode
 from tools.prompt import confirmed, is_interactive
-from tools.scopes import GroupsOption, scope_of, with_scope
+from tools.scopes import GroupsOption, scope_of, warn_of_groups, with_scope
 from tools.session import Session, command
 from tools.users import token_view
 from tools.users.users import UserArgument, users
@@ -49,6 +49,7 @@ async def role(
 
     is_staff, scope = wanted is not StaffRole.NONE, scope_of(groups)
     async with session.client() as client:
+        await warn_of_groups(client, scope, session.output.note)
         await client.set_user_role(user, Role.Value(f"ROLE_{wanted.name if is_staff else 'UNSPECIFIED'}"), scope=scope)
         tokens = (await client.get_user(user)).tokens if is_staff else ()
         waiting = await _unapproved(client, user) if tokens else []

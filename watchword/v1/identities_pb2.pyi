@@ -60,6 +60,8 @@ class _UserSelectionEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_UserSel
     USER_SELECTION_SYNCHRONIZED_WITH_PIN: _UserSelection.ValueType  # 4
     USER_SELECTION_WITHOUT_SECOND_PROOF: _UserSelection.ValueType  # 5
     """Enrolled users who have no PIN, passkey or email address that the portal accepts as a second proof."""
+    USER_SELECTION_IN_FOREIGN_GROUP: _UserSelection.ValueType  # 6
+    """Users who are in a group of another domain that Watchword follows."""
 
 class UserSelection(_UserSelection, metaclass=_UserSelectionEnumTypeWrapper): ...
 
@@ -72,6 +74,8 @@ USER_SELECTION_UNLINKED_PASSKEY: UserSelection.ValueType  # 3
 USER_SELECTION_SYNCHRONIZED_WITH_PIN: UserSelection.ValueType  # 4
 USER_SELECTION_WITHOUT_SECOND_PROOF: UserSelection.ValueType  # 5
 """Enrolled users who have no PIN, passkey or email address that the portal accepts as a second proof."""
+USER_SELECTION_IN_FOREIGN_GROUP: UserSelection.ValueType  # 6
+"""Users who are in a group of another domain that Watchword follows."""
 Global___UserSelection: _TypeAlias = UserSelection  # noqa: Y015
 
 @_typing.final
@@ -214,7 +218,7 @@ class GetClaimsRequest(_message.Message):
     user_id: _builtins.str
     @_builtins.property
     def groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """The groups to check, each with its source, such as "directory:Berlin" or "local:Contractors". At most 2,048 bytes."""
+        """The groups to check, such as "directory:Berlin" or "local:Contractors". At most 2,048 bytes."""
 
     def __init__(
         self,

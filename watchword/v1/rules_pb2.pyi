@@ -12,6 +12,7 @@ from google.protobuf import message as _message
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from watchword.v1 import challenges_pb2 as _challenges_pb2
+from watchword.v1 import groups_pb2 as _groups_pb2
 import builtins as _builtins
 import sys
 import typing as _typing
@@ -56,7 +57,8 @@ class RuleWarning(_message.Message):
     FROM_MS_FIELD_NUMBER: _builtins.int
     kind: _builtins.str
     """One of: never_matches, unknown_group, unknown_application, unknown_user, no_effect, escapes, no_usable_method, waits,
-    ends_soon, group_unreadable, shuts_out, deleted_user, renamed_user, unknown_address, ipv6_missing, time_zone_changed.
+    ends_soon, group_unreadable, shuts_out, deleted_user, renamed_user, unknown_address, ipv6_missing, time_zone_changed,
+    ambiguous_group.
     """
     rule: _builtins.str
     """The rule's name, if the warning is about one."""
@@ -516,15 +518,18 @@ class GetWantedGroupsRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     LEASE_FIELD_NUMBER: _builtins.int
+    WITH_DIGESTS_FIELD_NUMBER: _builtins.int
     lease: _builtins.str
+    with_digests: _builtins.bool
     def __init__(
         self,
         *,
         lease: _builtins.str = ...,
+        with_digests: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["lease", b"lease"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["lease", b"lease", "with_digests", b"with_digests"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -534,9 +539,38 @@ Global___GetWantedGroupsRequest: _TypeAlias = GetWantedGroupsRequest  # noqa: Y0
 class GetWantedGroupsResponse(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    @_typing.final
+    class NameDigestsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.int
+        value: _builtins.bytes
+        def __init__(
+            self,
+            *,
+            key: _builtins.int = ...,
+            value: _builtins.bytes = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     NAMES_FIELD_NUMBER: _builtins.int
     REPORTED_FIELD_NUMBER: _builtins.int
+    BINDS_FIELD_NUMBER: _builtins.int
+    BOUND_FIELD_NUMBER: _builtins.int
+    FOREIGN_FIELD_NUMBER: _builtins.int
+    HAS_NAMES_FIELD_NUMBER: _builtins.int
+    NAME_DIGESTS_FIELD_NUMBER: _builtins.int
     REQUESTED_MS_FIELD_NUMBER: _builtins.int
+    binds: _builtins.bool
+    """Whether the cluster takes BindGroups and PutGroupNames."""
+    has_names: _builtins.bool
+    """Whether PutGroupNames was called. With `with_digests`, also the first 12 bytes of each stored part's SHA-256."""
     requested_ms: _builtins.int
     """As Connector.requested_ms."""
     @_builtins.property
@@ -545,16 +579,32 @@ class GetWantedGroupsResponse(_message.Message):
 
     @_builtins.property
     def reported(self) -> _containers.RepeatedCompositeFieldContainer[Global___RuleGroup]: ...
+    @_builtins.property
+    def bound(self) -> _containers.RepeatedCompositeFieldContainer[_groups_pb2.BoundGroup]: ...
+    @_builtins.property
+    def foreign(self) -> _containers.RepeatedCompositeFieldContainer[_groups_pb2.BoundGroup]:
+        """The groups of other directories that have members from outside, with `foreign`. Store and report the members that
+        are in this directory under `name`. In the report, `members` counts the values of `foreign` that are resolved here,
+        and `known` is false if one is a group whose members are hidden.
+        """
+
+    @_builtins.property
+    def name_digests(self) -> _containers.ScalarMap[_builtins.int, _builtins.bytes]: ...
     def __init__(
         self,
         *,
         names: _abc.Iterable[_builtins.str] | None = ...,
         reported: _abc.Iterable[Global___RuleGroup] | None = ...,
+        binds: _builtins.bool = ...,
+        bound: _abc.Iterable[_groups_pb2.BoundGroup] | None = ...,
+        foreign: _abc.Iterable[_groups_pb2.BoundGroup] | None = ...,
+        has_names: _builtins.bool = ...,
+        name_digests: _abc.Mapping[_builtins.int, _builtins.bytes] | None = ...,
         requested_ms: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["names", b"names", "reported", b"reported", "requested_ms", b"requested_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["binds", b"binds", "bound", b"bound", "foreign", b"foreign", "has_names", b"has_names", "name_digests", b"name_digests", "names", b"names", "reported", b"reported", "requested_ms", b"requested_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -3,6 +3,7 @@
 import grpc
 import warnings
 
+from watchword.v1 import groups_pb2 as watchword_dot_v1_dot_groups__pb2
 from watchword.v1 import rules_pb2 as watchword_dot_v1_dot_rules__pb2
 
 GRPC_GENERATED_VERSION = '1.85.1'
@@ -59,10 +60,30 @@ class RulesStub:
                 request_serializer=watchword_dot_v1_dot_rules__pb2.ListForwardedRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_rules__pb2.ListForwardedResponse.FromString,
                 _registered_method=True)
+        self.CheckGroups = channel.unary_unary(
+                '/watchword.v1.Rules/CheckGroups',
+                request_serializer=watchword_dot_v1_dot_groups__pb2.CheckGroupsRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_groups__pb2.CheckGroupsResponse.FromString,
+                _registered_method=True)
+        self.RebindGroup = channel.unary_unary(
+                '/watchword.v1.Rules/RebindGroup',
+                request_serializer=watchword_dot_v1_dot_groups__pb2.RebindGroupRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_groups__pb2.RebindGroupResponse.FromString,
+                _registered_method=True)
         self.GetWantedGroups = channel.unary_unary(
                 '/watchword.v1.Rules/GetWantedGroups',
                 request_serializer=watchword_dot_v1_dot_rules__pb2.GetWantedGroupsRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_rules__pb2.GetWantedGroupsResponse.FromString,
+                _registered_method=True)
+        self.BindGroups = channel.unary_unary(
+                '/watchword.v1.Rules/BindGroups',
+                request_serializer=watchword_dot_v1_dot_groups__pb2.BindGroupsRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_groups__pb2.BindGroupsResponse.FromString,
+                _registered_method=True)
+        self.PutGroupNames = channel.unary_unary(
+                '/watchword.v1.Rules/PutGroupNames',
+                request_serializer=watchword_dot_v1_dot_groups__pb2.PutGroupNamesRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_groups__pb2.PutGroupNamesResponse.FromString,
                 _registered_method=True)
         self.ListMemberships = channel.unary_unary(
                 '/watchword.v1.Rules/ListMemberships',
@@ -122,10 +143,39 @@ class RulesServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def CheckGroups(self, request, context):
+        """Says which of some groups exist nowhere, are gone, or share their name. Call it before you store a text with them.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RebindGroup(self, request, context):
+        """Makes a directory's connector bind a group in use to the group that has its name now, if exactly one has.
+        NOT_FOUND if the connector has not bound such a group.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def GetWantedGroups(self, request, context):
         """The following calls are for directory connectors.
 
-        Returns the groups that the rules name, and this connector's last report.
+        Returns the groups in use that this connector must follow, and this connector's last report.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def BindGroups(self, request, context):
+        """Replaces the bindings of some groups.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def PutGroupNames(self, request, context):
+        """Replaces some parts of the list of all groups in the directory.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -180,10 +230,30 @@ def add_RulesServicer_to_server(servicer, server):
                     request_deserializer=watchword_dot_v1_dot_rules__pb2.ListForwardedRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_rules__pb2.ListForwardedResponse.SerializeToString,
             ),
+            'CheckGroups': grpc.unary_unary_rpc_method_handler(
+                    servicer.CheckGroups,
+                    request_deserializer=watchword_dot_v1_dot_groups__pb2.CheckGroupsRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_groups__pb2.CheckGroupsResponse.SerializeToString,
+            ),
+            'RebindGroup': grpc.unary_unary_rpc_method_handler(
+                    servicer.RebindGroup,
+                    request_deserializer=watchword_dot_v1_dot_groups__pb2.RebindGroupRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_groups__pb2.RebindGroupResponse.SerializeToString,
+            ),
             'GetWantedGroups': grpc.unary_unary_rpc_method_handler(
                     servicer.GetWantedGroups,
                     request_deserializer=watchword_dot_v1_dot_rules__pb2.GetWantedGroupsRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_rules__pb2.GetWantedGroupsResponse.SerializeToString,
+            ),
+            'BindGroups': grpc.unary_unary_rpc_method_handler(
+                    servicer.BindGroups,
+                    request_deserializer=watchword_dot_v1_dot_groups__pb2.BindGroupsRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_groups__pb2.BindGroupsResponse.SerializeToString,
+            ),
+            'PutGroupNames': grpc.unary_unary_rpc_method_handler(
+                    servicer.PutGroupNames,
+                    request_deserializer=watchword_dot_v1_dot_groups__pb2.PutGroupNamesRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_groups__pb2.PutGroupNamesResponse.SerializeToString,
             ),
             'ListMemberships': grpc.unary_unary_rpc_method_handler(
                     servicer.ListMemberships,
@@ -347,6 +417,60 @@ class Rules:
             _registered_method=True)
 
     @staticmethod
+    def CheckGroups(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Rules/CheckGroups',
+            watchword_dot_v1_dot_groups__pb2.CheckGroupsRequest.SerializeToString,
+            watchword_dot_v1_dot_groups__pb2.CheckGroupsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RebindGroup(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Rules/RebindGroup',
+            watchword_dot_v1_dot_groups__pb2.RebindGroupRequest.SerializeToString,
+            watchword_dot_v1_dot_groups__pb2.RebindGroupResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
     def GetWantedGroups(request,
             target,
             options=(),
@@ -363,6 +487,60 @@ class Rules:
             '/watchword.v1.Rules/GetWantedGroups',
             watchword_dot_v1_dot_rules__pb2.GetWantedGroupsRequest.SerializeToString,
             watchword_dot_v1_dot_rules__pb2.GetWantedGroupsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def BindGroups(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Rules/BindGroups',
+            watchword_dot_v1_dot_groups__pb2.BindGroupsRequest.SerializeToString,
+            watchword_dot_v1_dot_groups__pb2.BindGroupsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def PutGroupNames(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Rules/PutGroupNames',
+            watchword_dot_v1_dot_groups__pb2.PutGroupNamesRequest.SerializeToString,
+            watchword_dot_v1_dot_groups__pb2.PutGroupNamesResponse.FromString,
             options,
             channel_credentials,
             insecure,

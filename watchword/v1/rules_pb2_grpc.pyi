@@ -8,6 +8,7 @@ Front ends need none of these calls. They name their application in ClientInfo, 
 
 from collections import abc as _abc
 from grpc import aio as _aio
+from watchword.v1 import groups_pb2 as _groups_pb2
 from watchword.v1 import rules_pb2 as _rules_pb2
 import abc as _abc_1
 import grpc as _grpc
@@ -48,11 +49,21 @@ class RulesStub:
     """Returns which rule decides a sign-in after a correct password, and why each other rule does not. Changes nothing."""
     ListForwarded: _grpc.UnaryUnaryMultiCallable[_rules_pb2.ListForwardedRequest, _rules_pb2.ListForwardedResponse]
     """Lists the users whose sign-ins were forwarded to another RADIUS server, and who still have no factor."""
+    CheckGroups: _grpc.UnaryUnaryMultiCallable[_groups_pb2.CheckGroupsRequest, _groups_pb2.CheckGroupsResponse]
+    """Says which of some groups exist nowhere, are gone, or share their name. Call it before you store a text with them."""
+    RebindGroup: _grpc.UnaryUnaryMultiCallable[_groups_pb2.RebindGroupRequest, _groups_pb2.RebindGroupResponse]
+    """Makes a directory's connector bind a group in use to the group that has its name now, if exactly one has.
+    NOT_FOUND if the connector has not bound such a group.
+    """
     GetWantedGroups: _grpc.UnaryUnaryMultiCallable[_rules_pb2.GetWantedGroupsRequest, _rules_pb2.GetWantedGroupsResponse]
     """The following calls are for directory connectors.
 
-    Returns the groups that the rules name, and this connector's last report.
+    Returns the groups in use that this connector must follow, and this connector's last report.
     """
+    BindGroups: _grpc.UnaryUnaryMultiCallable[_groups_pb2.BindGroupsRequest, _groups_pb2.BindGroupsResponse]
+    """Replaces the bindings of some groups."""
+    PutGroupNames: _grpc.UnaryUnaryMultiCallable[_groups_pb2.PutGroupNamesRequest, _groups_pb2.PutGroupNamesResponse]
+    """Replaces some parts of the list of all groups in the directory."""
     ListMemberships: _grpc.UnaryUnaryMultiCallable[_rules_pb2.ListMembershipsRequest, _rules_pb2.ListMembershipsResponse]
     """Lists the memberships that the holder of a lease has stored."""
     PutMemberships: _grpc.UnaryUnaryMultiCallable[_rules_pb2.PutMembershipsRequest, _rules_pb2.PutMembershipsResponse]
@@ -77,11 +88,21 @@ class RulesAsyncStub(RulesStub):
     """Returns which rule decides a sign-in after a correct password, and why each other rule does not. Changes nothing."""
     ListForwarded: _aio.UnaryUnaryMultiCallable[_rules_pb2.ListForwardedRequest, _rules_pb2.ListForwardedResponse]  # type: ignore[assignment]
     """Lists the users whose sign-ins were forwarded to another RADIUS server, and who still have no factor."""
+    CheckGroups: _aio.UnaryUnaryMultiCallable[_groups_pb2.CheckGroupsRequest, _groups_pb2.CheckGroupsResponse]  # type: ignore[assignment]
+    """Says which of some groups exist nowhere, are gone, or share their name. Call it before you store a text with them."""
+    RebindGroup: _aio.UnaryUnaryMultiCallable[_groups_pb2.RebindGroupRequest, _groups_pb2.RebindGroupResponse]  # type: ignore[assignment]
+    """Makes a directory's connector bind a group in use to the group that has its name now, if exactly one has.
+    NOT_FOUND if the connector has not bound such a group.
+    """
     GetWantedGroups: _aio.UnaryUnaryMultiCallable[_rules_pb2.GetWantedGroupsRequest, _rules_pb2.GetWantedGroupsResponse]  # type: ignore[assignment]
     """The following calls are for directory connectors.
 
-    Returns the groups that the rules name, and this connector's last report.
+    Returns the groups in use that this connector must follow, and this connector's last report.
     """
+    BindGroups: _aio.UnaryUnaryMultiCallable[_groups_pb2.BindGroupsRequest, _groups_pb2.BindGroupsResponse]  # type: ignore[assignment]
+    """Replaces the bindings of some groups."""
+    PutGroupNames: _aio.UnaryUnaryMultiCallable[_groups_pb2.PutGroupNamesRequest, _groups_pb2.PutGroupNamesResponse]  # type: ignore[assignment]
+    """Replaces some parts of the list of all groups in the directory."""
     ListMemberships: _aio.UnaryUnaryMultiCallable[_rules_pb2.ListMembershipsRequest, _rules_pb2.ListMembershipsResponse]  # type: ignore[assignment]
     """Lists the memberships that the holder of a lease has stored."""
     PutMemberships: _aio.UnaryUnaryMultiCallable[_rules_pb2.PutMembershipsRequest, _rules_pb2.PutMembershipsResponse]  # type: ignore[assignment]
@@ -135,6 +156,24 @@ class RulesServicer(metaclass=_abc_1.ABCMeta):
         """Lists the users whose sign-ins were forwarded to another RADIUS server, and who still have no factor."""
 
     @_abc_1.abstractmethod
+    def CheckGroups(
+        self,
+        request: _groups_pb2.CheckGroupsRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_groups_pb2.CheckGroupsResponse, _abc.Awaitable[_groups_pb2.CheckGroupsResponse]]:
+        """Says which of some groups exist nowhere, are gone, or share their name. Call it before you store a text with them."""
+
+    @_abc_1.abstractmethod
+    def RebindGroup(
+        self,
+        request: _groups_pb2.RebindGroupRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_groups_pb2.RebindGroupResponse, _abc.Awaitable[_groups_pb2.RebindGroupResponse]]:
+        """Makes a directory's connector bind a group in use to the group that has its name now, if exactly one has.
+        NOT_FOUND if the connector has not bound such a group.
+        """
+
+    @_abc_1.abstractmethod
     def GetWantedGroups(
         self,
         request: _rules_pb2.GetWantedGroupsRequest,
@@ -142,8 +181,24 @@ class RulesServicer(metaclass=_abc_1.ABCMeta):
     ) -> _typing.Union[_rules_pb2.GetWantedGroupsResponse, _abc.Awaitable[_rules_pb2.GetWantedGroupsResponse]]:
         """The following calls are for directory connectors.
 
-        Returns the groups that the rules name, and this connector's last report.
+        Returns the groups in use that this connector must follow, and this connector's last report.
         """
+
+    @_abc_1.abstractmethod
+    def BindGroups(
+        self,
+        request: _groups_pb2.BindGroupsRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_groups_pb2.BindGroupsResponse, _abc.Awaitable[_groups_pb2.BindGroupsResponse]]:
+        """Replaces the bindings of some groups."""
+
+    @_abc_1.abstractmethod
+    def PutGroupNames(
+        self,
+        request: _groups_pb2.PutGroupNamesRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_groups_pb2.PutGroupNamesResponse, _abc.Awaitable[_groups_pb2.PutGroupNamesResponse]]:
+        """Replaces some parts of the list of all groups in the directory."""
 
     @_abc_1.abstractmethod
     def ListMemberships(

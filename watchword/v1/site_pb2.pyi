@@ -558,7 +558,7 @@ class ApplicationDetails(_message.Message):
 
     @_builtins.property
     def groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """For SAML and OpenID Connect: the groups that it may see, as SOURCE:NAME."""
+        """For SAML and OpenID Connect: the groups that it may see, as SOURCE:NAME or NAME."""
 
     @_builtins.property
     def service_accounts(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:

@@ -30,6 +30,7 @@ _KINDS: Final[Mapping[tuple[Code, str] | Code, ErrorKind]] = {
     (Code.NOT_FOUND, "code_id"): ErrorKind.NO_SUCH_JOIN_CODE,
     (Code.NOT_FOUND, "mail_id"): ErrorKind.NO_SUCH_MAIL,
     (Code.NOT_FOUND, "sign_in"): ErrorKind.NO_SUCH_SIGN_IN,
+    (Code.NOT_FOUND, "bound_group"): ErrorKind.NO_SUCH_BOUND_GROUP,
     (Code.NOT_FOUND, "connector"): ErrorKind.NO_SUCH_CONNECTOR,
     (Code.ALREADY_EXISTS, "user_id"): ErrorKind.USER_EXISTS,
     (Code.ALREADY_EXISTS, "secret"): ErrorKind.TOKEN_EXISTS,

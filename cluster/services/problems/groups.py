@@ -1,11 +1,14 @@
 """The problems of the groups in use. It is pure."""
 
+import shlex
 from collections.abc import Iterator, Sequence
 
+from cluster.services.rules import directory_lists, group_checks
 from cluster.state.apply import State
+from cluster.state.core import features
 from cluster.state.rules import group_uses, known_groups
 from cluster.state.rules.group_uses import USES, Use
-from cluster.state.rules.known_groups import GroupState, KnownGroups
+from cluster.state.rules.known_groups import GroupState, KnownGroups, foreign_name
 from cluster.state.rules.sourced_groups import LOCAL, SourcedGroup
 from watchword.problems import notice, warning
 from watchword.v1.problems_pb2 import SiteProblem
@@ -14,21 +17,72 @@ from watchword.v1.problems_pb2 import SiteProblem
 def problems(state: State, now_ms: int) -> Iterator[SiteProblem]:
     known = known_groups.of(state, now_ms)
     for group, uses in group_uses.in_use(state, now_ms).items():
-        found, named = known.state_of(state, group), f'the group "{group}" in {_places(uses)}'
-        if group.source not in ("", LOCAL) and not known.is_read(group) and uses != [Use.RULES]:
-            yield from _unread(known, group, uses)
-        elif found is GroupState.MISSING:
-            yield warning("group_missing", f"{named} exists nowhere: correct its name", subject=str(group))
-        elif found is GroupState.EMPTY:
-            yield notice("group_empty", f"{named} has no members", subject=str(group))
+        yield from _of_name(state, known, group, uses)
+        for each in known.meant_by(group):
+            yield from _of_entry(known, each)
 
 
-def _places(uses: Sequence[Use]) -> str:
-    return " and ".join(USES[each].place for each in uses)
+def _of_name(state: State, known: KnownGroups, group: SourcedGroup, uses: Sequence[Use]) -> Iterator[SiteProblem]:
+    found, subject = known.state_of(state, group), str(group)
+    named = f'the group "{group}" in {" and ".join(USES[each].place for each in uses)}'
+    is_of_directory = group.source not in ("", LOCAL)
+    is_unread = found is GroupState.UNREAD or (found is GroupState.MISSING and is_of_directory)
+    if is_unread and (unread := list(_unread(known, group, uses))):
+        yield from unread
+    elif found is GroupState.MISSING:
+        # Before names are bound, a local group that has become empty can't be told from a misspelled one.
+        level = warning if known.command_version >= features.GROUP_IDENTITIES else notice
+        text = f"{named} exists nowhere{group_checks.hint_about(group)}: correct its name, or create it"
+        yield level("group_missing", text, subject=subject)
+    elif found is GroupState.EMPTY:
+        yield notice("group_empty", f"{named} has no members", subject=subject)
+    elif found is GroupState.AMBIGUOUS:
+        spellings = " or ".join(f'"{each}"' for each in group_checks.spellings_of(state, known, group))
+        text = f"{named} grants nothing, because several groups have this name: write {spellings}"
+        yield warning("group_ambiguous", text, subject=subject)
+    if not group.source and found is not GroupState.AMBIGUOUS and (meant := known.meant_by(group)):
+        having = {*known.candidates(state, group.name)}
+        having.update(each for each in known.directories if directory_lists.named(state, each, group.name))
+        if others := sorted(having - {each.source for each in meant}):
+            text = f'{named} means "{meant[0]}", and not its namesake "{others[0]}:{group}": write it with its source'
+            yield notice("group_namesake", text, subject=subject)
+
+
+def _of_entry(known: KnownGroups, group: SourcedGroup) -> Iterator[SiteProblem]:
+    if (bound := known.bound.get(group)) is None:
+        return
+    if known.is_gone(group):
+        text = (
+            f'the group "{group}" is gone from its directory. It grants nothing, and still restricts and protects its'
+            f" last members: stop naming it, or bind it to a new group of that name with"
+            f" `watchword group rebind {shlex.quote(str(group))}`"
+        )
+        yield warning("group_gone", text, subject=str(group))
+        return
+    if bound.new_name:
+        yield notice("group_renamed", f'the group "{group}" is now named "{bound.new_name}"', subject=str(group))
+    if bound.foreign:
+        yield from _of_foreign_members(known, group, len(bound.foreign))
+
+
+def _of_foreign_members(known: KnownGroups, group: SourcedGroup, count: int) -> Iterator[SiteProblem]:
+    others = (SourcedGroup(each, foreign_name(group)) for each in known.directories if each != group.source)
+    reports = {each.source: known.reports[each] for each in others if each in known.reports}
+    has = f'the group "{group}" has members from other domains'
+    if sum(each.members for each in reports.values()) < count:
+        text = f"{has} that don't count: add each domain as [directories.NAME], and let its account read them"
+    elif not known.is_tightened:
+        text = f"{has}, which count only after `watchword tighten`"
+    elif unresolved := [lease for lease, each in reports.items() if not each.is_known]:
+        text = f"{has}: all users of {unresolved[0]} are possible members, until its account can read the nested groups"
+    else:
+        return
+    yield warning("group_other_domain", text, subject=str(group))
 
 
 def _unread(known: KnownGroups, group: SourcedGroup, uses: Sequence[Use]) -> Iterator[SiteProblem]:
-    if group.source not in known.directories:
+    """Rules wait for their groups, and report that themselves."""
+    if group.source and group.source not in known.directories:
         advice = f"check that a directory connector named {group.source} is running"
     elif (report := known.reports.get(group)) is None or not report.is_known:
         advice = "see `watchword directory status`"
@@ -43,3 +97,9 @@ def _unread(known: KnownGroups, group: SourcedGroup, uses: Sequence[Use]) -> Ite
     if Use.CLAIMS in uses:
         text = f'applications that list the group "{group}" refuse sign-ins until it is read: {advice}'
         yield warning("application_group_unread", text, subject=str(group))
+
+
+def gone_names(state: State, now_ms: int) -> set[str]:
+    """The connector also reports these as unreadable, which would say less."""
+    known = known_groups.of(state, now_ms)
+    return {each.name for each in known.bound if known.is_gone(each)}

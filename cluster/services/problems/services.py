@@ -36,7 +36,7 @@ _TROUBLES: Final = {
         'userAccountControl and accountExpires ("Read all properties" on user objects)'
     ),
     "hidden_members": "hides members of a group, so it keeps its last ones: let Watchword's account read all of them",
-    "other_domain": "has a group whose members from other domains are skipped: use one group for each domain",
+    "other_domain": "selects users by a group with members from other domains, who are skipped: use one group for each",
 }
 
 
@@ -66,7 +66,8 @@ def of_state(state: State, now_ms: int) -> Iterator[SiteProblem]:
     yield from _of_phones(state)
     yield from _of_sign_ins(state, now_ms)
     for each in islice(review.problems(state, now_ms), review.WARNINGS_MAX):
-        yield warning(f"rule_{each.kind}", each.text, subject=each.subject or each.rule)
+        if each.kind != "group_unreadable" or each.subject not in groups.gone_names(state, now_ms):
+            yield warning(f"rule_{each.kind}", each.text, subject=each.subject or each.rule)
 
 
 def _of_connectors(state: State, now_ms: int) -> Iterator[SiteProblem]:

@@ -1,21 +1,26 @@
-"""Checks the groups that new text names, before it is stored. It is pure."""
+"""Checks the groups that a text names, before it is stored. It is pure."""
 
-from collections.abc import Iterable, Iterator
-from typing import NamedTuple
+from collections.abc import Collection, Iterable, Iterator
+from typing import Final, NamedTuple
 
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind
+from cluster.services.rules import directory_lists
 from cluster.state.apply import State
 from cluster.state.core import features
 from cluster.state.rules import known_groups
+from cluster.state.rules.deciding import RuleIndex
 from cluster.state.rules.group_uses import USES, Use
 from cluster.state.rules.known_groups import GroupState, KnownGroups
-from cluster.state.rules.sourced_groups import SourcedGroup
+from cluster.state.rules.sourced_groups import LOCAL, SourcedGroup
 from cluster.state.site import upgrades
+from watchword.v1.rules_pb2 import RuleWarning
+
+SPELLINGS_MAX: Final = 5
 
 
 class Finding(NamedTuple):
-    """A group that exists nowhere (MISSING), or a name that several have (AMBIGUOUS). `text` is a full sentence."""
+    """A group that is MISSING or GONE, or a name that several groups have (AMBIGUOUS). `text` is a full sentence."""
 
     group: SourcedGroup
     state: GroupState
@@ -24,31 +29,80 @@ class Finding(NamedTuple):
 
 
 def checked(state: State, use: Use, texts: Iterable[str]) -> list[Finding]:
-    """Return the warnings about the groups that are new to this use.
+    """Return the warnings about these groups.
 
     Raises CallError: `GROUP_AMBIGUOUS` in a tightened cluster, or `CLUSTER_VERSION` for a bare name outside the rules.
     """
-    known = known_groups.of(state, state.position.stamp_ms)
-    groups = dict.fromkeys(map(known.in_rule if use is Use.RULES else SourcedGroup.of, texts))
-    if use is not Use.RULES and not all(each.source for each in groups):
+    known, texts = known_groups.of(state, state.position.stamp_ms), list(texts)
+    if use is not Use.RULES and not all(SourcedGroup.of(each).source for each in texts):
         refuse_newer(state, features.GROUP_IDENTITIES)
         if use is Use.CLAIMS and upgrades.oldest_in_use(state):
             problem = "a machine with the previous release can't read a group without its source"
             raise CallError(ErrorKind.CLUSTER_VERSION, problem, advice="write directory:NAME or local:NAME")
-    present = set(USES[use].groups(state, state.position.stamp_ms))
-    found = list(_findings(state, known, (each for each in groups if each not in present)))
+    found = findings(state, [use], texts)
     for each in found:
         if each.state is GroupState.AMBIGUOUS and known.is_tightened:
-            raise CallError(ErrorKind.GROUP_AMBIGUOUS, each.group, advice=f"write {' or '.join(each.spellings)}")
+            raise CallError(ErrorKind.GROUP_AMBIGUOUS, each.group, advice=f"write {_either(each.spellings)}")
     return found
 
 
-def _findings(state: State, known: KnownGroups, groups: Iterable[SourcedGroup]) -> Iterator[Finding]:
-    for group in groups:
-        sources = () if group.source else known.candidates(state, group.name)
-        if len(sources) > 1:
-            spellings = tuple(f"{each}:{group.name}" for each in sources)
-            text = f'several groups have the name "{group}"; write {" or ".join(spellings)}'
-            yield Finding(group, GroupState.AMBIGUOUS, text, spellings)
-        elif known.state_of(state, group) is GroupState.MISSING:
-            yield Finding(group, GroupState.MISSING, f'the group "{group}" exists nowhere')
+def findings(state: State, uses: Collection[Use], texts: Iterable[str]) -> list[Finding]:
+    """A name that one of these uses has already keeps its meaning, so it is not ambiguous."""
+    now_ms = state.position.stamp_ms
+    known = known_groups.of(state, now_ms)
+    groups = dict.fromkeys(map(known.in_rule if Use.RULES in uses else SourcedGroup.of, texts))
+    present = {group for use in uses for group in USES[use].groups(state, now_ms)}
+    return [each for group in groups for each in _about(state, known, group, is_new=group not in present)]
+
+
+def _about(state: State, known: KnownGroups, group: SourcedGroup, *, is_new: bool) -> Iterator[Finding]:
+    found, spellings = known.state_of(state, group), spellings_of(state, known, group)
+    is_ambiguous = found is GroupState.AMBIGUOUS or (is_new and len(spellings) > 1)
+    if is_ambiguous and known.command_version >= features.GROUP_IDENTITIES:
+        text = f'several groups have the name "{group}"; write {_either(spellings)}'
+        yield Finding(group, GroupState.AMBIGUOUS, text, tuple(spellings[:SPELLINGS_MAX]))
+    elif found is GroupState.GONE:
+        yield Finding(group, found, f'the group "{group}" is gone from its directory; see `watchword status`')
+    elif not spellings and (found is GroupState.MISSING or not _may_exist(state, known, group)):
+        yield Finding(group, GroupState.MISSING, f'the group "{group}" exists nowhere{hint_about(group)}')
+
+
+def hint_about(group: SourcedGroup) -> str:
+    return "" if group.name.isascii() else " (in local groups, only A to Z may differ in case)"
+
+
+def spellings_of(state: State, known: KnownGroups, group: SourcedGroup) -> list[str]:
+    """The groups that a name is bound to, or that are known to have it."""
+    found = []
+    bound = {each.source for each in known.meant_by(group)} if not group.source else set()
+    for source in [group.source] if group.source else [LOCAL, *known.directories]:
+        own = SourcedGroup(source, group.name)
+        listed = [] if source == LOCAL else directory_lists.named(state, source, group.name) or []
+        if source in bound or source in known.candidates(state, group.name):
+            listed = listed if len(listed) == 1 else [group.name]  # one that is followed has no namesakes
+        elif source == LOCAL and known.state_of(state, own) is GroupState.EMPTY and group.source:
+            listed = [group.name]
+        found += [f"{source}:{each}" for each in listed]
+    return found
+
+
+def _may_exist(state: State, known: KnownGroups, group: SourcedGroup) -> bool:
+    """Whether a directory has neither looked the group up, nor listed all its groups."""
+    return any(
+        known.is_unread(each) and directory_lists.named(state, *each) is None for each in known.followed_for(group)
+    )
+
+
+def _either(spellings: Iterable[str]) -> str:
+    return " or ".join([f'"{each}"' for each in spellings][:SPELLINGS_MAX])
+
+
+def rule_warnings(state: State, index: RuleIndex) -> Iterator[RuleWarning]:
+    """The findings about a rule list, for each rule that names the group."""
+    known = known_groups.of(state, state.position.stamp_ms)
+    found = {each.group: each for each in findings(state, [Use.RULES], index.groups.named)}
+    for text, rules in index.groups.named.items():
+        if each := found.get(known.in_rule(text)):
+            kind = "ambiguous_group" if each.state is GroupState.AMBIGUOUS else "unknown_group"
+            for rule in index.rules_of(rules):
+                yield RuleWarning(kind=kind, rule=rule.name, subject=text, text=f'the rule "{rule.name}": {each.text}')

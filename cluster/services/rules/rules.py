@@ -14,12 +14,11 @@ from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
-from cluster.services.rules import group_checks, review, rule_file, time_zones, traits
+from cluster.services.rules import group_calls, group_checks, review, rule_file, time_zones, traits
 from cluster.services.rules.assessing import requirement_message
 from cluster.services.rules.current_file import with_names
 from cluster.services.sign_in.hashing import HashPool
 from cluster.state.apply import State
-from cluster.state.clients.records import CONNECTORS, Connector
 from cluster.state.core import features
 from cluster.state.core.records import AccessContext
 from cluster.state.core.results import Refused
@@ -39,11 +38,11 @@ from cluster.state.site import revisions as site_revisions
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import CONTENT_BYTES_MAX, PART_BYTES_MAX, REVISIONS, Parts
 from cluster.state.users import blocks, resolver
+from cluster.state.users.fields import FOREIGN
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS
 from watchword.text_files import UnusableFile
 from watchword.toml_files import bounded_toml_of
 from watchword.v1 import rules_pb2 as messages
-from watchword.v1 import rules_pb2_grpc
 
 # ruff: noqa: ARG002, N802 - methods have names and arguments as in the contract
 
@@ -53,7 +52,7 @@ PAGE_BYTES: Final = 256 * 1024
 _REVISION_MAX: Final = 1 << 53
 
 
-class RulesService(rules_pb2_grpc.RulesServicer):
+class RulesService(group_calls.GroupCalls):
     """Implements Rules. Files are parsed in a thread of `pool`, because a large one takes a second."""
 
     def __init__(
@@ -81,7 +80,9 @@ class RulesService(rules_pb2_grpc.RulesServicer):
             at_ms=latest.at_ms,
             by=latest.by,
             active_revision=state.access_rules.revision,
-            groups=[_group(each, lease) for lease, report in reports.items() for each in report.groups],
+            groups=[
+                _group(e, lease) for lease, report in reports.items() for e in report.groups if e.name[0] != FOREIGN
+            ],
             warnings=islice(review.problems(state, now_ms), review.WARNINGS_MAX),
         )
         rules = state.access_rules.rules
@@ -181,14 +182,10 @@ class RulesService(rules_pb2_grpc.RulesServicer):
         """Connectors ask every few seconds, so this needs no log entry."""
         state, lease = self._gateway.state, fields.lease_name(request.lease)
         refuse_newer(state, features.ACCESS_RULES)
-        report, now_ms = state.read(DIRECTORY_REPORTS, lease.encode()), state.position.stamp_ms
-        return messages.GetWantedGroupsResponse(
-            requested_ms=(state.read(CONNECTORS, lease.encode()) or Connector()).requested_ms,
-            names=sorted(
-                group_uses.wanted_from(known_groups.of(state, now_ms), group_uses.in_use(state, now_ms), lease)
-            ),
-            reported=[_group(each, lease) for each in (report.groups if report else ())],
-        )
+        report = state.read(DIRECTORY_REPORTS, lease.encode())
+        answer = group_calls.wanted(state, lease, with_digests=request.with_digests)
+        answer.reported.extend(_group(each, lease) for each in (report.groups if report else ()))
+        return answer
 
     async def ListMemberships(
         self, request: messages.ListMembershipsRequest, context: Context
@@ -208,7 +205,9 @@ class RulesService(rules_pb2_grpc.RulesServicer):
         self, request: messages.PutMembershipsRequest, context: Context
     ) -> messages.PutMembershipsResponse:
         accounts = tuple((fields.user_id(each.user_id), tuple(each.groups)) for each in request.accounts)
-        await self._gateway.change(PutMemberships(*_lease(request), accounts), request.request_id, context)
+        await self._gateway.change(
+            PutMemberships(*group_calls.lease_of(request), accounts), request.request_id, context
+        )
         return messages.PutMembershipsResponse()
 
     async def ReportGroups(
@@ -220,7 +219,7 @@ class RulesService(rules_pb2_grpc.RulesServicer):
             )
             for each in request.groups
         )
-        await self._gateway.change(ReportGroups(*_lease(request), groups), request.request_id, context)
+        await self._gateway.change(ReportGroups(*group_calls.lease_of(request), groups), request.request_id, context)
         return messages.ReportGroupsResponse()
 
 
@@ -300,10 +299,6 @@ def _group(group: GroupReport, lease: str) -> messages.RuleGroup:
         problem=group.problem,
         directory=lease,
     )
-
-
-def _lease(request: messages.PutMembershipsRequest | messages.ReportGroupsRequest) -> tuple[str, int]:
-    return fields.lease_name(request.lease), fields.within("epoch", request.epoch, 1, limits.LEASE_EPOCH_MAX)
 
 
 def _after(name: str) -> bytes:

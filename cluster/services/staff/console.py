@@ -25,7 +25,9 @@ from cluster.services.staff.scopes import scope_in
 from cluster.services.staff.user_index import fold, wanted
 from cluster.services.staff.user_view import explained
 from cluster.services.tokens.passkeys import Passkeys
+from cluster.state.core import features
 from cluster.state.core.results import Decision, Reason
+from cluster.state.rules.deciding import folded
 from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.sign_in import tallies
 from cluster.state.staff.commands import OpenConsoleByCode, OpenConsoleByPasskey, SetScopedRole, SetUserRole
@@ -109,14 +111,16 @@ class ConsoleService(ConsoleReads):
         for name in ("text", "name", "source"):
             fields.bounded(name, getattr(request, name), groups.GROUP_NAME_BYTES_MAX)
         limit = fields.within("page_size", request.page_size or limits.PAGE_SIZE_DEFAULT, 1, limits.PAGE_SIZE_MAX)
-        after = SourcedGroup.of(decode_page_token(request.page_token, 2 * groups.GROUP_NAME_BYTES_MAX))
+        source, _, name = decode_page_token(request.page_token, 2 * groups.GROUP_NAME_BYTES_MAX).partition(":")
+        after = SourcedGroup(source, folded(name))
         await self._refresh()
         state, now_ms = self._gateway.state, self._wall_ms()
         counts = await in_slices(self._index.count_groups(state, now_ms))
         found = await in_slices(groups.page_of(state, counts, request, after, limit + 1, now_ms))
         page = found[:limit]
         following = encode_page_token(f"{page[-1].source}:{page[-1].name}") if found[limit:] else ""
-        return ListGroupsResponse(groups=page, next_page_token=following)
+        has_sources = state.identity.command_version >= features.GROUP_IDENTITIES
+        return ListGroupsResponse(groups=page, next_page_token=following, rules_have_sources=has_sources)
 
     async def ExplainPerson(
         self, request: messages.ExplainPersonRequest, _context: Context

@@ -1,17 +1,21 @@
-"""Lists groups, with the numbers of their members and with what names them. It is pure."""
+"""Lists groups, with their states, the numbers of their members, and what names them. It is pure."""
 
-from collections.abc import Generator
+from collections.abc import Generator, Iterator
 from typing import Final, NamedTuple
 
+from cluster.services.rules import directory_lists
 from cluster.services.staff.user_index import GroupCounts, fold
 from cluster.state.apply import State
-from cluster.state.rules import revisions
+from cluster.state.core import features
+from cluster.state.rules import group_uses, known_groups
 from cluster.state.rules.deciding import folded
-from cluster.state.rules.records import DIRECTORY_REPORTS, GROUP_CHARACTERS_MAX, GroupReport
+from cluster.state.rules.group_uses import Use
+from cluster.state.rules.known_groups import GroupState, KnownGroups
+from cluster.state.rules.records import GROUP_CHARACTERS_MAX, GROUP_LISTS, MISSES_UNTIL_GONE
 from cluster.state.rules.sourced_groups import LOCAL, SourcedGroup
-from cluster.state.staff import scopes
-from cluster.state.users import claims
+from cluster.state.users.fields import FOREIGN
 from cluster.state.users.local_groups import is_name
+from watchword.v1 import groups_pb2 as messages
 from watchword.v1.groups_pb2 import GroupSummary, ListGroupsRequest
 
 GROUP_NAME_BYTES_MAX: Final = 4 * GROUP_CHARACTERS_MAX  # of a directory's group, in UTF-8
@@ -35,69 +39,99 @@ def page_of(
         if source != LOCAL or is_name(name):  # otherwise it is a list, and each part is counted too
             found.setdefault(SourcedGroup.of(text), []).append(_Count(members, name, counts.unenrolled[text]))
         yield
-    reports = _reports(state, now_ms)
-    yield
-    protected, in_scopes = set(scopes.protected_groups(state)), scopes.scope_groups(state, now_ms)
-    in_claims, index = set(claims.application_groups(state)), state.access_rules
-    without_source = index.groups.named.keys() - {each.name for each in reports}
-    for group in (
-        *reports,
-        *protected,
-        *in_scopes,
-        *in_claims,
-        *(SourcedGroup(LOCAL, each) for each in without_source),
-    ):
-        found.setdefault(group, [])
-    first: list[SourcedGroup] = []
-    for group in found:
-        if _order(group) > _order(after) and _is_wanted(group, request):
-            first.append(group)
-        if len(first) > 2 * limit:
-            first = sorted(first, key=_order)[:limit]
+    known, uses, rules = known_groups.of(state, now_ms), dict[SourcedGroup, set[Use]](), dict[SourcedGroup, int]()
+    for written, places in group_uses.in_use(state, now_ms).items():
+        for group in _shown_for(state, known, written):
+            uses.setdefault(group, set()).update(places)
         yield
+    for text, bits in state.access_rules.groups.named.items():
+        for group in _shown_for(state, known, known.in_rule(text)):
+            rules[group] = rules.get(group, 0) | bits
+        yield
+    reported = (group for group, each in known.reports.items() if each.exists or not each.is_known)
+    for group in (*uses, *(each for each in reported if not each.name.startswith(FOREIGN))):
+        found.setdefault(group, [])
     page = []
-    for group in sorted(first, key=_order)[:limit]:
-        summary, rules = _summary(group, found[group], reports.get(group)), index.groups.named.get(group.name, 0)
-        summary.rule_count = rules.bit_count()
-        summary.rules.extend(each.name for each in index.rules_of(rules if request.name else 0))
-        summary.is_protected = group in protected
-        summary.in_scope = group in in_scopes
-        summary.in_claims = group in in_claims
+    for group, spelling in (yield from _first(state, found, request, after, limit)):
+        if group not in found:
+            page.append(GroupSummary(source=group.source, name=spelling, state=messages.GROUP_STATE_UNUSED))
+            continue
+        summary, bits = _summary(state, known, group, found[group]), rules.get(group, 0)
+        summary.rule_count = bits.bit_count()
+        summary.rules.extend(each.name for each in state.access_rules.rules_of(bits if request.name else 0))
+        summary.is_protected = Use.PROTECTION in uses.get(group, ())
+        summary.in_scope = Use.SCOPES in uses.get(group, ())
+        summary.in_claims = Use.CLAIMS in uses.get(group, ())
         page.append(summary)
         yield
     return page
 
 
-def _reports(state: State, now_ms: int) -> dict[SourcedGroup, GroupReport]:
-    """The groups that directories have, and those of the rules that they may have."""
-    reports = {
-        SourcedGroup(source, name): GroupReport(name, is_known=False)
-        for source in revisions.directories(state, now_ms)
-        for name in state.access_rules.groups.named
-    }
-    for key in state.keys(DIRECTORY_REPORTS):
-        if latest := state.read(DIRECTORY_REPORTS, key):
-            reports.update((SourcedGroup(key.decode(), each.name), each) for each in latest.groups)
-    return {group: each for group, each in reports.items() if each.exists or not each.is_known}
+def _shown_for(state: State, known: KnownGroups, written: SourcedGroup) -> list[SourcedGroup]:
+    """The groups that a name means or may mean. A bare name that no group has is shown as it is."""
+    if meant := known.meant_by(written):
+        return meant
+    having = known.candidates(state, written.name, is_inherited=True)
+    possible = (each for each in known.followed_for(written) if each.source in having or known.is_unread(each))
+    return list(possible) or [written]
 
 
-def _order(group: SourcedGroup) -> tuple[str, str]:
-    return group.name, group.source
+def _first(
+    state: State, found: dict[SourcedGroup, list[_Count]], request: ListGroupsRequest, after: SourcedGroup, limit: int
+) -> Generator[None, None, list[tuple[SourcedGroup, str]]]:
+    """The first wanted groups in order, each with its spelling in its directory's list, if it has one."""
+    first: dict[tuple[str, str], str] = {}  # by name and source
+    start, end = (after.name, after.source), None
+    for source, names in _batches(state, found, request):
+        for name in names:
+            if (key := (folded(name), source)) > start and (end is None or key <= end):
+                first[key] = name
+        if len(first) > 2 * limit:
+            first = dict(sorted(first.items())[:limit])
+            end = max(first)
+        yield
+    return [(SourcedGroup(source, name), shown) for (name, source), shown in sorted(first.items())[:limit]]
 
 
-def _is_wanted(group: SourcedGroup, request: ListGroupsRequest) -> bool:
-    return (
-        request.source in ("", group.source)
-        and folded(request.name) in ("", group.name)
-        and fold(request.text) in fold(group.name)
+def _batches(
+    state: State, found: dict[SourcedGroup, list[_Count]], request: ListGroupsRequest
+) -> Iterator[tuple[str, list[str]]]:
+    """Yield sources with some of their wanted names."""
+    name, text = folded(request.name), fold(request.text)
+    for group in found:
+        is_wanted = request.source in ("", group.source) and name in ("", group.name) and text in fold(group.name)
+        yield group.source, [group.name] * is_wanted
+    for lease in [key.decode() for key in state.keys(GROUP_LISTS)] if request.with_unused else ():
+        if request.source in ("", lease):
+            parts = directory_lists.containing(state, lease, request.text)
+            yield from (
+                (lease, each) for each in ([directory_lists.named(state, lease, name) or []] if name else parts)
+            )
+
+
+def _summary(state: State, known: KnownGroups, group: SourcedGroup, counts: list[_Count]) -> GroupSummary:
+    """A local group is shown in the spelling that most of its members have."""
+    report, bound, found = known.reports.get(group), known.bound.get(group), known.state_of(state, group)
+    listed = [each for each in directory_lists.named(state, *group) or () if folded(each) == group.name]
+    summary = GroupSummary(
+        source=group.source,
+        name=listed[0] if listed else max(counts).spelling if counts else group.name,
+        problem=report.problem if report and found is not GroupState.GONE else "",
+        state=messages.GroupState.ValueType(found),
+        new_name=bound.new_name if bound else "",
+        after_tighten=_after_tighten(known, group),
     )
-
-
-def _summary(group: SourcedGroup, counts: list[_Count], report: GroupReport | None) -> GroupSummary:
-    """The group is shown in the spelling that most of its members have."""
-    name = max(counts).spelling if counts else group.name
-    summary = GroupSummary(source=group.source, name=name, problem=report.problem if report else "")
-    if group.source == LOCAL or (report is not None and report.is_known):
+    if group.source == LOCAL or known.is_read(group):
         summary.members = sum(each.members for each in counts)
         summary.unenrolled = sum(each.unenrolled for each in counts)
     return summary
+
+
+def _after_tighten(known: KnownGroups, group: SourcedGroup) -> str:
+    if known.is_tightened or known.command_version < features.GROUP_IDENTITIES:
+        return ""
+    if (bound := known.bound.get(group)) and bound.misses >= MISSES_UNTIL_GONE and not bound.id:
+        return "gone"
+    if bound and bound.foreign:
+        return "other_domains"
+    return "source" if not group.source and known.with_source(group.name).source else ""

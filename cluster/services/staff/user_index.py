@@ -242,7 +242,7 @@ class UserIndex:
         self._parts: list[_Part] = [_Part()] * PARTS
         self._places = _Places()
         self._seen: dict[Table[Any], Frozen] = {}
-        self._directories: set[bytes] = set()  # they decide whose memberships count
+        self._directories: tuple[object, ...] = ()  # they and a setting decide whose memberships count
         self._kinds: dict[tuple[object, ...], tuple[int, str]] = {}  # see _kind_of
         self._traits: dict[traits.Traits, int] = {}  # numbered as they appear
         self._names: dict[bytes, bytes] = {}  # ids of present and former users, by pseudonym
@@ -259,7 +259,7 @@ class UserIndex:
                 self._name(state, key)
             yield
         changed: dict[int, set[bytes]] = defaultdict(set)
-        directories = set(state.keys(DIRECTORY_REPORTS))
+        directories = (*state.keys(DIRECTORY_REPORTS), state.settings.lenient_directory)
         if pieces[GROUP_METHODS] != before.get(GROUP_METHODS) or directories != self._directories:
             before, self._kinds = {}, {}  # the methods or groups of any user may have changed
             for number, part in enumerate(self._parts):  # some of these users may have been deleted meanwhile

@@ -226,6 +226,8 @@ EVENT_KINDS: Final = (
     "group_methods_set",
     "group_joined",
     "group_left",
+    "group_rebind_requested",
+    "group_rebound",
     "activation_issued",
     "app_refused",
     "console_opened",

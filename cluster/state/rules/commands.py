@@ -4,7 +4,7 @@ from cluster.state.clients.commands import UnderLease
 from cluster.state.core import answers
 from cluster.state.core.commands import Command, Effect, allow
 from cluster.state.core.records import Role
-from cluster.state.rules.records import GroupReport
+from cluster.state.rules.records import BoundGroup, GroupReport
 from cluster.state.site.commands import PutPart
 from cluster.state.site.records import Parts
 
@@ -83,3 +83,35 @@ class ReportGroups(UnderLease, frozen=True):
     ACCESS = allow(Role.CONNECTOR)
     COST = 100
     groups: tuple[GroupReport, ...]
+
+
+class BindGroups(UnderLease, frozen=True):
+    """Replaces the bindings of some groups of this connector's directory."""
+
+    KIND = 955
+    SINCE = 9
+    ACCESS = allow(Role.CONNECTOR)
+    COST = 100
+    groups: tuple[BoundGroup, ...]
+
+
+class RebindGroup(Command, frozen=True):
+    """Asks a directory's connector to look a bound group up by its name again."""
+
+    KIND = 956
+    SINCE = 9
+    ACCESS = allow(Role.OPERATOR, effect=Effect.NONE)
+    COST = 20
+    lease: str
+    name: str
+
+
+class PutGroupNames(UnderLease, frozen=True):
+    """Replaces some parts of the list of all groups in this connector's directory: pairs of a number and its names."""
+
+    KIND = 957
+    SINCE = 9
+    ACCESS = allow(Role.CONNECTOR)
+    COST = 20
+    parts: tuple[tuple[int, str], ...]
+    is_complete: bool

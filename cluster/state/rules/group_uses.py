@@ -15,7 +15,7 @@ from cluster.state.clients.records import ROLES
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.store import IDENTITY, SINGLE, Table, Transaction
-from cluster.state.rules import known_groups, revisions
+from cluster.state.rules import directory_groups, known_groups, revisions
 from cluster.state.rules.deciding import folded
 from cluster.state.rules.known_groups import KnownGroups
 from cluster.state.rules.records import (
@@ -23,6 +23,7 @@ from cluster.state.rules.records import (
     BOUND_GROUPS,
     BOUND_NAMES,
     DIRECTORY_REPORTS,
+    GROUP_LISTS,
     RULE_LISTS,
     WAITING,
     BoundName,
@@ -65,7 +66,7 @@ USES: Final[Mapping[Use, Declaration]] = {
     ),
 }
 _WATCHED: Final = frozenset(
-    table.name for table in (IDENTITY, DIRECTORY_REPORTS, NEEDS, *(t for each in USES.values() for t in each.tables))
+    {IDENTITY.name, DIRECTORY_REPORTS.name, NEEDS.name} | {table.name for use in USES.values() for table in use.tables}
 )
 _WATCHED_OR_USERS: Final = _WATCHED | {USER_DETAILS.name}
 
@@ -115,7 +116,9 @@ def _bind(transaction: Transaction, now_ms: int) -> None:
     known = known_groups.of(transaction, now_ms)
     groups = sorted({*in_use(transaction, now_ms), *_of_rules(transaction, now_ms, [kept.RULES])})
     _write_names(transaction, [_bound(transaction, known, each) for each in groups if each.source in (BARE, LOCAL)])
-    for lease in known.directories:
+    for lease, directory in known.directories.items():
+        if not directory.counts_for_own and transaction.packed(GROUP_LISTS, lease.encode()) is not None:
+            directory_groups.drop_names(transaction, lease)  # it was removed
         if before := transaction.read(BOUND_GROUPS, lease.encode()):
             # Until the connector has dropped a group's members, its binding says what they are worth.
             wanted = wanted_from(known, groups, lease)

@@ -128,14 +128,21 @@ class KnownGroups:
 
     def in_rule(self, text: str) -> SourcedGroup:
         """Parse a group of a rule. Earlier releases had no sources there, so a colon may be part of a bare name."""
-        bare, group = SourcedGroup(BARE, text), SourcedGroup.of(text)
-        if self.command_version < features.GROUP_IDENTITIES or not group.source or not group.name:
+        bare = SourcedGroup(BARE, text)
+        if self.command_version < features.GROUP_IDENTITIES:
             return bare
         if (bound := self.names.get(bare)) and (bound.sources or (bound.is_inherited and not self.is_tightened)):
             return bare
+        return self.with_source(text)
+
+    def with_source(self, text: str) -> SourcedGroup:
+        """Parse a folded text, in which only `local` and a directory can be the source."""
+        group = SourcedGroup.of(text)
         source = next((each for each in self._sources if folded(each) == group.source), "")
         is_source = source or group.source.partition("-")[0] == DIRECTORY
-        return SourcedGroup(source or group.source, group.name) if is_source else bare
+        return (
+            SourcedGroup(source or group.source, group.name) if is_source and group.name else SourcedGroup(BARE, text)
+        )
 
     def meant_by(self, group: SourcedGroup) -> list[SourcedGroup]:
         """The groups to which a name is bound; none if it is bare and not bound yet."""

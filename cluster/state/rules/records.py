@@ -23,6 +23,7 @@ PROBLEM_BYTES_MAX: Final = 200
 # A directory connector that has not reported for this long is considered removed, so new rules don't wait for it.
 SILENT_MS: Final = 7 * 24 * 3600 * 1000
 MISSES_UNTIL_GONE: Final = 2  # complete runs that don't find a group's permanent ID
+BOUND_BYTES_MAX: Final = 1024 * 1024  # of all bindings of one directory
 PORTAL: Final = "portal"
 CONSOLE: Final = "console"
 OWN_APPLICATIONS: Final = frozenset({PORTAL, CONSOLE})
@@ -146,6 +147,7 @@ class BoundGroup(Record, frozen=True):
     name: str
     id: str = ""
     entry: str = ""
+    new_name: str = ""
     misses: int = 0
     foreign: tuple[str, ...] = ()
     is_released: bool = False
@@ -163,6 +165,8 @@ RULE_ENTRIES: Final = Table("rule_entries", Entries)
 DIRECTORY_REPORTS: Final = Table("directory_reports", DirectoryReport)
 BOUND_NAMES: Final = Table("bound_names", tuple[BoundName, ...])  # at most one record, under the key SINGLE
 BOUND_GROUPS: Final = Table("bound_groups", tuple[BoundGroup, ...])  # by the directory's lease
+GROUP_LISTS: Final = Table("group_lists", bool)  # by lease: whether GROUP_NAMES has all groups of the directory
+GROUP_NAMES: Final = Table("group_names", str)  # see `group_lists`
 # These two are keyed by name, and also hold directory accounts that are no users of the cluster. A membership
 # is a pair of a connector's lease and the account's groups in that directory.
 MEMBERSHIPS: Final = Table("memberships", tuple[tuple[str, tuple[str, ...]], ...], in_order=True)

@@ -690,11 +690,13 @@ class Settings(Record, frozen=True):
         Group.SECURITY,
         said("Less strict checks of directory accounts, as before release 0.5"),
         meaning="Whether unlinked passkeys, PINs in the portal, and the passkeys and PINs of unmatched users"
-        " [replace the directory password](first-factor.md#when-the-password-may-be-left-out). It is on in a cluster"
-        " that was upgraded from 0.4.0 or earlier.",
+        " [replace the directory password](first-factor.md#when-the-password-may-be-left-out), and whether"
+        " [groups are checked less strictly](groups.md#after-an-upgrade). It is on in a cluster that was upgraded from"
+        " 0.4.0 or earlier.",
         since=9,
         initial=0,
-        affects="Only linked passkeys and local users sign in without the directory password.",
+        affects="Only linked passkeys and local users sign in without the directory password. Groups include their"
+        " members from other domains, and a new name that two groups have is refused.",
         risk=said("a PIN or a passkey can replace a directory password that was never entered"),
         needs_certificate=True,
         remedy="tighten",

@@ -4,10 +4,12 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from cluster.state.core.context import Reads
+from cluster.state.rules.known_groups import account_of
 from cluster.state.sessions import second_proof
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import PINS
 from cluster.state.users import standing
+from cluster.state.users.fields import FOREIGN, POSSIBLY
 from cluster.state.users.resolver import bound_account
 
 
@@ -30,6 +32,11 @@ def _is_synchronized_with_pin(reads: Reads, key: bytes) -> bool:
     return reads.packed(PINS, key) is not None and bool(bound_account(reads, key.decode()))
 
 
+def _is_in_foreign_group(reads: Reads, key: bytes) -> bool:
+    stored = (name for _, names in account_of(reads, key).stored for name in names)
+    return any(name.removeprefix(POSSIBLY).startswith(FOREIGN) for name in stored)
+
+
 def _lacks_second_proof(reads: Reads, key: bytes) -> bool:
     return working_factors.has_enrolled(reads, key) and not second_proof.available(reads, key.decode())
 
@@ -40,4 +47,5 @@ SELECTIONS: Final[Mapping[str, Callable[[Reads, bytes], bool]]] = {
     "UNLINKED_PASSKEY": _has_unlinked_passkey,
     "SYNCHRONIZED_WITH_PIN": _is_synchronized_with_pin,
     "WITHOUT_SECOND_PROOF": _lacks_second_proof,
+    "IN_FOREIGN_GROUP": _is_in_foreign_group,
 }

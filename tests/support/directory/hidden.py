@@ -24,9 +24,11 @@ class Connector:
         self.org, self.file, self.text = org, folder / "directory.toml", text
         written(folder / "password", password)
 
-    async def sync(self, *, full=True):
+    async def sync(self, *, full=True, by_names=False):
         self.file.write_text(f'profile = "unused"\ndepartures_max = 100\n{self.text}')
-        return await synchronise(self.org.role("connector"), load_configuration(self.file), lambda *_: None, full=full)
+        return await synchronise(
+            self.org.role("connector"), load_configuration(self.file), lambda *_: None, full=full, by_names=by_names
+        )
 
     async def enabled(self):
         users = (await self.org.operator.list_users(state=USER_STATE_ENABLED)).users

@@ -36,8 +36,8 @@ LDAPS = 636
 FILL_S = 600
 
 
-def provisioned() -> Path:
-    """The directory of an empty domain."""
+def provisioned(forest: str = "") -> Path:
+    """The directory of an empty domain. Those of other forests have the same name, but other SIDs."""
 
     def provision(directory: Path) -> None:
         (directory / "empty.conf").write_text("[global]\n")
@@ -47,14 +47,14 @@ def provisioned() -> Path:
             *("--realm=EXAMPLE.TEST", "--domain=EXAMPLE", f"--adminpass={ADMINISTRATOR_PASSWORD}"),
         )
 
-    return kept("empty", provision)
+    return kept(f"empty{forest}", provision)
 
 
-def filled(entries: str) -> Path:
+def filled(entries: str, forest: str = "") -> Path:
     """The directory of a domain with these entries, and an account that may only read."""
 
     def fill(directory: Path) -> None:
-        empty = provisioned()
+        empty = provisioned(forest)
         shutil.copytree(empty, directory, symlinks=True, dirs_exist_ok=True)
         configuration = directory / "etc" / "smb.conf"
         configuration.write_text(configuration.read_text().replace(str(empty), str(directory)))
@@ -62,7 +62,7 @@ def filled(entries: str) -> Path:
         name = READER.partition("@")[0]
         run("/usr/bin/python3", "-P", program, str(configuration), name, READER_PASSWORD, stdin=entries)
 
-    return kept(hashlib.sha256(entries.encode()).hexdigest()[:16], fill)
+    return kept(hashlib.sha256((entries + forest).encode()).hexdigest()[:16], fill)
 
 
 def kept(name: str, make: Callable[[Path], None]) -> Path:
@@ -86,11 +86,11 @@ def run(*command: str, stdin: str = "") -> None:
 class Domain:
     """A domain controller. `entries`: its first entries, as LDIF. The first time, 10,000 people take half a minute."""
 
-    def __init__(self, directory: Path, entries: str) -> None:
+    def __init__(self, directory: Path, entries: str, forest: str = "") -> None:
         if os.geteuid() != 0:
             pytest.skip("machine: a domain controller listens on ports that only root may have")
         packages(*PACKAGES)
-        golden = filled(entries)
+        golden = filled(entries, forest)
         shutil.copytree(golden, directory, symlinks=True)
         self.address = own_address(LDAPS)
         self.url = f"ldaps://{self.address}"

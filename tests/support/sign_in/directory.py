@@ -61,15 +61,37 @@ class Account:
         }
 
 
+@dataclass(eq=False)
+class Group:
+    name: str
+    id: str
+    members: list[Account] = field(default_factory=list)
+
+    def __repr__(self) -> str:
+        return f"{self.name}/{self.id[:8]}"
+
+    @property
+    def distinguished_name(self) -> str:
+        """Each group has its own container, so that two can have the same name."""
+        return f"cn={self.name},ou={self.id},{BASE}"
+
+    @property
+    def entry(self) -> dict[str, list[str]]:
+        members = [each.distinguished_name for each in self.members]
+        return {"objectClass": ["groupOfNames"], "entryUUID": [self.id], "cn": [self.name], "member": members}
+
+
 class Directory(LdapServer):
-    """Changes to `accounts` take effect with `publish`."""
+    """Changes to `accounts` and `groups` take effect with `publish`."""
 
     def __init__(self) -> None:
         self.accounts: list[Account] = []
+        self.groups: list[Group] = []
         self.publish()
 
     def publish(self) -> None:
         entries = {each.distinguished_name: each.entry for each in self.accounts}
+        entries |= {each.distinguished_name: each.entry for each in self.groups}
         super().__init__(_FIXED | entries, SERVICE_PASSWORD)
 
     def _bind(self, body: bytes) -> tuple[Code, bool]:

@@ -1,0 +1,282 @@
+"""Names are bound to their groups, and rules that a release stored decide as they did."""
+
+from random import Random
+
+import pytest
+
+from cluster.state.core.codec import pack
+from cluster.state.core.records import AccessContext
+from cluster.state.core.results import Code
+from cluster.state.rules import known_groups
+from cluster.state.rules.commands import Assess, BindGroups, PutGroupNames, RebindGroup, ReportGroups
+from cluster.state.rules.group_lists import LIST_PART_BYTES_MAX
+from cluster.state.rules.known_groups import Membership, Purpose, foreign_name
+from cluster.state.rules.records import (
+    BOUND_GROUPS,
+    BOUND_NAMES,
+    GROUP_NAMES,
+    SILENT_MS,
+    Action,
+    BoundGroup,
+    GroupReport,
+    Rule,
+)
+from cluster.state.rules.sourced_groups import SourcedGroup
+from cluster.state.settings.commands import SetSettings
+from cluster.state.users.commands import SetLocal, SetMembership, UnlockUser
+from cluster.state.users.fields import POSSIBLY
+from tests.released.releases import COMMAND_VERSIONS
+from tests.state import version_checks
+from tests.state.company import scoped_client
+from tests.state.grouped import MEMBER, OTHER, POSSIBLE, STRANGER, Grouped, rules_about
+from tests.support.long import long_except
+from tests.support.state.accounts import CLIENTS, HELPDESK
+from tests.support.state.fixtures import FRONTEND, reloaded
+from tests.support.state.site import PREFIX, needs_of
+
+NAMESAKE, CHANGED = "a namesake got what the name grants", "the upgrade changed a decision"
+FOREIGN = foreign_name(SourcedGroup("directory", "vpn"))
+
+
+def with_users(version=None):
+    """Lena is in the local group Kiosks. Dirk is synchronized, and the directory has reported."""
+    site = Grouped(version) if version else Grouped()
+    site.user("lena", group="Kiosks")
+    site.synchronized("dirk")
+    site.report()
+    return site
+
+
+def test_a_bare_name_is_bound_to_the_only_group_that_has_it():
+    site = with_users()
+    site.apply(rules_about("kiosks"))
+    assert not site.state.access_rules.rules, "the rules did not wait for the directory"
+    site.report(missing=["kiosks"])
+    site.members(dirk=("kiosks",))
+    site.report("kiosks")
+    site.apply(rules_about("kiosks"))
+    site.state = reloaded(site.state)
+    assert (site.decisions("lena"), site.decisions("dirk")) == (MEMBER, STRANGER), NAMESAKE
+    site.ok(SetMembership("lena", "Kiosks", False))
+    assert (site.state_of("kiosks"), site.decisions("dirk")) == ("EMPTY", STRANGER), NAMESAKE
+    site.apply(())
+    assert not site.state.count(BOUND_NAMES)
+
+
+@pytest.mark.parametrize("first", ["local", "directory"])
+def test_a_name_that_exists_nowhere_goes_to_the_first_group_that_gets_it(first):
+    def directory():
+        site.members(dirk=("later",))
+        site.report("later")
+
+    site = with_users()
+    site.apply(rules_about("later"))
+    site.report(missing=["later"])
+    assert (site.state_of("later"), site.decisions("dirk")) == ("MISSING", STRANGER)
+    steps = [lambda: site.ok(SetMembership("lena", "Later", True)), directory]
+    for step in steps if first == "local" else reversed(steps):
+        step()
+    expected = (MEMBER, STRANGER) if first == "local" else (STRANGER, MEMBER)
+    assert (site.decisions("lena"), site.decisions("dirk")) == expected, NAMESAKE
+
+
+def test_a_name_that_turns_out_to_be_ambiguous_grants_nothing():
+    site = with_users()
+    site.apply(rules_about("kiosks"))
+    site.members(dirk=("kiosks",))
+    site.report("kiosks")
+    assert (site.state_of("kiosks"), site.state.access_rules.rules) == ("AMBIGUOUS", ()), "the rules did not wait"
+    site.apply(rules_about("kiosks"), at_once=True)
+    assert (site.decisions("lena"), site.decisions("dirk")) == (POSSIBLE, POSSIBLE), NAMESAKE
+    site.apply(rules_about("directory:kiosks"))
+    assert (site.decisions("lena"), site.decisions("dirk")) == (STRANGER, MEMBER)
+
+
+def test_a_local_group_needs_no_directory_and_a_missing_one_denies_nobody():
+    site = with_users()
+    site.apply(rules_about("local:kiosks"))
+    assert (site.decisions("lena"), site.decisions("dirk")) == (MEMBER, STRANGER)
+    site.apply(rules_about("directory:typo"))
+    site.report(missing=["typo"])
+    assert (site.state_of("directory:typo"), site.decisions("dirk")) == ("MISSING", STRANGER)
+
+
+def test_scopes_and_protection_take_bare_names():
+    site = with_users()
+    site.ok(SetSettings((("protected_groups", "Admins"),)))
+    site.ok(scoped_client("desk", ("Kiosks",)))
+    assert site.run(UnlockUser("dirk"), client=HELPDESK).field == "protection_pending"
+    site.members(dirk=("admins",))
+    site.report("admins", missing=["kiosks"])
+    site.ok(SetMembership("lena", "Admins", True))
+    assert site.run(UnlockUser("dirk"), client=HELPDESK).field == "protected_user"
+    assert site.run(UnlockUser("lena"), client=f"{PREFIX}client/desk").code is Code.OK
+
+
+def test_an_inherited_name_keeps_its_groups_and_a_namesake_gets_only_its_restrictions():
+    site = with_users(8)
+    site.synchronized("bea", OTHER)
+    site.members(dirk=("kiosks",))
+    site.report("kiosks")
+    site.report(missing=["kiosks"], lease=OTHER)
+    site.apply(rules_about("kiosks"))
+    site.upgrade()
+    site.members(OTHER, bea=("kiosks",))
+    site.report("kiosks", lease=OTHER)
+    for step in (site.tighten, lambda: site.apply(rules_about("kiosks"))):
+        step()
+        assert (site.decisions("lena"), site.decisions("dirk")) == (MEMBER, MEMBER), CHANGED
+        assert site.decisions("bea") == POSSIBLE, NAMESAKE
+
+
+def test_a_source_in_a_stored_rule_counts_only_after_tightening():
+    site = with_users(8)
+    site.ok(SetMembership("dirk", "app:vpn", True))
+    site.report(missing=["local:kiosks", "app:vpn"])
+    site.apply((*rules_about("local:kiosks"), Rule("Colon", ("kiosk",), ("app:vpn",), action=Action.SKIP)))
+    site.upgrade()
+    assert site.decisions("lena") == STRANGER, CHANGED
+    site.tighten()
+    assert (site.decisions("lena"), site.decisions("dirk")) == (MEMBER, "SKIP REQUIRE DENY")
+
+
+def test_a_group_that_is_gone_grants_nothing_and_still_restricts_and_protects():
+    site = with_users()
+    site.ok(SetSettings((("protected_groups", "directory:VPN"),)))
+    site.synchronized("nina")
+    site.members(dirk=("vpn",))
+    site.report("vpn")
+    site.apply(rules_about("vpn"))
+    site.bind(BoundGroup("vpn", "1", misses=1))
+    assert site.decisions("dirk") == MEMBER, "one run was enough"
+    site.bind(BoundGroup("vpn", "1", misses=2))
+    site.ok(RebindGroup("directory", "vpn"))
+    assert (site.decisions("dirk"), site.decisions("nina")) == (POSSIBLE, STRANGER), "a deleted group grants"
+    assert site.membership("directory:vpn", "dirk", Purpose.CLAIM) == "NO", "a deleted group grants"
+    unlocks = [site.run(UnlockUser(each), client=HELPDESK).field for each in ("dirk", "nina")]
+    assert unlocks == ["protection_pending", ""]
+    assert site.as_connector(BindGroups, (BoundGroup("vpn", "2"),)).events[0].kind == "group_rebound"
+    assert site.decisions("dirk") == MEMBER
+    site.apply(())
+    site.ok(SetSettings((("protected_groups", ""),)))
+    assert site.state.read(BOUND_GROUPS, b"directory"), "the members outlive their binding"
+    site.report()
+    assert not site.state.read(BOUND_GROUPS, b"directory")
+    assert site.run(RebindGroup("directory", "vpn")).code is Code.NOT_FOUND
+
+
+def test_a_group_that_was_missing_at_the_upgrade_keeps_its_members_until_tightening():
+    site = with_users(8)
+    site.members(dirk=("vpn",))
+    site.report("vpn")
+    site.apply(rules_about("vpn"))
+    site.upgrade()
+    site.bind(BoundGroup("vpn", misses=2))
+    assert site.decisions("dirk") == MEMBER, CHANGED
+    site.tighten()
+    assert site.decisions("dirk") == POSSIBLE
+
+
+def test_members_from_another_domain_count_after_tightening():
+    site = with_users(8)
+    for name in ("bea", "ben"):
+        site.synchronized(name, OTHER)
+    site.report("vpn")
+    site.report(missing=["vpn"], lease=OTHER)
+    site.apply(rules_about("vpn"))
+    site.upgrade()
+    site.members(OTHER, bea=(FOREIGN,))
+    site.bind(BoundGroup("vpn", "1", foreign=("S-1-5-21-1-2-3-4",)))
+    assert site.decisions("bea") == STRANGER, CHANGED
+    site.tighten()
+    assert (site.decisions("bea"), site.decisions("ben")) == (MEMBER, STRANGER), "a foreign member was missed"
+    assert site.membership("directory:vpn", "bea", Purpose.CLAIM) == "YES"
+    site.as_connector(ReportGroups, (GroupReport("vpn"), GroupReport(FOREIGN, is_known=False)), lease=OTHER)
+    found = [site.decisions(each) for each in ("bea", "ben", "dirk")]
+    assert found == [MEMBER, POSSIBLE, STRANGER], "a foreign member was missed"
+    site.bind(BoundGroup("vpn", "1"))
+    assert site.decisions("bea") == STRANGER, "a directory joined another one's group by itself"
+
+
+def test_what_a_connector_stores_has_limits_and_ends_with_its_directory():
+    site, connector = with_users(), CLIENTS["connector"]
+    lease = "directory", site.network.epochs["directory"]
+    for command in (
+        PutGroupNames(*lease, ((256, "a"),), True),
+        PutGroupNames(*lease, ((0, "a" * (LIST_PART_BYTES_MAX + 1)),), True),
+        BindGroups(*lease, (BoundGroup("Capital"),)),
+        BindGroups(*lease, (BoundGroup("a", foreign=("x" * 1000,) * 1100),)),
+    ):
+        assert site.run(command, client=connector).code is Code.INVALID_ARGUMENT
+    site.as_connector(PutGroupNames, ((0, "a"),), True)
+    site.now_ms += SILENT_MS
+    site.take_leases()
+    site.report(lease=OTHER)
+    assert not site.state.count(GROUP_NAMES)
+
+
+NAMES = ("a", "b", "local:a", "directory:b", "app:c")
+USERS = ("own", "other", "unmatched", "absent")
+
+
+def at_random(version, seed):
+    """Any reports, members and rules, including those that a connector leaves behind only if it fails."""
+    random, site = Random(seed), Grouped(version)
+
+    def some(among=NAMES):
+        return tuple(random.sample(among, random.randrange(3)))
+
+    if random.random() < 0.5:
+        site.activate(needs=needs_of(directory=[]))
+    site.synchronized("own")
+    site.synchronized("other", OTHER)
+    site.user("unmatched", group="; ".join(some()))
+    stored = NAMES + tuple(POSSIBLY + each for each in NAMES) * (version > 7)
+    for lease in random.sample(["directory", OTHER], random.randrange(3)):
+        site.members(lease, **{each: some(stored) for each in USERS})
+        reports = (GroupReport(each, random.random() < 0.8, random.random() < 0.6) for each in random.sample(NAMES, 4))
+        site.as_connector(ReportGroups, tuple(reports), lease=lease)
+        site.now_ms += random.choice([0, 0, 1, SILENT_MS])
+        site.take_leases()
+    places = [("kiosk",), ("payroll",), ("vpn",), ()]
+    rules = [Rule(f"{n}", random.choice(places), some(), action=random.choice([*Action])) for n in range(5)]
+    site.apply(rules, at_once=random.random() < 0.8)
+    return site
+
+
+@pytest.mark.parametrize(
+    ("release", "seeds"), long_except([("0.4.0", 12), ("0.4.0", 600), ("0.3.0", 300)], ("0.4.0", 12))
+)
+def test_rules_decide_as_the_release_did_before_and_after_the_upgrade(release, seeds):
+    sites = [at_random(COMMAND_VERSIONS[release], seed) for seed in range(seeds)]
+    for site in sites:
+        asked = [(name, each) for name in USERS for each in ("kiosk", "payroll", "vpn")]
+        site.entry(
+            [
+                pack(Assess(*each), request_id=str(each), client=FRONTEND, access=AccessContext(each[1], "", True))
+                for each in asked
+            ]
+        )
+    by_release = version_checks._as_released([site.log for site in sites], COMMAND_VERSIONS[release])
+    assert [each.digest for each in by_release] == [site.state.running_digest for site in sites]
+    for seed, site in enumerate(sites if release == "0.4.0" else ()):  # 0.4.0 has already changed unread groups
+        before = [site.decisions(each) for each in USERS]
+        site.upgrade()
+        assert [site.decisions(each) for each in USERS] == before, f"{CHANGED}, with seed {seed}"
+
+
+@pytest.mark.parametrize("seeds", long_except([15, 600], 15))
+def test_the_rules_of_a_user_are_those_that_the_membership_of_each_group_gives(seeds):
+    for seed in range(seeds):
+        site = at_random(9, seed)
+        site.ok(SetLocal("unmatched", seed % 3 == 0))
+        site.bind(BoundGroup("a", "1", misses=seed % 3), BoundGroup("b", "2", foreign=("x",)))
+        site.members(OTHER, other=(foreign_name(SourcedGroup("directory", "b")), "a")[: seed % 3])
+        index, known = site.state.access_rules, known_groups.of(site.state, site.now_ms)
+        for account in (known_groups.account_of(site.state, each.encode()) for each in USERS):
+            best = [
+                max((known.membership(known.in_rule(each), account) for each in rule.groups), default=Membership.YES)
+                for rule in index.rules
+            ]
+            expected = [sum((each is it) << n for n, each in enumerate(best)) for it in (Membership(2), Membership(1))]
+            assert [*known.rules_of(index, account)] == expected, f"seed {seed}"
