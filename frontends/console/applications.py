@@ -30,6 +30,7 @@ from cluster.state.site.records import (
     options_of,
 )
 from frontends.console.application_names import id_for, names_of
+from frontends.console.group_checks import unusable
 from frontends.console.pages import Console, Staff, address, number_in, signed_in, with_passkey
 from frontends.saml.reading import Unreadable, provider_in
 from frontends.site import editable, services, texts
@@ -268,6 +269,8 @@ class ApplicationPages:
             objections := await asyncio.to_thread(objections_to, entered, tables)
         ):
             return self._form(staff, site, tables, entered, **objections)
+        if wrong := await unusable(staff, entered.details.groups if entered.details else ()):
+            return self._form(staff, site, tables, entered, groups=wrong)
         message = _message_of(entered.application, entered.details)
         request_id = self.console.request_id(form, "application", entered.name, message.SerializeToString().hex())
         try:

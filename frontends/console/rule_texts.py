@@ -94,11 +94,6 @@ def rule_of(form: Mapping[str, str], methods: Sequence[str]) -> Rule:
     return rule | {"report_only": "report_only" in form}
 
 
-def names_group(rule: Rule, group: str) -> bool:
-    """As in the cluster, only the case of ASCII letters is ignored."""
-    return any(each.strip().encode().lower() == group.encode().lower() for each in rule.get("groups", ()))
-
-
 def may_admit(rule: Rule, application: str) -> bool:
     """Whether the rule can let a user in to this application, before later rules are checked."""
     named = [each.lower() for each in rule.get("applications", ())]

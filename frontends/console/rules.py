@@ -11,6 +11,7 @@ from starlette.routing import Route
 
 from frontends.console import rule_texts
 from frontends.console.application_names import id_of, labels_of
+from frontends.console.group_checks import unusable
 from frontends.console.pages import Console, Staff, number_in, signed_in, with_passkey
 from frontends.console.rule_texts import Edit, Rule
 from frontends.web.forms import form_of
@@ -125,10 +126,10 @@ class RulePages:
             staff, {**rule, "applications": [labels.get(each, each) for each in listed]}, edit, len(rules)
         )
 
-    def _form(self, staff: Staff, rule: Rule, edit: Edit, count: int, error: str = "") -> Response:
+    def _form(self, staff: Staff, rule: Rule, edit: Edit, count: int, error: str = "", groups: str = "") -> Response:
         positions = count + (edit.removed is None)
         return self.console.page(
-            "rule-form", staff, rule=rule, edit=edit, positions=positions, words=WORDS, error=error
+            "rule-form", staff, rule=rule, edit=edit, positions=positions, words=WORDS, error=error, wrong_groups=groups
         )
 
     @signed_in
@@ -144,6 +145,10 @@ class RulePages:
         rule = rule_texts.rule_of(form | {"applications": ids}, tuple(METHODS))
         added = "" if "remove" in form else rule_texts.text_of([rule])
         edit = Edit(found.revision, removed, len(rules) if position is None else position, added)
+        if added and (wrong := await unusable(staff, rule["groups"], in_rules=True)):
+            return self._form(
+                staff.noting("not_saved"), {**rule, "applications": typed}, edit, len(rules), groups=wrong
+            )
         try:
             return await self._preview(staff, found, rules, edit)
         except errors.InvalidArgument as error:
@@ -174,6 +179,8 @@ class RulePages:
         values: dict[str, Any] = {"application": application, "label": label, "groups": form.get("groups", "")}
         if not groups or not application:  # an empty condition would hold for everyone
             return self.console.page("rules-limit", staff.noting("check_input"), **values, error="")
+        if wrong := await unusable(staff, groups, in_rules=True):
+            return self.console.page("rules-limit", staff.noting("not_saved"), **values, error=wrong)
         added = [
             {"name": translated(MEMBERS) % {"application": label}, "applications": [application], "groups": groups},
             {"name": translated(OTHERS) % {"application": label}, "applications": [application], "action": "deny"},

@@ -2,9 +2,10 @@
 
 from collections import Counter
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
+from itertools import islice
 from typing import Any, Final, NamedTuple
 
-from cluster.services.rules import traits
+from cluster.services.rules import group_checks, traits
 from cluster.services.rules.rule_file import DAY_MS, last_day
 from cluster.state.apply import State
 from cluster.state.rules import enforcement, known_groups, named_users, requirements, revisions
@@ -83,11 +84,9 @@ def reviewed(
     state: State, index: RuleIndex, applications: Mapping[str, Mapping[str, Any]], samples: traits.Samples, now_ms: int
 ) -> Generator[None, None, Review]:
     """Work for `in_slices` that returns the warnings of a dry run. `applications` are the tables of the site file."""
-    kinds, examples, labels = yield from _users(state, index, samples, now_ms)
+    kinds, examples = yield from _users(state, index, samples, now_ms)
     awaited = revisions.awaited_groups(state, index, now_ms)
-    groups = {
-        each.name for report in revisions.directories(state, now_ms).values() for each in report.groups if each.exists
-    }
+    of_groups = list(islice(group_checks.rule_warnings(state, index), WARNINGS_MAX))
     known = {*OWN_APPLICATIONS, *applications}
     for hour_ms in tallies.hours_kept(now_ms, tallies.RECENT_HOURS):
         known.update(folded(each.application) for each in tallies.of_hour(state, hour_ms))
@@ -96,7 +95,8 @@ def reviewed(
     current = named_users.current_names(state, revisions.latest(state).revision)
     for place, rule in enumerate(index.rules):
         found += _never_matches(index, place, now_ms)
-        found += _unknown_names(state, rule, known, {*labels, *groups, *awaited})
+        found += _unknown_names(state, rule, known)
+        found += (each for each in of_groups if each.rule == rule.name)
         found += _without_effect(rule, applications)
         found += _deleted_users(rule, {})
         found += _changed_users(rule, current)
@@ -125,14 +125,12 @@ def reviewed(
 
 def _users(
     state: State, index: RuleIndex, samples: traits.Samples, now_ms: int
-) -> Generator[None, None, tuple[Counter[_Kind], dict[_Kind, str], set[str]]]:
-    """Count the enabled users by kind. Also returns one user of each kind, and all groups in use."""
+) -> Generator[None, None, tuple[Counter[_Kind], dict[_Kind, str]]]:
+    """Count the enabled users by kind. Also returns one user of each kind."""
     kinds: Counter[_Kind] = Counter()
     examples: dict[_Kind, str] = {}
-    labels: set[str] = set()
     for key, count in samples:
         user, account = state.read(USERS, key), known_groups.account_of(state, key)
-        labels.update(account.local_groups)
         if user is not None and user.enabled:
             kind = _Kind(
                 named_users.rules_for(state, index, key.decode())
@@ -146,7 +144,7 @@ def _users(
             kinds[kind] += count
             examples.setdefault(kind, key.decode())
         yield
-    return kinds, examples, labels
+    return kinds, examples
 
 
 def _without_method(
@@ -305,14 +303,11 @@ def _within(network: Network, length: int) -> Network | None:
     )
 
 
-def _unknown_names(state: State, rule: Rule, applications: set[str], groups: set[str]) -> Iterator[RuleWarning]:
+def _unknown_names(state: State, rule: Rule, applications: set[str]) -> Iterator[RuleWarning]:
     for name in rule.applications:
         if name not in applications:
             text = f'names the application "{name}", which is not in the site file and has had no sign-in for two days'
             yield _about(rule, "unknown_application", text, name)
-    for name in rule.groups:
-        if name not in groups:
-            yield _about(rule, "unknown_group", f'names the group "{name}", which no user and no directory has', name)
     is_new = (not each.startswith(DELETED) and state.packed(USERS, each.encode()) is None for each in rule.users)
     if unknown := _positions(is_new):
         text = f"names users who don't exist, at position {unknown}; it will apply to the first who get these names"
