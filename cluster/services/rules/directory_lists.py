@@ -1,11 +1,15 @@
 """Reads the names of all groups of each directory, which `state.rules.group_lists` describes. It is pure."""
 
 from collections.abc import Iterator
+from functools import lru_cache
+from typing import Final
 
 from cluster.state.apply import State
 from cluster.state.rules.group_lists import LIST_PARTS, digest_of, key_of, part_of
 from cluster.state.rules.records import GROUP_LISTS, GROUP_NAMES
 from watchword.names import normalised_name
+
+_normalized: Final = lru_cache(maxsize=2 * LIST_PARTS)(normalised_name)  # it is slow unless a part is all ASCII
 
 
 def digests(state: State, lease: str) -> dict[int, bytes]:
@@ -31,7 +35,7 @@ def containing(state: State, lease: str, text: str) -> Iterator[list[str]]:
 
 
 def _spellings(part: str, wanted: str, *, whole: bool) -> list[str]:
-    compared = normalised_name(part)
+    compared = _normalized(part)
     if not part or wanted not in compared:
         return []
     lines = zip(part.split("\n"), compared.split("\n"), strict=True)
