@@ -73,7 +73,7 @@ async def test_the_pickers_offer_unused_directory_groups_and_forms_refuse_other_
     form = await desk.get("/rules/edit")
     for typed, said in (
         ("Acounting", "There is no group"),
-        ("VPN", "local:vpn; directory:VPN"),
+        ("VPN", "local:VPN; directory:VPN"),
         ("Accounting", "Save"),
     ):
         assert said in text_of(await desk.send(form, "/rules/edit", name="One", groups=typed, revision="0"))

@@ -42,8 +42,6 @@ class GroupCalls(rules_pb2_grpc.RulesServicer):
             raise invalid("groups", f"must be at most {GROUPS_MAX:,}")
         texts = [fields.shown_text("groups", each, 4 * GROUP_CHARACTERS_MAX).strip() for each in request.groups]
         uses = [each for each in Use if (each is Use.RULES) == request.in_rules]
-        if request.in_rules:
-            texts = [each.encode().lower().decode() for each in texts]  # as in a rule file
         found = group_checks.findings(await self._gateway.fresh(context), uses, filter(None, texts))
         return messages.CheckGroupsResponse(
             findings=(

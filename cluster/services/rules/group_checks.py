@@ -9,7 +9,7 @@ from cluster.services.rules import directory_lists
 from cluster.state.apply import State
 from cluster.state.core import features
 from cluster.state.rules import known_groups
-from cluster.state.rules.deciding import RuleIndex
+from cluster.state.rules.deciding import RuleIndex, folded
 from cluster.state.rules.group_uses import USES, Use
 from cluster.state.rules.known_groups import GroupState, KnownGroups
 from cluster.state.rules.sourced_groups import LOCAL, SourcedGroup
@@ -50,13 +50,17 @@ def findings(state: State, uses: Collection[Use], texts: Iterable[str]) -> list[
     """A name that one of these uses has already keeps its meaning, so it is not ambiguous."""
     now_ms = state.position.stamp_ms
     known = known_groups.of(state, now_ms)
-    groups = dict.fromkeys(map(known.in_rule if Use.RULES in uses else SourcedGroup.of, texts))
+    groups = {known.in_rule(folded(each)) if Use.RULES in uses else SourcedGroup.of(each): each for each in texts}
     present = {group for use in uses for group in USES[use].groups(state, now_ms)}
-    return [each for group in groups for each in _about(state, known, group, is_new=group not in present)]
+    return [
+        each
+        for group, text in groups.items()
+        for each in _about(state, known, group, text, is_new=group not in present)
+    ]
 
 
-def _about(state: State, known: KnownGroups, group: SourcedGroup, *, is_new: bool) -> Iterator[Finding]:
-    found, spellings = known.state_of(state, group), spellings_of(state, known, group)
+def _about(state: State, known: KnownGroups, group: SourcedGroup, typed: str, *, is_new: bool) -> Iterator[Finding]:
+    found, spellings = known.state_of(state, group), spellings_of(state, known, group, typed.strip())
     is_ambiguous = found is GroupState.AMBIGUOUS or (is_new and len(spellings) > 1)
     if is_ambiguous and known.command_version >= features.GROUP_IDENTITIES:
         text = f'several groups have the name "{group}"; write {_either(spellings)}'
@@ -71,15 +75,15 @@ def hint_about(group: SourcedGroup) -> str:
     return "" if group.name.isascii() else " (in local groups, only A to Z may differ in case)"
 
 
-def spellings_of(state: State, known: KnownGroups, group: SourcedGroup) -> list[str]:
-    """The groups that a name is bound to, or that are known to have it."""
-    found = []
+def spellings_of(state: State, known: KnownGroups, group: SourcedGroup, typed: str = "") -> list[str]:
+    """The groups that a name is bound to, or that are known to have it. Applications see the case that was `typed`."""
+    found, name = [], typed if folded(typed) == group.name else group.name
     bound = {each.source for each in known.meant_by(group)} if not group.source else set()
     for source in [group.source] if group.source else [LOCAL, *known.directories]:
         own = SourcedGroup(source, group.name)
         listed = [] if source == LOCAL else directory_lists.named(state, source, group.name) or []
         if source in bound or source in known.candidates(state, group.name):
-            listed = listed if len(listed) == 1 else [group.name]  # one that is followed has no namesakes
+            listed = listed if len(listed) == 1 else [name]  # one that is followed has no namesakes
         elif source == LOCAL and known.state_of(state, own) is GroupState.EMPTY and group.source:
             listed = [group.name]
         found += [f"{source}:{each}" for each in listed]
