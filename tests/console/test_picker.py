@@ -32,7 +32,7 @@ def test_an_administrator_picks_members_and_conditions_and_tests_the_connections
     page.get_by_label("Name", exact=True).fill("At night")
     page.get_by_role("button", name=f"Remove: {NAME}").click()
     expect(page.locator("[name=groups]")).to_have_value("")
-    for field, typed, shown in (("groups", "night", NAME), ("applications", "port", "portal")):
+    for field, typed, shown in (("groups", "night", f"local:{NAME}"), ("applications", "port", "portal")):
         page.locator(f"#{field}").fill(typed)
         page.get_by_role("option", name=shown).click()
         expect(page.locator(f"[name={field}]")).to_have_value(shown)

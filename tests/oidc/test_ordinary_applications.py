@@ -150,8 +150,10 @@ async def test_claims_are_read_only_after_a_sign_in_and_not_by_a_namesake(org, c
     assert not (await org.frontend.get_claims("guest")).signed_in, TOLD
 
 
-@pytest.mark.parametrize("groups", [["local:admins", "directory: Admins"], ["Admins"], ["local:" + "ü" * 1024]])
-def test_each_group_needs_a_source_and_its_own_name(groups):
+@pytest.mark.parametrize(
+    "groups", [["local:admins", "directory: Admins"], ["Admins", "local:admins"], ["local:"], ["local:" + "ü" * 1024]]
+)
+def test_each_group_needs_its_own_name(groups):
     with pytest.raises(ConfigurationError):
         claims.check_groups(groups, "wiki")
 

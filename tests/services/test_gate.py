@@ -222,7 +222,7 @@ def test_every_method_that_changes_something_has_a_request_id() -> None:
         "BeginVisit",
         "BeginActivation",
         "FindPeople",
-        "ListGroups",
+        *("ListGroups", "CheckGroups"),
         "ExplainPerson",
         "GetOverview",
         "ListSignIns",

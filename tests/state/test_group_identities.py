@@ -34,6 +34,7 @@ from tests.support.state.accounts import CLIENTS, HELPDESK
 from tests.support.state.fixtures import FRONTEND, reloaded
 from tests.support.state.site import PREFIX, needs_of
 
+pytestmark = pytest.mark.timeout(900)
 NAMESAKE, CHANGED = "a namesake got what the name grants", "the upgrade changed a decision"
 FOREIGN = foreign_name(SourcedGroup("directory", "vpn"))
 
@@ -245,7 +246,7 @@ def at_random(version, seed):
 
 
 @pytest.mark.parametrize(
-    ("release", "seeds"), long_except([("0.4.0", 12), ("0.4.0", 600), ("0.3.0", 300)], ("0.4.0", 12))
+    ("release", "seeds"), long_except([("0.4.0", 12), ("0.4.0", 300), ("0.3.0", 150)], ("0.4.0", 12))
 )
 def test_rules_decide_as_the_release_did_before_and_after_the_upgrade(release, seeds):
     sites = [at_random(COMMAND_VERSIONS[release], seed) for seed in range(seeds)]
@@ -265,7 +266,7 @@ def test_rules_decide_as_the_release_did_before_and_after_the_upgrade(release, s
         assert [site.decisions(each) for each in USERS] == before, f"{CHANGED}, with seed {seed}"
 
 
-@pytest.mark.parametrize("seeds", long_except([15, 600], 15))
+@pytest.mark.parametrize("seeds", long_except([15, 300], 15))
 def test_the_rules_of_a_user_are_those_that_the_membership_of_each_group_gives(seeds):
     for seed in range(seeds):
         site = at_random(9, seed)

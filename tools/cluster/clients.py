@@ -142,17 +142,16 @@ async def add(
 
     if out is not None and csr is not None:
         return session.output.wrong_use("--out and --csr cannot be combined", "choose one of them")
-    roles = [Role.Value(f"ROLE_{each.name}") for each in role]
+    roles, scope = [Role.Value(f"ROLE_{each.name}") for each in role], scope_of(groups)
     if csr is not None:
-        return await _add_with_request(session, name, roles, scope_of(groups), _read_request(csr))
+        return await _add_with_request(session, name, roles, scope, _read_request(csr))
     from agent.machine.client_files import making_files
 
-    directory = Path(name) if out is None else out
-    with making_files(directory, name) as files:
+    with making_files(directory := Path(name) if out is None else out, name) as files:
         async with session.client() as client:
-            await warn_of_groups(client, scope_of(groups), session.output.note)
+            await warn_of_groups(client, scope, session.output.note)
             try:
-                answer = await client.add_client(name, roles, files.request, scope=scope_of(groups))
+                answer = await client.add_client(name, roles, files.request, scope=scope)
             except errors.Unavailable as error:
                 error.advice = _AFTER_NO_ANSWER
                 raise
