@@ -43,7 +43,7 @@ MUTANTS = tuple(
         ("unread-scope", scopes._is_within, "is Membership.YES", "is not Membership.NO", _UNREAD),
         ("missing-group", KnownGroups.is_read, " and self.reports[group].exists", "", _UNREAD),
         ("unknown-source", KnownGroups._in, "if must_exist else", "if False else", _UNREAD),
-        ("other-directory", known_groups._may_have, "account.directory == lease", "True", _SOURCE),
+        ("other-directory", known_groups.account_of, "details.source if", "'' if", _SOURCE),
         ("namesakes", scopes._check_unprotected, "*resolver.namesakes(reads, user_id)", "", _SPELLING),
         ("stock", scopes.check, "(users and all", "(all", _STOCK),
         ("renewal", leases._check_machine, "name == RENEWAL", "False", _LEASE),

@@ -235,7 +235,7 @@ RULES = (
     _row(
         "groups_of_any_directory",
         LIST,
-        _always(known_groups.account_of, 'directory in ("", each[0])'),
+        editing(known_groups.account_of, "details.source if", "'' if"),
         "groups:the_groups_of_another",
     ),
     _row(
