@@ -9,7 +9,6 @@ import tomli_w
 from cluster.node.events.lines import lines_of
 from cluster.services.core.slices import at_once
 from cluster.services.staff import history
-from cluster.state.rules import memberships
 from cluster.state.rules.known_groups import Membership, Purpose, membership
 from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.sign_in import tallies
@@ -152,7 +151,7 @@ async def test_a_local_user_gets_nothing_from_an_account_of_the_same_name(firm):
     await org.operator.set_local("alex")
     assert await connector.put("alex", "1") == "LOCAL_USER", LET_IN
     await connector.store_groups({"alex": ["admins"]}, ["admins"])
-    assert not memberships.groups_of(org.node.state, b"alex"), LET_IN
+    assert not (await org.operator.explain_rules("alex", "vpn")).groups, LET_IN
     assert (
         membership(org.node.state, SourcedGroup("directory", "admins"), "alex", 0, Purpose.HELPDESK) is Membership.NO
     ), LET_IN
