@@ -30,7 +30,7 @@ def test_an_administrator_picks_members_and_conditions_and_tests_the_connections
     page.get_by_text("1 of 2 enrolled").wait_for()
     go_on(page, "Add rule")
     page.get_by_label("Name", exact=True).fill("At night")
-    page.get_by_role("button", name=f"Remove: {NAME}").click()
+    page.get_by_role("button", name=f"Remove: local:{NAME}").click()
     expect(page.locator("[name=groups]")).to_have_value("")
     for field, typed, shown in (("groups", "night", f"local:{NAME}"), ("applications", "port", "portal")):
         page.locator(f"#{field}").fill(typed)
