@@ -51,7 +51,7 @@ from cluster.state.clients.commands import (
     RevokeClient,
     StepAuthority,
 )
-from cluster.state.core.commands import Access, allow
+from cluster.state.core.commands import Access, Passkey, allow
 from cluster.state.core.names import KEY, STAFF_USER
 from cluster.state.core.records import Role
 from cluster.state.first_factor.commands import (
@@ -450,8 +450,8 @@ FOR_STAFF: Final = frozenset(method for method, access in _METHODS.items() if ac
 FOR_KEYS: Final = frozenset(
     f"/watchword.v1.{service}/{name}" for service, names in api_keys.METHODS.items() for name in names
 )
-# The methods for which the console needs a session that a passkey has just opened.
-WITH_PASSKEY: Final = frozenset(method for method, access in _METHODS.items() if access.passkey)
+# The methods for which the console always needs a session that a passkey has just opened.
+WITH_PASSKEY: Final = frozenset(method for method, access in _METHODS.items() if access.passkey is Passkey.ALWAYS)
 
 # Open to every certificate of this cluster, regardless of its roles. The responses contain no user data.
 FOR_ANY_CERTIFICATE: Final = frozenset(

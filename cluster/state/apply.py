@@ -23,7 +23,7 @@ from cluster.state.challenges import challenge_ends, rate_limits
 from cluster.state.clients.records import CONNECTORS, LEASES, ROLES
 from cluster.state.core import codec, digest, event_details, features
 from cluster.state.core.codec import Envelope
-from cluster.state.core.commands import Barrier, Command
+from cluster.state.core.commands import Barrier, Command, Passkey
 from cluster.state.core.context import Context
 from cluster.state.core.copy_on_write import Frozen, no_pause, sorted_items
 from cluster.state.core.errors import DamagedState, NewerCommand, NewerState
@@ -61,6 +61,7 @@ from cluster.state.sign_in import continuations, tallies
 from cluster.state.sign_in.commands import WithPin
 from cluster.state.site import machines
 from cluster.state.site.records import NEEDS
+from cluster.state.staff import access_changes
 from cluster.state.staff import console as staff_console
 from cluster.state.users import former_users
 
@@ -421,12 +422,15 @@ class State:
             envelope.access,
             self.access_rules,
             self._applications,
+            envelope.session,
         )
         try:
             if context.is_api_key:
                 api_keys.check_staff(transaction, command)
             staff_console.check_others(transaction, command, context)
             result = self.vocabulary.rows[envelope.kind].handler(transaction, command, context)
+            if command.ACCESS.passkey is Passkey.FOR_ACCESS:
+                access_changes.check(self, transaction, command, context)
             if context.command_version >= features.REVOCATION:
                 result = revocation.follow(self, transaction, command, result, context)
             group_uses.follow(transaction, context)

@@ -55,6 +55,7 @@ class Overview:
             no_method=PERSON_STATE_NO_FACTOR,
             fraud_reports=found.fraud_reports,
             fraud_report_count=found.fraud_report_count,
+            sign_ins_hidden=found.sign_ins_hidden,
             bars=bars,
             scale=charts.scale_of(bars),
             periods=PERIODS,

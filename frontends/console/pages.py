@@ -90,7 +90,16 @@ class Console(FormPages[Visit]):
         """Render a page for a signed-in staff member."""
         may_change = staff.visit.role != administration.ROLE_AUDITOR
         rights = {"is_operator": staff.is_operator, "reads_all": staff.reads_all, "may_change": may_change}
+        rights["lacks_passkey"] = self.lacks_passkey(staff)
         return self.show(page, staff.visit, clock=staff.clock, roles=ROLES, **rights, **values)
+
+    def has_passkey(self, visit: Visit) -> bool:
+        """Whether the session's passkey is recent enough to begin a change that needs one."""
+        return visit.by_passkey and self.site.now_s() - visit.proved_s <= PASSKEY_GOOD_S
+
+    def lacks_passkey(self, staff: Staff) -> bool:
+        """Whether an operator must use a passkey before changing local groups or security settings."""
+        return staff.is_operator and staff.visit.access_needs_passkey and not self.has_passkey(staff.visit)
 
     def staff(self, request: Request, visit: Visit) -> Staff:
         unattended = request.headers.get("x-unattended") == "1"
@@ -155,7 +164,7 @@ def with_passkey(page: Page) -> Page:
         console, visit = cast("Console", self.console), staff.visit
         if not staff.is_operator:
             return console.back(visit.but(next=""), "not_allowed")
-        if not visit.by_passkey or console.site.now_s() - visit.proved_s > PASSKEY_GOOD_S:
+        if not console.has_passkey(visit):
             return console.go(SIGN_IN, visit.but(notice="passkey_needed"))
         return await page(self, request, staff)
 

@@ -76,6 +76,7 @@ HINTS: Final = {
         "Leave it on only if one directory supplies the users and another checks their passwords."
     ),
     "lenient_directory": said("The command “watchword tighten” shows the affected users, and turns this off."),
+    "access_without_passkey": said("Turn this off once your operators have passkeys."),
     "subject_by_name": said("This applies to the command line. The console always uses the permanent ID."),
     "follow_directory_lockout": said(
         "Each domain’s own threshold and observation window apply, if they are known. En"

@@ -10,7 +10,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from cluster.state.settings.declarations import DECLARATIONS, Group, Range, remedy_of
+from cluster.state.settings.declarations import DECLARATIONS, Group, Needs, Range, remedy_of
 from frontends.console.pages import Console, Staff, signed_in
 from frontends.console.setting_hints import HINTS
 from frontends.web.forms import form_of
@@ -46,6 +46,7 @@ class Line(NamedTuple):
     value: str
     choices: tuple[str, ...]
     is_fixed: bool
+    needs_passkey: bool
     hint: str
     limits: tuple[str, ...]  # of a number: the least, the most, and the value in new clusters
     is_unsafe: bool
@@ -109,7 +110,8 @@ def line(found: Settings, name: str) -> Line:
     limits = tuple(_duration(each) if name.endswith("_ms") else str(each) for each in numbers)
     is_unsafe = bool(declared.risk) and getattr(found, name) == declared.default
     value = text_of(found, name)
-    return Line(name, declared.label, value, choices, declared.needs_certificate, HINTS[name], limits, is_unsafe)
+    is_fixed, needs_passkey = declared.needs is Needs.CERTIFICATE, declared.needs is Needs.PASSKEY
+    return Line(name, declared.label, value, choices, is_fixed, needs_passkey, HINTS[name], limits, is_unsafe)
 
 
 def choices_of(field: FieldDescriptor) -> Mapping[str, int]:

@@ -8,7 +8,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console.pages import APPLICATION, PASSWORD, SIGN_IN, START, Console
+from frontends.console.pages import APPLICATION, PASSWORD, SIGN_IN, START, Console, Staff, signed_in
 from frontends.console.visit import Visit
 from frontends.errors import NoDecision
 from frontends.password.results import NO_ACCOUNT
@@ -29,6 +29,7 @@ class SignIn:
             *self.console.route(SIGN_IN, self.console_sign_in, self.console_code_sent),
             *self.console.route("/console/passkey", self.console_passkey_options, self.console_passkey_sent),
             *self.console.route(PASSWORD, self.console_password, self.console_password_sent),
+            self.console.form("/console/confirm", self.console_confirm),
             self.console.form("/console/sign-out", self.console_sign_out),
         )
 
@@ -91,16 +92,18 @@ class SignIn:
         if not opened.confirmed and (self.console.passwords is None or opened.local):
             await self.console.client.close_session(opened.session)
             return self.console.go(SIGN_IN, Visit(next=visit.next, notice="code_alone"))
-        signed_in = Visit(
+        begun = Visit(
             session=opened.session,
             user=opened.user_id,
             role=opened.role,
             password_due=not opened.confirmed,
             proved_s=int(self.console.site.now_s()),
             by_passkey=opened.method == PROOF_PASSKEY,
+            access_needs_passkey=opened.access_needs_passkey,
+            is_limited=opened.limited,
             next=visit.next,
         )
-        return self.console.go(PASSWORD, signed_in) if signed_in.password_due else self.arrived(signed_in)
+        return self.console.go(PASSWORD, begun) if begun.password_due else self.arrived(begun)
 
     def arrived(self, visit: Visit) -> Response:
         return self.console.go(visit.next or START, visit.but(next="", password_due=False))
@@ -124,6 +127,11 @@ class SignIn:
             return self.arrived(visit)
         notice = "account_restricted" if refusal.because == "account_restricted" else "password_wrong"
         return self.console.go(PASSWORD, visit.but(notice="password_expired" if refusal.is_expired else notice))
+
+    @signed_in
+    async def console_confirm(self, _: Request, staff: Staff) -> Response:
+        """Ask for a passkey, and then return to the page that has offered this."""
+        return self.console.go(SIGN_IN, staff.visit.but(notice="passkey_needed"))
 
     async def console_sign_out(self, _: Request, visit: Visit) -> Response:
         if visit.session:

@@ -170,7 +170,7 @@ class UserListPages:
                 try:
                     await _change(staff, chosen, user, self.console.request_id(form, chosen.action, user))
                 except errors.WatchwordError as error:
-                    if error.reason in {"SESSION_OVER", "PASSWORD_NEEDED", "CLUSTER_VERSION"}:
+                    if error.reason in {"SESSION_OVER", "PASSWORD_NEEDED", "PASSKEY_NEEDED", "CLUSTER_VERSION"}:
                         raise
                     return FAILURES.get(error.reason, NOT_DONE)
             return ""

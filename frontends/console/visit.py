@@ -11,6 +11,7 @@ class Visit(msgspec.Struct, frozen=True, array_like=True):
     - `session`: the cluster's session. `user`: its user. `role`: that user's `administration.Role`.
     - `password_due`: the directory password is required before any other page is shown.
     - `proved_s`: when the user last authenticated, and `by_passkey`: whether that was with a passkey.
+    - `access_needs_passkey` and `is_limited`: as the cluster said at the sign-in, so that pages can say so beforehand.
     - `next`: the page to open after authentication. `notice`: the message for the next page.
     """
 
@@ -22,6 +23,8 @@ class Visit(msgspec.Struct, frozen=True, array_like=True):
     next: str = ""
     notice: str = ""
     by_passkey: bool = False
+    access_needs_passkey: bool = False
+    is_limited: bool = False
 
     def __repr__(self) -> str:
         return "Visit()"  # without names and secrets

@@ -40,6 +40,7 @@ SERVICES: Final = "services_at"  # in the place of a feature: services have thei
 # Checks that no log of the earlier version can notice, and why.
 WITHOUT_EFFECT: Final = {
     ("PAGE_ACCESS", "core/codec.py"): "it is the version of an envelope, and none of an earlier version has the field",
+    ("SESSION_IN_ENVELOPE", "core/codec.py"): "the same",
     ("NEW_SITE_OPTIONS", "site/upgrades.py"): "handlers ask it only for commands of version 8, or after another check",
 }
 

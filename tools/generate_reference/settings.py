@@ -3,7 +3,7 @@
 from typing import Final
 
 from cluster.state.genesis import FIRST_SETTINGS
-from cluster.state.settings.declarations import DECLARATIONS, SETTINGS_RANGES, SETTINGS_TEXTS, Group
+from cluster.state.settings.declarations import DECLARATIONS, SETTINGS_RANGES, SETTINGS_TEXTS, Group, Needs
 from tools.times import duration
 
 INTRODUCTION: Final = """# Settings
@@ -22,16 +22,20 @@ change. The options of a single node, such as its addresses and files, are in it
 A setting whose name ends in `_ms` is a duration: `15m`, `1h`, or a number of milliseconds. Rules for PINs apply to new
 PINs; only `pin_max_age_ms` applies to existing ones.
 
+The column *console* says what an operator needs to change a setting there: any session, or
+[a recent passkey](console-reference.md#changes-that-need-a-passkey). The command line can change all settings.
+
 This page is generated from `cluster/state/settings/declarations.py`.
 
-| setting | default | range | meaning |
-|---|---|---|---|
+| setting | default | range | console | meaning |
+|---|---|---|---|---|
 """
+_IN_CONSOLE: Final = {Needs.SESSION: "any session", Needs.PASSKEY: "passkey", Needs.CERTIFICATE: "read-only"}
 
 
 def settings_reference() -> str:
     return INTRODUCTION + "".join(
-        f"| `{name}` | {' | '.join(_default_and_range(name))} | {each.meaning} |\n"
+        f"| `{name}` | {' | '.join(_default_and_range(name))} | {_IN_CONSOLE[each.needs]} | {each.meaning} |\n"
         for group in Group
         for name, each in DECLARATIONS.items()
         if each.group is group

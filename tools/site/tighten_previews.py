@@ -160,6 +160,11 @@ async def _users_and_groups(client: Client, output: Output) -> list[Affected]:
     return await _users_without_password(client, output) + await _changing_groups(client)
 
 
+async def _operators_without_passkey(client: Client, _output: Output) -> list[Affected]:
+    text = "These operators have no passkey. Until they add one in the portal, they need the command line for that:"
+    return _named(text, await client.select_users(identities.USER_SELECTION_OPERATOR_WITHOUT_PASSKEY))
+
+
 PREVIEWS: Final[Mapping[str, Callable[[Client, Output], Awaitable[list[Affected]]]]] = {
     "self_code_alone": _users_with_one_proof,
     "acr_any_method": _applications_with_acr,
@@ -171,4 +176,5 @@ PREVIEWS: Final[Mapping[str, Callable[[Client, Output], Awaitable[list[Affected]
     "passwords_by_name": _directories_apart,
     "subject_by_name": _only_later_commands,
     "lenient_directory": _users_and_groups,
+    "access_without_passkey": _operators_without_passkey,
 }

@@ -501,6 +501,8 @@ class StaffSignInResponse(_message.Message):
     ADVICE_FIELD_NUMBER: _builtins.int
     NOT_APPROVED_FIELD_NUMBER: _builtins.int
     LOCAL_FIELD_NUMBER: _builtins.int
+    ACCESS_NEEDS_PASSKEY_FIELD_NUMBER: _builtins.int
+    LIMITED_FIELD_NUMBER: _builtins.int
     decision: _authentication_pb2.Decision.ValueType
     no_role: _builtins.bool
     """After a rejection: the proof was valid, but the user has no role."""
@@ -521,6 +523,10 @@ class StaffSignInResponse(_message.Message):
     """After a rejection: the proof was valid, but an operator must approve the device first. See AddedBy."""
     local: _builtins.bool
     """The user is marked as local, and so has no directory password."""
+    access_needs_passkey: _builtins.bool
+    """Changes of local groups and security settings need a recent passkey: see the setting access_without_passkey."""
+    limited: _builtins.bool
+    """The user is a helpdesk with a scope, and sees only the sign-ins of the users in it."""
     def __init__(
         self,
         *,
@@ -535,10 +541,12 @@ class StaffSignInResponse(_message.Message):
         advice: _authentication_pb2.Advice.ValueType = ...,
         not_approved: _builtins.bool = ...,
         local: _builtins.bool = ...,
+        access_needs_passkey: _builtins.bool = ...,
+        limited: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["advice", b"advice", "confirmed", b"confirmed", "decision", b"decision", "local", b"local", "method", b"method", "no_role", b"no_role", "not_approved", b"not_approved", "role", b"role", "session", b"session", "until_ms", b"until_ms", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["access_needs_passkey", b"access_needs_passkey", "advice", b"advice", "confirmed", b"confirmed", "decision", b"decision", "limited", b"limited", "local", b"local", "method", b"method", "no_role", b"no_role", "not_approved", b"not_approved", "role", b"role", "session", b"session", "until_ms", b"until_ms", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -795,6 +803,7 @@ class FoundPerson(_message.Message):
     STATES_FIELD_NUMBER: _builtins.int
     SIGNED_IN_MS_FIELD_NUMBER: _builtins.int
     DISPLAY_NAME_FIELD_NUMBER: _builtins.int
+    SIGN_INS_HIDDEN_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
     mail: _builtins.str
     phone: _builtins.str
@@ -802,6 +811,8 @@ class FoundPerson(_message.Message):
     signed_in_ms: _builtins.int
     """The latest acceptance, Unix time in milliseconds; 0 if none is known."""
     display_name: _builtins.str
+    sign_ins_hidden: _builtins.bool
+    """The user is outside the scope of the caller's console session, so `signed_in_ms` is 0."""
     @_builtins.property
     def groups(self) -> _containers.RepeatedCompositeFieldContainer[_groups_pb2.GroupName]:
         """As in User."""
@@ -819,10 +830,11 @@ class FoundPerson(_message.Message):
         states: _abc.Iterable[Global___PersonState.ValueType] | None = ...,
         signed_in_ms: _builtins.int = ...,
         display_name: _builtins.str = ...,
+        sign_ins_hidden: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["display_name", b"display_name", "group", b"group", "groups", b"groups", "mail", b"mail", "phone", b"phone", "signed_in_ms", b"signed_in_ms", "states", b"states", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["display_name", b"display_name", "group", b"group", "groups", b"groups", "mail", b"mail", "phone", b"phone", "sign_ins_hidden", b"sign_ins_hidden", "signed_in_ms", b"signed_in_ms", "states", b"states", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -961,12 +973,15 @@ class ExplainPersonResponse(_message.Message):
     BROWSERS_FIELD_NUMBER: _builtins.int
     MAY_FORGET_BROWSERS_FIELD_NUMBER: _builtins.int
     REFUSAL_FIELD_NUMBER: _builtins.int
+    SIGN_INS_HIDDEN_FIELD_NUMBER: _builtins.int
     may_forget_browsers: _builtins.bool
     """Whether the caller may call Administration.ForgetBrowser for this user."""
     refusal: _builtins.str
     """The error reason if groups keep the caller from changing this user: PROTECTED_USER, PROTECTION_PENDING or
     OUTSIDE_SCOPE.
     """
+    sign_ins_hidden: _builtins.bool
+    """The user is outside the scope of the caller's console session, so everything about sign-ins is left out."""
     @_builtins.property
     def hindrances(self) -> _containers.RepeatedCompositeFieldContainer[Global___Hindrance]:
         """The sign-in problems, in the order in which to fix them. Some are harmless: see `total` and `works`."""
@@ -1016,10 +1031,11 @@ class ExplainPersonResponse(_message.Message):
         browsers: _abc.Iterable[_browsers_pb2.RememberedBrowser] | None = ...,
         may_forget_browsers: _builtins.bool = ...,
         refusal: _builtins.str = ...,
+        sign_ins_hidden: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["user", b"user"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "browsers", b"browsers", "hindrances", b"hindrances", "mails", b"mails", "may", b"may", "may_forget_browsers", b"may_forget_browsers", "phones", b"phones", "refusal", b"refusal", "states", b"states", "tokens", b"tokens", "user", b"user", "works", b"works"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "browsers", b"browsers", "hindrances", b"hindrances", "mails", b"mails", "may", b"may", "may_forget_browsers", b"may_forget_browsers", "phones", b"phones", "refusal", b"refusal", "sign_ins_hidden", b"sign_ins_hidden", "states", b"states", "tokens", b"tokens", "user", b"user", "works", b"works"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1060,6 +1076,7 @@ class GetOverviewResponse(_message.Message):
     FRAUD_REPORT_COUNT_FIELD_NUMBER: _builtins.int
     PERIOD_FIELD_NUMBER: _builtins.int
     COUNTED_SINCE_MS_FIELD_NUMBER: _builtins.int
+    SIGN_INS_HIDDEN_FIELD_NUMBER: _builtins.int
     people: _builtins.int
     """The total number of users, and the number in each state."""
     now_ms: _builtins.int
@@ -1067,6 +1084,8 @@ class GetOverviewResponse(_message.Message):
     fraud_report_count: _builtins.int
     counted_since_ms: _builtins.int
     """There are no figures for the hours before this time, Unix time in milliseconds."""
+    sign_ins_hidden: _builtins.bool
+    """The caller's console session has a scope. There are no figures of sign-ins, and only its own users' fraud reports."""
     @_builtins.property
     def problems(self) -> _containers.RepeatedCompositeFieldContainer[Global___OverviewProblem]:
         """The most severe first."""
@@ -1097,10 +1116,11 @@ class GetOverviewResponse(_message.Message):
         fraud_report_count: _builtins.int = ...,
         period: Global___HourOfSignIns | None = ...,
         counted_since_ms: _builtins.int = ...,
+        sign_ins_hidden: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["period", b"period"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["counted_since_ms", b"counted_since_ms", "fraud_report_count", b"fraud_report_count", "fraud_reports", b"fraud_reports", "hours", b"hours", "now_ms", b"now_ms", "people", b"people", "period", b"period", "problems", b"problems", "states", b"states"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["counted_since_ms", b"counted_since_ms", "fraud_report_count", b"fraud_report_count", "fraud_reports", b"fraud_reports", "hours", b"hours", "now_ms", b"now_ms", "people", b"people", "period", b"period", "problems", b"problems", "sign_ins_hidden", b"sign_ins_hidden", "states", b"states"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -155,7 +155,8 @@ class ConsoleServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ListSignIns(self, request, context):
-        """Returns the latest sign-ins of the responding node's audit trail, newest first.
+        """Returns the latest sign-ins of the responding node's audit trail, newest first. A console session with a scope gets
+        only those of its own users, and OUTSIDE_SCOPE if it names another.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -68,7 +68,9 @@ class ConsoleStub:
     GetOverview: _grpc.UnaryUnaryMultiCallable[_console_pb2.GetOverviewRequest, _console_pb2.GetOverviewResponse]
     """Returns what is wrong with the cluster and its connectors, and the recent sign-ins by hour."""
     ListSignIns: _grpc.UnaryUnaryMultiCallable[_console_pb2.ListSignInsRequest, _console_pb2.ListSignInsResponse]
-    """Returns the latest sign-ins of the responding node's audit trail, newest first."""
+    """Returns the latest sign-ins of the responding node's audit trail, newest first. A console session with a scope gets
+    only those of its own users, and OUTSIDE_SCOPE if it names another.
+    """
     ListChanges: _grpc.UnaryUnaryMultiCallable[_console_pb2.ListChangesRequest, _console_pb2.ListChangesResponse]
     """Returns the latest changes of the responding node's audit trail, newest first. Only for operators and auditors."""
     GetReport: _grpc.UnaryUnaryMultiCallable[_console_pb2.GetReportRequest, _console_pb2.GetReportResponse]
@@ -99,7 +101,9 @@ class ConsoleAsyncStub(ConsoleStub):
     GetOverview: _aio.UnaryUnaryMultiCallable[_console_pb2.GetOverviewRequest, _console_pb2.GetOverviewResponse]  # type: ignore[assignment]
     """Returns what is wrong with the cluster and its connectors, and the recent sign-ins by hour."""
     ListSignIns: _aio.UnaryUnaryMultiCallable[_console_pb2.ListSignInsRequest, _console_pb2.ListSignInsResponse]  # type: ignore[assignment]
-    """Returns the latest sign-ins of the responding node's audit trail, newest first."""
+    """Returns the latest sign-ins of the responding node's audit trail, newest first. A console session with a scope gets
+    only those of its own users, and OUTSIDE_SCOPE if it names another.
+    """
     ListChanges: _aio.UnaryUnaryMultiCallable[_console_pb2.ListChangesRequest, _console_pb2.ListChangesResponse]  # type: ignore[assignment]
     """Returns the latest changes of the responding node's audit trail, newest first. Only for operators and auditors."""
     GetReport: _aio.UnaryUnaryMultiCallable[_console_pb2.GetReportRequest, _console_pb2.GetReportResponse]  # type: ignore[assignment]
@@ -181,7 +185,9 @@ class ConsoleServicer(metaclass=_abc_1.ABCMeta):
         request: _console_pb2.ListSignInsRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_console_pb2.ListSignInsResponse, _abc.Awaitable[_console_pb2.ListSignInsResponse]]:
-        """Returns the latest sign-ins of the responding node's audit trail, newest first."""
+        """Returns the latest sign-ins of the responding node's audit trail, newest first. A console session with a scope gets
+        only those of its own users, and OUTSIDE_SCOPE if it names another.
+        """
 
     @_abc_1.abstractmethod
     def ListChanges(

@@ -62,6 +62,7 @@ class Caller:
     method: str
     authorize: Callable[[], object]
     certificate: str = ""  # its URI, which differs between the servers of one service
+    session: bytes = b""  # the key of the console session
 
     @property
     def is_api_key(self) -> bool:
@@ -162,6 +163,8 @@ class Gate(aio.ServerInterceptor):
             behaviour = self._queued(behaviour)
         elif method in FOR_KEYS:
             behaviour = self._caught_up(behaviour)
+        if method in FOR_STAFF:
+            behaviour = self._within_scope(behaviour)
         return grpc.unary_unary_rpc_method_handler(
             self._guard_unary(method, behaviour), deserializer, handler.response_serializer
         )
@@ -189,6 +192,17 @@ class Gate(aio.ServerInterceptor):
                 await self._api_keys.catch_up(context)
                 caller.authorize()
             return await behaviour(request, context)
+
+        return answer
+
+    def _within_scope(self, behaviour: Callable[..., Any]) -> Callable[..., Any]:
+        """Wrap `behaviour` so that its answer in a console session has only what that staff member may see."""
+
+        async def answer(request: object, context: Context) -> object:
+            response, caller = await behaviour(request, context), current_caller()
+            if caller.session and self._sessions is not None:
+                await self._sessions.limit(caller.identity, response)
+            return response
 
         return answer
 
@@ -244,25 +258,25 @@ class Gate(aio.ServerInterceptor):
             CallError: UNAUTHENTICATED, PERMISSION_DENIED, INVALID_ARGUMENT or RESOURCE_EXHAUSTED.
         """
         identity = certificate_identity(context.auth_context(), self._cluster_id)
-        entered, authorize = self._entered(method, identity, context)
+        entered, authorize, session = self._entered(method, identity, context)
         authorize()
         if request is MALFORMED:
             raise CallError(ErrorKind.MALFORMED_MESSAGE)
         service = method[1:].partition("/")[0]
         with self._in_flight[service].place(certificate := identity.uri, limits.CALLS_IN_FLIGHT_MAX[service]):
             # Each call runs in its own task, so the value does not outlive the call.
-            _caller.set(Caller(entered or identity.client, method, authorize, certificate))
+            _caller.set(Caller(entered or identity.client, method, authorize, certificate, session))
             yield
 
     def _entered(
         self, method: str, identity: CertificateIdentity, context: Context
-    ) -> tuple[str, Callable[[], object]]:
-        """Return the identity of the console user or API key, if any, and a function that authorizes the call."""
+    ) -> tuple[str, Callable[[], object], bytes]:
+        """Return the console user or API key, if any, a function that authorizes the call, and the console session."""
         metadata = dict(context.invocation_metadata() or ())
         if KEY_METADATA in metadata:
             by_key = partial(self._authorize_key, method, identity, metadata)
-            return by_key(), by_key
-        as_client = "", partial(self._authorize, method, identity)
+            return by_key(), by_key, b""
+        as_client = "", partial(self._authorize, method, identity), b""
         if self._sessions is None or Role.CONSOLE not in self._roles_of(identity.uri):
             return as_client
         secret = metadata.get(SESSION_KEY)
@@ -271,7 +285,7 @@ class Gate(aio.ServerInterceptor):
         entered = self._sessions.enter(secret)
         if UNATTENDED_KEY not in metadata:
             self._sessions.note_use(entered, identity.client)
-        return entered.identity, partial(self._authorize_staff, method, identity, secret)
+        return entered.identity, partial(self._authorize_staff, method, identity, secret), entered.key
 
     def _authorize_key(self, method: str, identity: CertificateIdentity, metadata: Mapping[str, object]) -> str:
         """Authorize a call by its API key alone, and return the key's identity. The certificate's roles don't count."""

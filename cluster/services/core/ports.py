@@ -121,6 +121,10 @@ class Entered(NamedTuple):
 class Sessions(Protocol):
     """The console sessions of staff; see `staff.console_sessions`."""
 
+    async def limit(self, identity: str, response: object) -> None:
+        """Remove from a response what this staff member may not see."""
+        ...
+
     def enter(self, secret: bytes) -> Entered:
         """Look up the session with this secret. Raises CallError (FAILED_PRECONDITION)."""
         ...

@@ -15,7 +15,7 @@ from cluster.services.errors import CallError, ErrorKind
 from cluster.services.roles import is_allowed, not_allowed
 from cluster.state.apply import State
 from cluster.state.core import codec, features
-from cluster.state.core.commands import Barrier, Command
+from cluster.state.core.commands import Barrier, Command, Passkey
 from cluster.state.core.records import NO_ACCESS, AccessContext, without_page
 from cluster.state.core.results import Result
 from cluster.state.members.versions import needed_version
@@ -79,7 +79,12 @@ class StateGateway:
             generated=generated,
             version=needed_version(command),
             access=self.understood(access),
+            session=self._session_for(command),
         )
+
+    def _session_for(self, command: Command) -> bytes:
+        is_understood = self.state.identity.command_version >= features.SESSION_IN_ENVELOPE
+        return current_caller().session if command.ACCESS.passkey is Passkey.FOR_ACCESS and is_understood else b""
 
     def understood(self, access: AccessContext) -> AccessContext:
         """The part of a sign-in's context that all nodes know."""

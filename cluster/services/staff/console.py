@@ -81,6 +81,8 @@ class ConsoleService(ConsoleReads):
             )
         return messages.StaffSignInResponse(
             role=administration.Role.Value(f"ROLE_{role.role.name}"),
+            access_needs_passkey=not self._gateway.state.settings.access_without_passkey,
+            limited=bool(role.scope),
             **self._opening.described(result, session, request.request_id),
         )
 

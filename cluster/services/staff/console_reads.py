@@ -20,7 +20,7 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.problems.listing import Listing
 from cluster.services.rules import traits
-from cluster.services.staff import history, overview, reports
+from cluster.services.staff import history, overview, own_users, reports
 from cluster.services.staff.groups import GROUP_NAME_BYTES_MAX
 from cluster.services.staff.user_index import NO_PIN, STATES, Found, UserIndex, signed_in_ms, wanted
 from cluster.services.views import group_messages
@@ -30,7 +30,6 @@ from cluster.state.core.records import Role
 from cluster.state.tokens import reads as token_reads
 from cluster.state.users import reads as user_reads
 from cluster.state.users.reads import get_details
-from cluster.state.users.records import FRAUD_REPORTS
 from watchword.v1 import console_pb2 as messages
 from watchword.v1 import console_pb2_grpc
 
@@ -150,8 +149,9 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         now_ms = self._wall_ms()
         answer = await in_slices(self._hours.figures(state, request.since_ms, now_ms))
         answer.problems.extend(found)
-        answer.fraud_reports.extend(overview.fraud_reports(state, now_ms))
-        answer.fraud_report_count = state.count(FRAUD_REPORTS)
+        is_own = own_users.of(state, current_caller().identity)
+        reported, answer.fraud_report_count = await in_slices(overview.fraud_reports(state, now_ms, is_own))
+        answer.fraud_reports.extend(reported)
         answer.MergeFrom(known)
         return answer
 
@@ -170,13 +170,16 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
 
     async def ListSignIns(self, request: messages.ListSignInsRequest, context: Context) -> messages.ListSignInsResponse:
         search = history.sign_ins_wanted(self._gateway.state, request)
+        is_own = own_users.of(self._gateway.state, current_caller().identity)
+        if is_own and request.user_id and not is_own(fields.user_id(request.user_id)):
+            raise CallError(ErrorKind.OUTSIDE_SCOPE)
         limit, before = _page_size(request.page_size, 100), _place(request.page_token)
         within_s = min(FOLLOW_S, budget_s(context.time_remaining)) if request.after_index else 0.0
         until = monotonic() + within_s
-        page = await self._sign_ins(search, before, limit)
+        page = await self._sign_ins(search, before, limit, is_own)
         while not page.events and monotonic() + FOLLOW_AGAIN_S < until:
             await asyncio.sleep(FOLLOW_AGAIN_S)
-            page = await self._sign_ins(search, before, limit)
+            page = await self._sign_ins(search, before, limit, is_own)
         names = await self._names(page.events)
         older = page.older if not request.after_index else None
         return messages.ListSignInsResponse(
@@ -186,11 +189,16 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             coverage=history.coverage(page),
         )
 
-    async def _sign_ins(self, search: Wanted, before: EventPlace | None, limit: int) -> EventPage:
+    async def _sign_ins(
+        self, search: Wanted, before: EventPlace | None, limit: int, is_own: own_users.IsOwn | None
+    ) -> EventPage:
         until, events, missing, newest = monotonic() + SEARCH_S, list[EventRecord](), list[Missing](), 0
         while True:
             page = await self._trail.page(search, before, limit, max(0.0, until - monotonic()))
-            events += await in_slices(history.sign_ins_among(self._gateway.state, page.events, search.method))
+            found = await in_slices(history.sign_ins_among(self._gateway.state, page.events, search.method))
+            events += (
+                await in_slices(history.of_own_users(found, await self._names(found), is_own)) if is_own else found
+            )
             missing += page.missing
             before, newest = page.older, newest or page.newest_index
             if len(events) > limit:

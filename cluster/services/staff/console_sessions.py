@@ -10,8 +10,10 @@ from typing import Final
 
 from cluster.services.core.ports import Entered
 from cluster.services.core.refusals import refusal
+from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind
+from cluster.services.staff import own_users
 from cluster.state.core import expiring
 from cluster.state.core.names import STAFF_USER, client_prefix
 from cluster.state.core.results import Refused
@@ -44,6 +46,10 @@ class ConsoleSessions:
             raise CallError(ErrorKind.PASSWORD_NEEDED)
         identity = f"{client_prefix(state.identity.cluster_id)}{STAFF_USER}{session.user_id}"
         return Entered(identity, key, session, staff_console.has_recent_passkey(session, now_ms))
+
+    async def limit(self, identity: str, response: object) -> None:
+        if own := own_users.of(self._gateway.state, identity):
+            await in_slices(own_users.limit(response, own))
 
     def note_use(self, entered: Entered, client: str) -> None:
         """Record that the session is in use, at most once a minute. `client` is the console's identity.

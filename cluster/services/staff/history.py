@@ -10,6 +10,7 @@ from cluster.services.audit.event_source import EventPage, EventRecord, Wanted, 
 from cluster.services.audit.events import DECISION_PREFIX, REASON_PREFIX, choice, event_message
 from cluster.services.core import fields
 from cluster.services.errors import CallError, invalid
+from cluster.services.staff.own_users import IsOwn
 from cluster.state.apply import State
 from cluster.state.core.results import EVENT_KINDS, Decision, Reason
 from cluster.state.sessions.records import Proof
@@ -103,6 +104,17 @@ def sign_ins_among(
         if is_counted and (
             not method or (event.decision, _method(state, event).name) == (Decision.ACCEPT.name, method)
         ):
+            found.append(event)
+        yield
+    return found
+
+
+def of_own_users(
+    events: Sequence[EventRecord], names: dict[str, str], is_own: IsOwn
+) -> Generator[None, None, list[EventRecord]]:
+    found = []
+    for event in events:
+        if is_own(names.get(event.pseudonym, "")):
             found.append(event)
         yield
     return found

@@ -5,6 +5,7 @@ from collections.abc import Generator, Iterable, Mapping
 from itertools import islice
 from typing import Final, NamedTuple, TypeAlias
 
+from cluster.services.staff.own_users import IsOwn
 from cluster.state.apply import State
 from cluster.state.challenges.records import HOUR_MS
 from cluster.state.core.results import ACCEPTANCES
@@ -40,8 +41,17 @@ def problems(found: Iterable[SiteProblem]) -> list[messages.OverviewProblem]:
     ]
 
 
-def fraud_reports(state: State, now_ms: int) -> list[messages.FraudReport]:
-    """Return some of the reports that wait for a review, the latest of them first."""
+def fraud_reports(
+    state: State, now_ms: int, is_own: IsOwn | None
+) -> Generator[None, None, tuple[list[messages.FraudReport], int]]:
+    """Return some of the reports that wait for a review, the latest of them first, and the number of all."""
+    keys, count = list(islice(state.keys_from(FRAUD_REPORTS, b""), FRAUD_REPORTS_MAX)), state.count(FRAUD_REPORTS)
+    if is_own:
+        keys = []
+        for key in tuple(state.keys_from(FRAUD_REPORTS, b"")):
+            keys += [key] if is_own(key.decode()) else []
+            yield
+        count = len(keys)
     found = [
         messages.FraudReport(
             user_id=key.decode(),
@@ -50,10 +60,10 @@ def fraud_reports(state: State, now_ms: int) -> list[messages.FraudReport]:
             client=authentication.ClientInfo(application=report.application, address=report.address),
             blocked=is_blocked(state, key, now_ms),
         )
-        for key in islice(state.keys_from(FRAUD_REPORTS, b""), FRAUD_REPORTS_MAX)
+        for key in keys[:FRAUD_REPORTS_MAX]
         if (report := state.read(FRAUD_REPORTS, key))
     ]
-    return sorted(found, key=lambda each: -each.at_ms)
+    return sorted(found, key=lambda each: -each.at_ms), count
 
 
 _Key: TypeAlias = tuple[int, int, str]  # a reason, a method and an application

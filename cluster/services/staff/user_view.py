@@ -121,7 +121,7 @@ def _allowed(gateway: StateGateway, user: UserView, tokens: Sequence[TokenView])
         except CallError:  # some nodes don't know the command yet
             return Code.PERMISSION_DENIED
         # The caller may do it after signing in again.
-        return Code.OK if result.field == "session_over" else result.code
+        return Code.OK if result.field in ("session_over", "passkey_needed") else result.code
 
     user_id, token_id = user.user_id, tokens[0].token_id if tokens else ""
     state = gateway.state

@@ -3,7 +3,7 @@
 from enum import IntEnum
 
 from cluster.state.core import answers
-from cluster.state.core.commands import Command, Effect, allow
+from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Record, Role
 from cluster.state.sessions.records import Proof
 
@@ -106,7 +106,7 @@ class ForgetBrowser(Command, frozen=True):
 
     KIND = 352
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, effect=Effect.ACCOUNT)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, effect=Effect.ACCOUNT)
     user_id: str
     browser_id: str
 

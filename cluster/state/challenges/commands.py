@@ -2,7 +2,7 @@
 
 from cluster.state.clients.commands import UnderLease
 from cluster.state.core import answers
-from cluster.state.core.commands import Command, Effect, allow
+from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Record, Role
 from cluster.state.core.results import Next
 from cluster.state.users.records import Method
@@ -49,7 +49,7 @@ class TryPhone(Asked, frozen=True):
     """Sends an operator's test call or text message, which belongs to no sign-in."""
 
     KIND = 43
-    ACCESS = allow(Role.OPERATOR, console=True, key=True, effect=Effect.NONE)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.NONE)
     COST = 8
     to: str
     method: Method
@@ -61,7 +61,7 @@ class VerifyCaller(Asked, frozen=True):
 
     KIND = 372
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, effect=Effect.ACCOUNT)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, effect=Effect.ACCOUNT)
     COST = 8
     user_id: str
     method: Method
@@ -91,7 +91,9 @@ class BeginFacts(Record, frozen=True):
 class CancelChallenge(Command, frozen=True):
     KIND = 44
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, Role.FRONTEND, Role.PORTAL, console=True, key=True, effect=Effect.NONE)
+    ACCESS = allow(
+        Role.OPERATOR, Role.FRONTEND, Role.PORTAL, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.NONE
+    )
     challenge_id: bytes
 
 
@@ -140,5 +142,5 @@ class CountryRule(Record, frozen=True):
 class SetCountries(Command, frozen=True):
     KIND = 51
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, console=True, effect=Effect.NONE)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.NEVER, effect=Effect.NONE)
     countries: tuple[CountryRule, ...]

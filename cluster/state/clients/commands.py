@@ -2,7 +2,7 @@
 
 from cluster.state.clients.records import IssuedCertificate, Step
 from cluster.state.core import answers
-from cluster.state.core.commands import Command, Effect, allow
+from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Role
 
 
@@ -100,7 +100,7 @@ class PutConnector(UnderLease, frozen=True):
 
 class ApproveConnector(Command, frozen=True):
     KIND = 115
-    ACCESS = allow(Role.OPERATOR, console=True, effect=Effect.NONE)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.NEVER, effect=Effect.NONE)
     name: str
     run: str
 
@@ -110,7 +110,7 @@ class RequestSync(Command, frozen=True):
 
     KIND = 782
     SINCE = 8
-    ACCESS = allow(Role.OPERATOR, console=True, effect=Effect.NONE)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.NEVER, effect=Effect.NONE)
     name: str
 
 

@@ -5,7 +5,8 @@ kind are integers up to 127 and always come first, so that every release can tel
 command with a higher kind has EXTENDED_KIND there, and its real kind in the first two bytes of its contents.
 
 From command version 7 on, the envelope of a sign-in may end with an `AccessContext`. It is there and not in the
-commands, because a released command never gets another field.
+commands, because a released command never gets another field. For the same reason, it may end with a console session
+from version 9 on.
 
 A group is an array of a head and packed envelopes. The head begins like an envelope, with version and HEAD_KIND, and
 holds the log time at which the group was created.
@@ -50,6 +51,7 @@ class Envelope(Record, frozen=True):
     generated: bytes = b""  # made by the service for this attempt, so not part of the request's digest
     access: AccessContext = NO_ACCESS  # left out if it is empty, so that earlier releases can read the envelope
     methods: tuple[int, ...] = ()  # of a PageAccess, to which `unpack` restores them
+    session: bytes = b""  # the key of the console session, for a command with Passkey.FOR_ACCESS
 
 
 class Head(Record, frozen=True):
@@ -82,12 +84,16 @@ def pack(
     generated: bytes = b"",
     version: int | None = None,
     access: AccessContext = NO_ACCESS,
+    session: bytes = b"",
 ) -> bytes:
     """Pack one command. Only a Barrier needs neither request id nor client."""
     since = command.SINCE if version is None else version
     kind, contents = int(command.KIND), _encoder.encode(command)
     if kind > HEAD_KIND:
         kind, contents = EXTENDED_KIND, kind.to_bytes(_KIND_BYTES, "big") + contents
+    if session:
+        head = (max(since, features.SESSION_IN_ENVELOPE), kind, request_id, client)
+        return _encoder.encode((*head, contents, generated, NO_ACCESS, (), session))
     if isinstance(access, PageAccess):
         head = (max(since, features.PAGE_ACCESS), kind, request_id, client)
         return _encoder.encode((*head, contents, generated, without_page(access), access.methods))
@@ -109,6 +115,8 @@ def unpack(packed: bytes, known: int = VERSION) -> Envelope | None:
         return None
     if envelope.version < features.EXTENDED_ENVELOPES and envelope.access is not NO_ACCESS:
         return None  # as in earlier releases
+    if envelope.session and envelope.version < features.SESSION_IN_ENVELOPE:
+        return None
     if envelope.methods:
         if envelope.version < features.PAGE_ACCESS:
             return None

@@ -31,13 +31,21 @@ class Effect(Enum):
 NOT_ADMINISTRATIVE: Final = (Effect.NONE, Effect.OWN_USE)
 
 
+class Passkey(Enum):
+    """When staff need a console session that a passkey has opened within `staff.records.PROOF_MS`."""
+
+    NEVER = auto()  # it changes nothing that rules, groups or settings grant
+    FOR_ACCESS = auto()  # if `staff.access_changes` finds that it has changed some of that
+    ALWAYS = auto()
+
+
 class Access(NamedTuple):
     """Who may propose a command or make a call. Both the services' gate and apply check it."""
 
     roles: frozenset[Role]
     console: bool  # whether staff with these roles may also do it in the console, without a certificate
     proposer: str  # if not empty, any identity whose path in the cluster has this prefix is also allowed
-    passkey: bool = False  # the console needs a session that a passkey opened within `staff.records.PROOF_MS`
+    passkey: Passkey | None = None  # every command of the console declares it
     key: bool = False  # whether an API key with one of these roles may propose the command
     effect: Effect | None = None  # `vocabulary.check_declaration` says which commands need it
 
@@ -46,11 +54,11 @@ def allow(
     *roles: Role,
     console: bool = False,
     proposer: str = "",
-    passkey: bool = False,
+    passkey: Passkey | None = None,
     key: bool = False,
     effect: Effect | None = None,
 ) -> Access:
-    """Declare who has access. What outlasts a stolen session is allowed in the console only with `passkey`."""
+    """Declare who has access. In the console, whatever outlasts a stolen session needs a passkey."""
     return Access(frozenset(roles), console, proposer, passkey, key, effect)
 
 

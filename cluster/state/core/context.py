@@ -28,6 +28,7 @@ class Context(Record, frozen=True):
     access: AccessContext = NO_ACCESS  # what the front end says about a sign-in; see `rules.enforcement.place_of`
     access_rules: RuleIndex = NO_RULES
     applications: Mapping[str, frozenset[str]] = MappingProxyType({})  # of the site, by their service
+    session: bytes = b""  # as in Envelope
 
     @property
     def person(self) -> str | None:

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple, TypeVar
 import msgspec
 
 from cluster.state.core.codec import Envelope
-from cluster.state.core.commands import NOT_ADMINISTRATIVE, USER_FIELDS, Barrier, Command
+from cluster.state.core.commands import NOT_ADMINISTRATIVE, USER_FIELDS, Barrier, Command, Passkey
 from cluster.state.core.context import Context
 from cluster.state.core.records import Role
 from cluster.state.core.results import Result
@@ -50,6 +50,8 @@ def check_declaration(command: type[Command]) -> None:
             raise TypeError(f"{name} must declare what it does to users; add `effect=` to its ACCESS")
     elif access.effect not in NOT_ADMINISTRATIVE and not names_users:
         raise TypeError(f"{name} must name the user whom it changes in one of {sorted(USER_FIELDS)}")
+    if access.console and not isinstance(access.passkey, Passkey):
+        raise TypeError(f"{name} must declare when the console needs a passkey; add `passkey=` to its ACCESS")
 
 
 def handles(*commands: type[Command]) -> Callable[[H], H]:

@@ -3,7 +3,7 @@
 from enum import IntEnum
 
 from cluster.state.clients.commands import UnderLease
-from cluster.state.core.commands import Command, Effect, allow
+from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Role
 
 
@@ -47,5 +47,5 @@ class RetryMail(Command, frozen=True):
     """Retries an email now. Without `mail_id`, it retries the emails that failed permanently."""
 
     KIND = 113
-    ACCESS = allow(Role.OPERATOR, console=True, effect=Effect.NONE)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.NEVER, effect=Effect.NONE)
     mail_id: bytes = b""

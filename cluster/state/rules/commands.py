@@ -2,7 +2,7 @@
 
 from cluster.state.clients.commands import UnderLease
 from cluster.state.core import answers
-from cluster.state.core.commands import Command, Effect, allow
+from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Role
 from cluster.state.rules.records import BoundGroup, GroupReport
 from cluster.state.site.commands import PutPart
@@ -13,7 +13,7 @@ class PutRulesPart(PutPart, frozen=True):
     """Stores a part of a rule list, for ReplaceRules."""
 
     KIND = 330
-    ACCESS = allow(Role.OPERATOR, console=True, passkey=True, effect=Effect.NONE)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.ALWAYS, effect=Effect.NONE)
 
 
 class ReplaceRules(Command, frozen=True):
@@ -24,7 +24,7 @@ class ReplaceRules(Command, frozen=True):
 
     KIND = 331
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR, console=True, passkey=True, effect=Effect.NONE)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.ALWAYS, effect=Effect.NONE)
     ANSWER = answers.NUMBER  # the revision
     COST = 200
     replaces: int

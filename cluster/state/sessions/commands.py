@@ -3,7 +3,7 @@
 from enum import IntEnum
 
 from cluster.state.core import answers
-from cluster.state.core.commands import Command, Effect, allow
+from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Record, Role
 from cluster.state.sign_in.commands import VerifyApart, VerifyPasskey, VerifyPinApart
 from cluster.state.sign_in.records import PinHash
@@ -211,7 +211,7 @@ class ReportSignIn(OfSession, frozen=True):
 class SendEnrollment(Command, frozen=True):
     KIND = 94
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
     user_id: str
 
 

@@ -10,12 +10,11 @@ from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.rules.sourced_groups import is_spelling
 from cluster.state.settings.commands import SetSettings
-from cluster.state.settings.declarations import DECLARATIONS, SETTINGS_RANGES, SETTINGS_TEXTS, settings_out_of_range
+from cluster.state.settings.declarations import NEEDING, SETTINGS_RANGES, SETTINGS_TEXTS, Needs, settings_out_of_range
 from cluster.state.settings.records import SETTINGS, Settings
 from cluster.state.tokens.records import PASSKEYS
 
 PASSKEYS_EXIST: Final = "passkeys_exist"
-_NEED_CERTIFICATE: Final = frozenset(name for name, each in DECLARATIONS.items() if each.needs_certificate)
 
 
 @handles(SetSettings)
@@ -29,7 +28,7 @@ def set_settings(transaction: Transaction, command: SetSettings, context: Contex
     before = transaction.read(SETTINGS, SINGLE)
     assert before is not None, "every state has settings"
     values = dict(command.values)
-    if context.person is not None and not _NEED_CERTIFICATE.isdisjoint(values):
+    if context.person is not None and not NEEDING[Needs.CERTIFICATE].isdisjoint(values):
         raise Refused(Code.PERMISSION_DENIED, "certificate_needed")
     if not values or len(values) < len(command.values):
         raise Refused(Code.INVALID_ARGUMENT, "settings")

@@ -1,6 +1,6 @@
 """The commands of the settings, with the roles that may propose them."""
 
-from cluster.state.core.commands import Command, Effect, allow
+from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Role
 
 
@@ -11,5 +11,5 @@ class SetSettings(Command, frozen=True):
     """
 
     KIND = 50
-    ACCESS = allow(Role.OPERATOR, console=True, effect=Effect.NONE)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.FOR_ACCESS, effect=Effect.NONE)
     values: tuple[tuple[str, int | str], ...]

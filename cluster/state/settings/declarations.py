@@ -9,7 +9,7 @@ The console imports this module, so it must not import the store or any handler.
 
 import re
 from collections.abc import Iterator, Mapping
-from enum import StrEnum
+from enum import Enum, StrEnum, auto
 from typing import Final, NamedTuple, TypeVar
 
 from cluster.state.core.names import GROUP, LOCATION, SOURCED_GROUPS_BYTES_MAX
@@ -37,6 +37,14 @@ class Group(StrEnum):
     SERVERS = said("Servers")
 
 
+class Needs(Enum):
+    """What an operator needs to change a setting. The direction of the change makes no difference."""
+
+    SESSION = auto()  # no value makes a sign-in easier, or an attack harder to notice
+    PASSKEY = auto()  # some value does, so a console session needs a recent passkey
+    CERTIFICATE = auto()  # it decides who gets into the console or the cluster, so the console cannot change it
+
+
 class Range(NamedTuple):
     """The lowest and the highest allowed value of a numeric setting."""
 
@@ -61,12 +69,12 @@ class Declaration(NamedTuple):
     default: int | str  # the value in upgraded clusters; released logs depend on it, so it never changes
     allowed: Range | TextForm
     group: Group
+    needs: Needs
     label: str  # for the console
     meaning: str  # for docs/settings.md, in Markdown
     since: int  # the command version that introduced the setting
     initial: int | str  # the value in new clusters
     risk: str  # if the default is unsafe, what it allows; `initial` is then the safe value
-    needs_certificate: bool  # it decides who gets into the console or the cluster, so the console cannot change it
     remedy: str  # the command that previews and removes the risk, if there is a better one than `settings set`
     affects: str  # with `risk`: who notices the safe value, for `watchword tighten`
 
@@ -78,21 +86,19 @@ def _declare(
     default: V,
     allowed: Range | TextForm,
     group: Group,
+    needs: Needs,
     label: str,
     *,
     meaning: str,
     since: int = COMMAND_VERSION_FIRST,
     initial: V | None = None,
     risk: str = "",
-    needs_certificate: bool = False,
     remedy: str = "",
     affects: str = "",
 ) -> V:
     """Record the declaration of the next field of `Settings`, and return the field's default."""
     first = default if initial is None else initial
-    _declared.append(
-        Declaration(default, allowed, group, label, meaning, since, first, risk, needs_certificate, remedy, affects)
-    )
+    _declared.append(Declaration(default, allowed, group, needs, label, meaning, since, first, risk, remedy, affects))
     return default
 
 
@@ -114,6 +120,7 @@ class Settings(Record, frozen=True):
         5,
         Range(1, 100),
         Group.LOCKOUT,
+        Needs.PASSKEY,
         said("Failed attempts before a lockout"),
         meaning="How many failed sign-ins within `lockout_window_ms` lock a user out. A used code counts as a failure,"
         " except within two minutes of the token's last use. A code that has just expired doesn't count. The same"
@@ -123,6 +130,7 @@ class Settings(Record, frozen=True):
         5 * _MINUTE,
         Range(_SECOND, _DAY),
         Group.LOCKOUT,
+        Needs.PASSKEY,
         said("Period in which failed attempts are counted"),
         meaning="How long a failure counts at most. With a short window, slow guessing is never locked out.",
         initial=_DAY,  # also locks out an attacker who guesses slowly
@@ -131,6 +139,7 @@ class Settings(Record, frozen=True):
         15 * _MINUTE,
         Range(_SECOND, 7 * _DAY),
         Group.LOCKOUT,
+        Needs.PASSKEY,
         said("Lockout duration"),
         meaning="How long a lockout lasts.",
     )
@@ -138,6 +147,7 @@ class Settings(Record, frozen=True):
         10,
         Range(0, 100),
         Group.DEVICES,
+        Needs.PASSKEY,
         said("Look-ahead window of counter-based tokens"),
         meaning="How many codes of a counter-based token may be skipped between two sign-ins.",
     )
@@ -145,6 +155,7 @@ class Settings(Record, frozen=True):
         10,
         Range(0, 100),
         Group.DEVICES,
+        Needs.SESSION,
         said("Earlier counter-based codes recognized as used"),
         meaning="How many earlier codes of a counter-based token are reported as `REPLAYED` instead of `WRONG`; the"
         " last one always is.",
@@ -153,6 +164,7 @@ class Settings(Record, frozen=True):
         1,
         Range(0, 10),
         Group.DEVICES,
+        Needs.PASSKEY,
         said("Time steps accepted before and after the current one"),
         meaning="How many time steps before and after the expected one are accepted, for time-based tokens.",
     )
@@ -160,6 +172,7 @@ class Settings(Record, frozen=True):
         5,
         Range(0, 100),
         Group.DEVICES,
+        Needs.SESSION,
         said("Earlier time steps recognized as expired"),
         meaning="For how many earlier time steps a code is reported as `TOO_OLD`, or `REPLAYED` if it was used,"
         " instead of `WRONG`.",
@@ -168,6 +181,7 @@ class Settings(Record, frozen=True):
         1_000,
         Range(1, 10_000),
         Group.DEVICES,
+        Needs.PASSKEY,
         said("Search window for resynchronization"),
         meaning="How many counters ahead, or time steps before and after the current one, `watchword token resync`"
         " searches.",
@@ -176,6 +190,7 @@ class Settings(Record, frozen=True):
         10,
         Range(1, 50),
         Group.DEVICES,
+        Needs.SESSION,
         said("Maximum devices per user"),
         meaning="How many tokens a user may have.",
     )
@@ -183,6 +198,7 @@ class Settings(Record, frozen=True):
         1_000_000,
         Range(1_000, 10_000_000),
         Group.SERVERS,
+        Needs.SESSION,
         said("Maximum number of stored request IDs"),
         meaning="How many request IDs the cluster remembers. Beyond half of them, each client has an equal share."
         " Further requests are refused until some expire.",
@@ -191,6 +207,7 @@ class Settings(Record, frozen=True):
         _MINUTE,
         Range(REQUEST_IDS_KEPT_MS_MIN, 10 * _MINUTE),
         Group.SERVERS,
+        Needs.SESSION,
         said("Retention of request IDs"),
         meaning="At least how long a request ID is remembered. Clients repeat a request for at most 30 s.",
     )
@@ -198,6 +215,7 @@ class Settings(Record, frozen=True):
         0,
         Range(0, 1),  # an OathPin
         Group.PINS,
+        Needs.PASSKEY,
         said("PIN before the code"),
         meaning="Whether users type a PIN before the code ([pins.md](pins.md)).",
     )
@@ -205,6 +223,7 @@ class Settings(Record, frozen=True):
         4,
         Range(pins.DIGITS_MIN, pins.DIGITS_MAX),
         Group.PINS,
+        Needs.PASSKEY,
         said("Minimum PIN length"),
         meaning="The minimum number of digits of a PIN.",
     )
@@ -212,6 +231,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.PINS,
+        Needs.PASSKEY,
         said("Reject repeated digits, such as 1112"),
         meaning="Refuse PINs with three equal digits in a row.",
     )
@@ -219,6 +239,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.PINS,
+        Needs.PASSKEY,
         said("Reject sequences, such as 1234"),
         meaning="Refuse PINs with three digits in a row that count up or down.",
     )
@@ -226,6 +247,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.PINS,
+        Needs.PASSKEY,
         said("Reject PINs that are part of the phone number"),
         meaning="Refuse PINs that are part of one of the user's phone numbers.",
     )
@@ -233,6 +255,7 @@ class Settings(Record, frozen=True):
         5,
         Range(0, 10),
         Group.PINS,
+        Needs.PASSKEY,
         said("Previous PINs that can’t be reused"),
         meaning="How many previous PINs, including the current one, cannot be used again. 0 allows all.",
     )
@@ -240,6 +263,7 @@ class Settings(Record, frozen=True):
         0,
         Range(0, 3_650 * _DAY),
         Group.PINS,
+        Needs.PASSKEY,
         said("Maximum PIN age (0: no limit)"),
         meaning="The age at which a PIN must be changed. 0: never.",
     )
@@ -247,15 +271,16 @@ class Settings(Record, frozen=True):
         0,
         SWITCH,
         Group.SERVERS,
+        Needs.CERTIFICATE,
         said("Keep downgrades possible"),
         meaning="Keep the cluster's command version, so that upgraded nodes can be downgraded"
         " ([upgrade.md](upgrade.md)).",
-        needs_certificate=True,
     )
     pin_initial_kept: int = _declare(
         0,
         SWITCH,
         Group.PINS,
+        Needs.PASSKEY,
         said("Users may keep their initial PIN"),
         meaning="Whether users may keep the initial PIN that they received by email. Otherwise they are asked for"
         " another one when they sign in.",
@@ -264,6 +289,7 @@ class Settings(Record, frozen=True):
         "Watchword",
         TextForm(64, re.compile(r"[^:]+"), "a text without a colon, and not empty"),  # apps split the label at a colon
         Group.DEVICES,
+        Needs.SESSION,
         said("Issuer name in authenticator apps"),
         meaning="The name that authenticator apps show above the codes of new tokens, for example that of your"
         " organization.",
@@ -273,6 +299,7 @@ class Settings(Record, frozen=True):
         1,
         Range(1, 3),  # a challenges.records.Expected
         Group.PHONES,
+        Needs.PASSKEY,
         said("Keys that users press in a call"),
         meaning="What a user types on the phone before #: nothing (`hash`), a digit that the greeting names (`digit`),"
         " or the number on the screen (`number`; if the front end can't show one, a digit). A digit or number"
@@ -283,6 +310,7 @@ class Settings(Record, frozen=True):
         25 * _SECOND,
         Range(10 * _SECOND, _MINUTE),
         Group.PHONES,
+        Needs.SESSION,
         said("Ring time"),
         meaning="How long a phone rings before the backup phone is called.",
         since=6,
@@ -291,6 +319,7 @@ class Settings(Record, frozen=True):
         10 * _SECOND,
         Range(5 * _SECOND, 30 * _SECOND),
         Group.PHONES,
+        Needs.SESSION,
         said("Wait time after the greeting"),
         meaning="How long a user may do nothing after the greeting before the backup phone is called.",
         since=6,
@@ -299,6 +328,7 @@ class Settings(Record, frozen=True):
         5 * _MINUTE,
         Range(_MINUTE, 9 * _MINUTE),
         Group.PHONES,
+        Needs.PASSKEY,
         said("Lifetime of codes in text messages"),
         meaning="How long a code sent by text message is valid.",
         since=6,
@@ -307,6 +337,7 @@ class Settings(Record, frozen=True):
         10,
         Range(1, 1_000),
         Group.PHONES,
+        Needs.PASSKEY,
         said("Calls and text messages per user and hour"),
         meaning="How many calls and text messages a user may receive per clock hour.",
         since=6,
@@ -315,6 +346,7 @@ class Settings(Record, frozen=True):
         20,
         Range(1, 10_000),
         Group.PHONES,
+        Needs.SESSION,
         said("Calls and text messages per number and hour"),
         meaning="How many calls and text messages a phone number may receive per clock hour. Several users may share a"
         " number.",
@@ -324,6 +356,7 @@ class Settings(Record, frozen=True):
         200,
         Range(1, 1_000_000),
         Group.PHONES,
+        Needs.SESSION,
         said("Calls and text messages per foreign country and hour"),
         meaning="How many calls and text messages may go per clock hour to a country that was not opened as a home"
         " country.",
@@ -333,6 +366,7 @@ class Settings(Record, frozen=True):
         3,
         Range(1, 100),
         Group.PHONES,
+        Needs.PASSKEY,
         said("Denied calls and requests before a one-hour pause"),
         meaning="After this many denied or ignored calls or approval requests in an hour, a user gets no calls,"
         " approval requests or text messages for an hour. Codes are still accepted. `watchword unlock` ends the"
@@ -343,6 +377,7 @@ class Settings(Record, frozen=True):
         90,
         Range(1, 3_650),
         Group.PHONES,
+        Needs.PASSKEY,
         said("Days that a user is blocked after a fraud report"),
         meaning="How long a user is blocked after reporting fraud in a call or in the app.",
         since=6,
@@ -351,6 +386,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.SELF_SERVICE,
+        Needs.PASSKEY,
         said("Enroll with an emailed link"),
         meaning="Whether users without a working factor get an enrollment link by email. With the link they may also"
         " set a PIN and get recovery codes, regardless of the other `self_` settings. Users who lack only a"
@@ -361,6 +397,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.SELF_SERVICE,
+        Needs.PASSKEY,
         said("Add and remove devices"),
         meaning="Whether users add, rename and remove their own authenticator apps and passkeys in the portal.",
         since=6,
@@ -369,6 +406,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.SELF_SERVICE,
+        Needs.PASSKEY,
         said("Create recovery codes"),
         meaning="Whether users issue recovery codes to themselves.",
         since=6,
@@ -377,6 +415,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.SELF_SERVICE,
+        Needs.PASSKEY,
         said("Set and change the PIN"),
         meaning="Whether users set and change their own PIN in the portal.",
         since=6,
@@ -385,6 +424,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.SELF_SERVICE,
+        Needs.PASSKEY,
         said("Change phone numbers"),
         meaning="Whether users change their own phone numbers. Each new number is verified by a call or a text message"
         " before it is used.",
@@ -394,6 +434,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.SELF_SERVICE,
+        Needs.SESSION,
         said("Choose the default sign-in method"),
         meaning="Whether users choose their preferred sign-in method.",
         since=6,
@@ -402,6 +443,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.SELF_SERVICE,
+        Needs.PASSKEY,
         said("Get an email about these changes"),
         meaning="Whether users get an email when their devices, phones, PIN or recovery codes are changed in the"
         " portal, or the Watchword app is activated on a phone.",
@@ -411,6 +453,7 @@ class Settings(Record, frozen=True):
         7 * _DAY,
         Range(_HOUR, 30 * _DAY),
         Group.SELF_SERVICE,
+        Needs.PASSKEY,
         said("Lifetime of setup links"),
         meaning="How long an emailed link to the portal is valid after it is sent.",
         since=6,
@@ -419,6 +462,7 @@ class Settings(Record, frozen=True):
         _HOUR,
         Range(_MINUTE, _DAY),
         Group.LOCKOUT,
+        Needs.PASSKEY,
         said("Pause after incorrect directory passwords"),
         meaning="How long an account's wrong passwords count toward `directory_lockout_threshold` after the latest one."
         " Set it longer than the directory's own lockout observation window.",
@@ -428,12 +472,12 @@ class Settings(Record, frozen=True):
         "",
         TextForm(253, re.compile(rf"(?:{_HOST})?"), "a domain in lower case"),
         Group.APP,
+        Needs.CERTIFICATE,
         said("Passkey domain"),
         meaning="The domain of all passkeys, for example `mfa.example.org`. It must be that of the portal and of all"
         " other pages that take passkeys, or a domain above it. Without it there are no passkeys. While users"
         " have passkeys, it changes only if all are deleted (`--and-lose-passkeys`).",
         since=6,
-        needs_certificate=True,
     )
     passkey_origins: str = _declare(
         "",
@@ -443,16 +487,17 @@ class Settings(Record, frozen=True):
             "addresses such as https://mfa.example.org, with spaces between them",
         ),
         Group.APP,
+        Needs.CERTIFICATE,
         said("Origins that may request passkeys"),
         meaning="The origins that may ask for passkeys, for example `https://portal.mfa.example.org"
         " https://entra.mfa.example.org`. Without it, only `https://` with the domain itself.",
         since=6,
-        needs_certificate=True,
     )
     text_replies: int = _declare(
         0,
         SWITCH,
         Group.PHONES,
+        Needs.PASSKEY,
         said("Users may reply to a text message with its code"),
         meaning="Whether users may reply to a text message with its code, instead of typing it"
         " ([details](phones.md#replies-by-text-message)).",
@@ -462,17 +507,18 @@ class Settings(Record, frozen=True):
         "",
         TextForm(253, re.compile(rf"(?:{_ORIGIN})?"), "an address such as https://app.example.org"),
         Group.APP,
+        Needs.CERTIFICATE,
         said("URL of the Watchword app"),
         meaning="The URL of [the Watchword app](app.md), for example `https://app.example.org`. It must be"
         " `passkey_domain` or below it, and serve nothing else: passkeys that are used there sign in nowhere"
         " else. Without it there is no app.",
         since=6,
-        needs_certificate=True,
     )
     app_number: int = _declare(
         1,
         SWITCH,
         Group.APP,
+        Needs.PASSKEY,
         said("Always require number matching"),
         meaning="Whether users must type two digits of the sign-in page into the app. On: sign-ins that show no"
         " digits, as at [gateways that can't prompt](radius-reference.md#gateways-that-cant-prompt), can't use the app."
@@ -484,6 +530,7 @@ class Settings(Record, frozen=True):
         _MINUTE,
         Range(30 * _SECOND, 5 * _MINUTE),
         Group.APP,
+        Needs.SESSION,
         said("Lifetime of approval requests"),
         meaning="How long an approval request in the Watchword app stays open.",
         since=6,
@@ -496,6 +543,7 @@ class Settings(Record, frozen=True):
             "hosts such as push.example.org, with spaces between them",
         ),
         Group.APP,
+        Needs.PASSKEY,
         said("Allowed push services"),
         meaning="The hosts of the push services that may wake the app, including their subdomains. The phone chooses"
         " its push service, so any host that is not listed is refused.",
@@ -506,16 +554,17 @@ class Settings(Record, frozen=True):
         0,
         SWITCH,
         Group.SECURITY,
+        Needs.CERTIFICATE,
         said("Staff may sign in to the console with only a code"),
         meaning="Whether staff sign in to the console with a code alone. Otherwise they also need their PIN or the"
         " directory's password, or a passkey.",
         since=6,
-        needs_certificate=True,
     )
     former_names_days: int = _declare(
         400,
         Range(0, 3_650),
         Group.SERVERS,
+        Needs.PASSKEY,
         said("Days that the names of deleted users are kept"),
         meaning="For how many days the names of deleted users are kept, for"
         " [reports](everyday.md#create-reports-for-an-audit) and the"
@@ -526,6 +575,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.SELF_SERVICE,
+        Needs.CERTIFICATE,
         said("Make changes after a single proof, such as a code"),
         meaning="Whether a portal session that was opened with one proof (a code, a recovery code, a call or a text"
         " message) may make changes without a [second one](portal-security.md). It is on in a cluster that was upgraded"
@@ -534,12 +584,12 @@ class Settings(Record, frozen=True):
         initial=0,
         affects="Users need a second proof, such as a password, before they make changes in the portal.",
         risk=said("a single guessed or stolen code is enough to add a device in the portal"),
-        needs_certificate=True,
     )
     acr_any_method: int = _declare(
         1,
         SWITCH,
         Group.SECURITY,
+        Needs.PASSKEY,
         said("OpenID Connect reports codes and calls as phishing-resistant"),
         meaning="Whether codes, calls, text messages and the Watchword app earn the phishing-resistant `acr` values of"
         " [OpenID Connect](oidc-reference.md#methods-acr-and-amr) that `acr_methods` doesn't list."
@@ -554,6 +604,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.SECURITY,
+        Needs.PASSKEY,
         said("Every front end may exempt users by network"),
         meaning="Whether every certificate with the role `frontend` may exempt users by their network, which also"
         " tells it which users exist. If it is off, [`exempt_networks`](radius-reference.md#exemptions) needs the role"
@@ -567,6 +618,7 @@ class Settings(Record, frozen=True):
         0,
         Range(0, 1_000_000),
         Group.LOCKOUT,
+        Needs.CERTIFICATE,
         said("Failed sign-ins without a password per application and hour (0: no limit)"),
         meaning="How many sign-ins without a password may fail at one application in an hour, for all users together,"
         " before it [refuses codes from new addresses](portal-security.md#the-failure-budget)."
@@ -576,12 +628,12 @@ class Settings(Record, frozen=True):
         initial=100,
         affects="After many failures at an application, codes without a password work only from familiar addresses.",
         risk=said("codes can be guessed for any number of users without a password"),
-        needs_certificate=True,
     )
     import_guesses: int = _declare(
         1,
         SWITCH,
         Group.SECURITY,
+        Needs.PASSKEY,
         said("Imports use guessed columns without asking"),
         meaning="Whether an [import](import-reference.md#user-columns) uses a column that it recognizes only by its"
         " contents, without"
@@ -595,6 +647,7 @@ class Settings(Record, frozen=True):
         "",
         TextForm(32, re.compile(f"(?:{LOCATION.pattern})?"), "the name of a location"),
         Group.SERVERS,
+        Needs.SESSION,
         said("Preferred location of the leader"),
         meaning="The [location](locations.md) to which leadership returns. Empty: the one with the majority of the"
         " nodes, if there is one.",
@@ -604,6 +657,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.SECURITY,
+        Needs.CERTIFICATE,
         said("Unknown IP addresses match only rules that deny access"),
         meaning="Whether a sign-in from an [unknown IP address](rules-reference.md#unknown-addresses-and-groups)"
         " matches `networks` only in rules that deny. Otherwise it must satisfy every rule that it could match. It is"
@@ -612,7 +666,6 @@ class Settings(Record, frozen=True):
         initial=0,
         affects="Users whose IP address is unknown must satisfy every rule that they could match.",
         risk=said("users can avoid a rule for their network by hiding their IP address"),
-        needs_certificate=True,
         remedy="rules tighten",
     )
     protected_groups: str = _declare(
@@ -623,15 +676,16 @@ class Settings(Record, frozen=True):
             "groups, such as directory:Domain Admins or local:Board, separated by semicolons",
         ),
         Group.SECURITY,
+        Needs.CERTIFICATE,
         said("Groups whose members only operators can change"),
         meaning="The groups whose members [no helpdesk can change](console.md#limit-a-helpdesk).",
         since=8,
-        needs_certificate=True,
     )
     pages_without_console: int = _declare(
         1,
         SWITCH,
         Group.SECURITY,
+        Needs.CERTIFICATE,
         said("Machines without the console may serve pages under its host name"),
         meaning="Whether a machine may be given pages without the console, although the site has no"
         " [`console_url`](machines.md#run-the-portal-in-a-dmz). Turning it off stops no machine; `status` names those"
@@ -640,13 +694,13 @@ class Settings(Record, frozen=True):
         initial=0,
         affects="Machines without the console can't be given pages until the site has a console_url.",
         risk=said("without console_url, a machine that is given only the portal can take over staff sessions"),
-        needs_certificate=True,
         remedy="machine tighten",
     )
     directory_lockout_threshold: int = _declare(
         3,
         Range(3, 100),
         Group.LOCKOUT,
+        Needs.PASSKEY,
         said("Account lockout threshold of the directory"),
         meaning="The number of wrong passwords that lock an account in the directory. All pages together"
         " [try fewer](first-factor.md#prevent-directory-lockouts). It is 3 in a cluster that was upgraded from 0.3.0"
@@ -658,6 +712,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.SECURITY,
+        Needs.CERTIFICATE,
         said("The portal and the console accept the password of any account with the user’s name"),
         meaning="Whether the portal and the console accept the password of another account than the one from which the"
         " user is synchronized, if it has the same name. That account also gets the user's exempt networks, remembered"
@@ -669,12 +724,12 @@ class Settings(Record, frozen=True):
         risk=said(
             "in the portal and the console, the password of a new account with a user’s name counts for that user"
         ),
-        needs_certificate=True,
     )
     subject_by_name: int = _declare(
         1,
         SWITCH,
         Group.SECURITY,
+        Needs.PASSKEY,
         said("New OpenID Connect applications identify users by name"),
         meaning="Whether `application add --oidc` without `--first-factor` or `--subject` makes the user's name"
         " [the subject](oidc-reference.md#the-subject). Existing applications don't change. It is on in a cluster that"
@@ -688,6 +743,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.SECURITY,
+        Needs.CERTIFICATE,
         said("Less strict checks of directory accounts, as before release 0.5"),
         meaning="Whether unlinked passkeys, PINs in the portal, and the passkeys and PINs of unmatched users"
         " [replace the directory password](first-factor.md#when-the-password-may-be-left-out), and whether"
@@ -698,19 +754,33 @@ class Settings(Record, frozen=True):
         affects="Only linked passkeys and local users sign in without the directory password. Groups include their"
         " members from other domains, and a new name that two groups have is refused.",
         risk=said("a PIN or a passkey can replace a directory password that was never entered"),
-        needs_certificate=True,
         remedy="tighten",
     )
     follow_directory_lockout: int = _declare(
         0,
         SWITCH,
         Group.LOCKOUT,
+        Needs.PASSKEY,
         said("Follow the lockout policy of Active Directory"),
         meaning="Whether [password tries](first-factor.md#prevent-directory-lockouts) follow each domain's own policy,"
         " where it is known, instead of `directory_lockout_threshold` and `self_password_pause_ms`. Setting that"
         " threshold turns it off. It is off in a cluster that was upgraded from 0.4.0 or earlier.",
         since=9,
         initial=1,
+    )
+    access_without_passkey: int = _declare(
+        1,
+        SWITCH,
+        Group.SECURITY,
+        Needs.CERTIFICATE,
+        said("Operators may change groups and security settings without a passkey"),
+        meaning="Whether a console session without a passkey may change"
+        " [local groups and security settings](console-reference.md#changes-that-need-a-passkey). It is on in a cluster"
+        " that was upgraded from 0.4.0 or earlier.",
+        since=9,
+        initial=0,
+        affects="In the console, operators need a passkey to change local groups and security settings.",
+        risk=said("a phished console session can give users access or an exemption, and weaken the lockout"),
     )
 
     @property
@@ -726,6 +796,9 @@ SETTINGS_TEXTS: Final = {
     name: each.allowed for name, each in DECLARATIONS.items() if isinstance(each.allowed, TextForm)
 }
 SETTINGS_SINCE: Final = {name: each.since for name, each in DECLARATIONS.items()}
+NEEDING: Final = {
+    needs: frozenset(name for name, each in DECLARATIONS.items() if each.needs is needs) for needs in Needs
+}
 
 
 def settings_out_of_range(settings: Settings) -> str | None:

@@ -1,7 +1,7 @@
 """The commands of sign-ins, with the roles that may propose them."""
 
 from cluster.state.core import answers
-from cluster.state.core.commands import Command, Effect, allow
+from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Record, Role
 from cluster.state.sign_in.records import PinHash
 
@@ -159,7 +159,7 @@ class IssueBypass(Command, frozen=True):
     """Replaces a user's bypass. `generated`: salt and fingerprint of the new one (factors.recovery)."""
 
     KIND = 41
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
     user_id: str
     seconds: int
     reason: str
@@ -170,7 +170,7 @@ class IssueOpenBypass(IssueBypass, frozen=True):
 
     KIND = 84
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
 
 
 class Exempt(Command, frozen=True):

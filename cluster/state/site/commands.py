@@ -1,7 +1,7 @@
 """The commands of the site file, secrets and machines, with the roles that may propose them."""
 
 from cluster.state.core import answers
-from cluster.state.core.commands import Command, Effect, allow
+from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Role
 from cluster.state.site.records import Application, Branding, Details, Kit, MachineReport, Parts
 
@@ -48,7 +48,7 @@ class ChangeApplication(Command, frozen=True):
 
     KIND = 370
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR, console=True, passkey=True, effect=Effect.NONE)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.ALWAYS, effect=Effect.NONE)
     ANSWER = answers.pair(answers.NUMBER, answers.NUMBER)  # the revision, and the version of the secret
     COST = 200
     replaces: int
@@ -74,7 +74,7 @@ class ChangeBranding(Command, frozen=True):
 
     KIND = 780
     SINCE = 8
-    ACCESS = allow(Role.OPERATOR, console=True, passkey=True, effect=Effect.NONE)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.ALWAYS, effect=Effect.NONE)
     ANSWER = answers.NUMBER  # the revision
     COST = 200
     replaces: int
@@ -211,7 +211,7 @@ class RequestCheckByStaff(RequestCheck, frozen=True):
 
     KIND = 801
     SINCE = 8
-    ACCESS = allow(Role.OPERATOR, console=True, effect=Effect.NONE)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.NEVER, effect=Effect.NONE)
 
 
 class RecordKit(Command, frozen=True):

@@ -1,7 +1,7 @@
 """The commands of staff, with the roles that may propose them."""
 
 from cluster.state.core import answers
-from cluster.state.core.commands import Command, Effect, allow
+from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Role
 from cluster.state.sessions.commands import OfSession, OpenByCode, OpenByPasskey, OpenByPin
 from cluster.state.sign_in.commands import VerifyApart, VerifyPasskey, VerifyPinApart
@@ -77,7 +77,7 @@ class BeginCallerCheck(Command, frozen=True):
 
     KIND = 760
     SINCE = 8
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, effect=Effect.ACCOUNT)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, effect=Effect.ACCOUNT)
     user_id: str
 
 

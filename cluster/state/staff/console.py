@@ -6,7 +6,8 @@ may sign in, and is not locked out. So a disabled user can change nothing from t
 
 A stolen session must not give lasting access. So no command about clients, keys, members, or the secrets of tokens,
 PINs and recovery codes has `console=True`; those need a certificate. A bypass lets in a user for whom the staff member
-vouches, so it needs a recent proof. Applications and rules decide who gets in, so they need a recent passkey.
+vouches, so it needs a recent proof. Applications and rules decide who gets in, so they need a recent passkey, as
+do the changes in `access_changes`.
 """
 
 from collections.abc import Iterator
@@ -16,7 +17,7 @@ from msgspec.structs import replace
 
 from cluster.state.browsers import forgetting
 from cluster.state.core import features
-from cluster.state.core.commands import Command
+from cluster.state.core.commands import Command, Passkey
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Decision, Reason, Refused, Result
@@ -228,7 +229,7 @@ def check_others(transaction: Transaction, command: Command, context: Context) -
     Staff cannot change their own account in the console. Only operators can change the account of a user with a role.
     FAILED_PRECONDITION: `session_over`, if the command needs a more recent proof; `passkey_needed`.
     """
-    if command.ACCESS.passkey and not context.is_operator_certificate:
+    if command.ACCESS.passkey is Passkey.ALWAYS and not context.is_operator_certificate:
         _check_passkey(transaction, context)
     if context.command_version >= features.STAFF_PROTECTION:
         staff_protection.check(transaction, command, context)

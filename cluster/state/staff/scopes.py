@@ -41,6 +41,17 @@ def check(reads: Reads, command: Command, context: Context) -> None:
         raise Refused(Code.PERMISSION_DENIED, "outside_scope")
 
 
+def manages(reads: Reads, scope: Sequence[str], user_id: str, now_ms: int) -> bool:
+    """Whether groups let a helpdesk with this scope change the user."""
+    if not _is_within(reads, [SourcedGroup.of(each) for each in scope], user_id, now_ms):
+        return False
+    try:
+        _check_unprotected(reads, user_id, now_ms)
+    except Refused:
+        return False
+    return True
+
+
 def _check_unprotected(reads: Reads, user_id: str, now_ms: int) -> None:
     names = (user_id, *resolver.namesakes(reads, user_id))
     found = {

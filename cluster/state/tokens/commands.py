@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from cluster.state.core.commands import Command, Effect, allow
+from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Role
 from cluster.state.tokens.records import TokenType
 from factors.otp import SECRET_BYTES, STEP_NONE, Algorithm
@@ -39,14 +39,14 @@ class AddUsedToken(AddToken, frozen=True):
 
 class ConfirmToken(Command, frozen=True):
     KIND = 21
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
     token_id: str
     code: str
 
 
 class ResyncToken(Command, frozen=True):
     KIND = 22
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
     COST = 1_000
     token_id: str
     first_code: str
@@ -55,19 +55,19 @@ class ResyncToken(Command, frozen=True):
 
 class EnableToken(Command, frozen=True):
     KIND = 23
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
     token_id: str
 
 
 class DisableToken(Command, frozen=True):
     KIND = 24
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
     token_id: str
 
 
 class DeleteToken(Command, frozen=True):
     KIND = 25
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
     token_id: str
 
 
@@ -102,7 +102,7 @@ class ImportToken(PutToken, frozen=True):
 
     KIND = 781
     SINCE = 8
-    ACCESS = allow(Role.OPERATOR, console=True, passkey=True, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.ALWAYS, effect=Effect.FACTORS)
 
 
 class AssignToken(Command, frozen=True):
@@ -110,7 +110,7 @@ class AssignToken(Command, frozen=True):
 
     KIND = 121
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
     serial: str
     user_id: str
 
@@ -120,7 +120,7 @@ class UnassignToken(Command, frozen=True):
 
     KIND = 122
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
     serial: str
 
 
@@ -132,7 +132,7 @@ class ReportLost(Command, frozen=True):
 
     KIND = 204
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
     user_id: str
     kept: tuple[str, ...] = ()
 
@@ -142,7 +142,7 @@ class ReleasePhones(Command, frozen=True):
 
     KIND = 205
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
     user_id: str
 
 

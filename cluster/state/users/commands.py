@@ -2,7 +2,7 @@
 
 from enum import IntEnum
 
-from cluster.state.core.commands import Command, Effect, allow
+from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Record, Role
 from cluster.state.sign_in.records import PinHash
 from cluster.state.users.records import Method
@@ -10,19 +10,21 @@ from cluster.state.users.records import Method
 
 class AddUser(Command, frozen=True):
     KIND = 10
-    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True, key=True, effect=Effect.ACCOUNT)
+    ACCESS = allow(
+        Role.OPERATOR, Role.CONNECTOR, console=True, passkey=Passkey.FOR_ACCESS, key=True, effect=Effect.ACCOUNT
+    )
     user_id: str
 
 
 class EnableUser(Command, frozen=True):
     KIND = 11
-    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True, key=True, effect=Effect.ENABLING)
+    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.ENABLING)
     user_id: str
 
 
 class DisableUser(Command, frozen=True):
     KIND = 12
-    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True, key=True, effect=Effect.ACCOUNT)
+    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.ACCOUNT)
     user_id: str
 
 
@@ -30,13 +32,15 @@ class DeleteUser(Command, frozen=True):
     """Deletes the user and everything that belongs to the user alone."""
 
     KIND = 13
-    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True, key=True, effect=Effect.DELETION)
+    ACCESS = allow(
+        Role.OPERATOR, Role.CONNECTOR, console=True, passkey=Passkey.FOR_ACCESS, key=True, effect=Effect.DELETION
+    )
     user_id: str
 
 
 class UnlockUser(Command, frozen=True):
     KIND = 14
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.ACCOUNT)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.ACCOUNT)
     user_id: str
 
 
@@ -58,7 +62,9 @@ class PutUser(Command, frozen=True):
     """
 
     KIND = 110
-    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True, key=True, effect=Effect.ACCOUNT)
+    ACCESS = allow(
+        Role.OPERATOR, Role.CONNECTOR, console=True, passkey=Passkey.FOR_ACCESS, key=True, effect=Effect.ACCOUNT
+    )
     COST = 4
     user_id: str
     presence: Presence = Presence.ANY
@@ -97,7 +103,7 @@ class SetGroupMethods(Command, frozen=True):
 
     KIND = 54
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, console=True, effect=Effect.NONE)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.FOR_ACCESS, effect=Effect.NONE)
     group: str
     methods: tuple[Method, ...]
 
@@ -107,7 +113,7 @@ class SetMembership(Command, frozen=True):
 
     KIND = 800
     SINCE = 8
-    ACCESS = allow(Role.OPERATOR, console=True, key=True, effect=Effect.ACCOUNT)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.FOR_ACCESS, key=True, effect=Effect.ACCOUNT)
     user_id: str
     group: str
     member: bool
@@ -118,7 +124,7 @@ class BlockUser(Command, frozen=True):
 
     KIND = 52
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, console=True, key=True, effect=Effect.ACCOUNT)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.ACCOUNT)
     user_id: str
     seconds: int
     reason: str
@@ -127,7 +133,7 @@ class BlockUser(Command, frozen=True):
 class UnblockUser(Command, frozen=True):
     KIND = 53
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.ACCOUNT)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.ACCOUNT)
     user_id: str
 
 
@@ -156,7 +162,7 @@ class ReviewFraudReport(Command, frozen=True):
 
     KIND = 374
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, effect=Effect.ACCOUNT)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, effect=Effect.ACCOUNT)
     user_id: str
     at_ms: int
 
@@ -185,6 +191,6 @@ class SetLocal(Command, frozen=True):
 
     KIND = 941
     SINCE = 9
-    ACCESS = allow(Role.OPERATOR, console=True, passkey=True, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.ALWAYS, effect=Effect.FACTORS)
     user_id: str
     local: bool

@@ -4,10 +4,12 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from cluster.state.core.context import Reads
+from cluster.state.core.records import Role
 from cluster.state.rules.known_groups import account_of
 from cluster.state.sessions import second_proof
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import PINS
+from cluster.state.staff.records import STAFF
 from cluster.state.users import standing
 from cluster.state.users.fields import FOREIGN, POSSIBLY
 from cluster.state.users.resolver import bound_account
@@ -41,6 +43,11 @@ def _lacks_second_proof(reads: Reads, key: bytes) -> bool:
     return working_factors.has_enrolled(reads, key) and not second_proof.available(reads, key.decode())
 
 
+def _is_operator_without_passkey(reads: Reads, key: bytes) -> bool:
+    staff = reads.read(STAFF, key)
+    return staff is not None and staff.role is Role.OPERATOR and not working_factors.has_passkey(reads, key)
+
+
 SELECTIONS: Final[Mapping[str, Callable[[Reads, bytes], bool]]] = {
     "UNMATCHED": _is_unmatched,
     "UNMATCHED_PASSWORDLESS": _is_unmatched_passwordless,
@@ -48,4 +55,5 @@ SELECTIONS: Final[Mapping[str, Callable[[Reads, bytes], bool]]] = {
     "SYNCHRONIZED_WITH_PIN": _is_synchronized_with_pin,
     "WITHOUT_SECOND_PROOF": _lacks_second_proof,
     "IN_FOREIGN_GROUP": _is_in_foreign_group,
+    "OPERATOR_WITHOUT_PASSKEY": _is_operator_without_passkey,
 }

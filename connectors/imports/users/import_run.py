@@ -237,4 +237,6 @@ class UserImport:
 
 
 def _refusal(row: UserRow, error: WatchwordError) -> Problem:
+    if error.reason == "PASSKEY_NEEDED":
+        return Problem(row.line, worded("this row changes a user’s groups or rules, which needs a passkey"))
     return Problem(row.line, worded("the cluster refuses it: %(error)s", error=error))
