@@ -18,6 +18,7 @@ from typing import Any, Final, Protocol, TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from cluster.state import event_values
 from cluster.state.api_keys import keys as api_keys
 from cluster.state.challenges import challenge_ends, rate_limits
 from cluster.state.clients.records import CONNECTORS, LEASES, ROLES
@@ -434,6 +435,7 @@ class State:
             if context.command_version >= features.REVOCATION:
                 result = revocation.follow(self, transaction, command, result, context)
             group_uses.follow(transaction, context)
+            result = event_values.add(self, transaction, command, result, context)
         except Refused as refused:
             return refused.result, None
         except (MemoryError, RecursionError, OSError):

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from connectors.syslog.options import Framing
 from watchword.v1.authentication_pb2 import Decision, Reason
-from watchword.v1.events_pb2 import AuditEvent, EventGap
+from watchword.v1.events_pb2 import AuditEvent, EventGap, ValueChange
 from watchword.verification import name_of
 
 PROGRAM: Final = "watchword"
@@ -30,6 +30,8 @@ def event_message(event: AuditEvent, host_name: str, *, names: bool) -> bytes:
         "pseudonym": event.pseudonym,
         "subject": event.subject,
         "changed": list(event.changed),
+        "changes": [_change(each, names=names) for each in event.changes],
+        "by_user": event.by_user,
         "rule": event.rule,
         "revision": event.revision,
         "count": event.count,
@@ -46,6 +48,13 @@ def event_message(event: AuditEvent, host_name: str, *, names: bool) -> bytes:
     }
     severity = WARNING if event.kind in WARNINGS else NOTICE if rejected else INFO
     return _message(severity, event.at_ms, host_name, event.kind, fields)
+
+
+def _change(change: ValueChange, *, names: bool) -> dict[str, Any]:
+    is_shown = names or change.field != "users"
+    old, new = ([*each] if is_shown else ["person"] * len(each) for each in (change.old, change.new))
+    fields = {"field": change.field, "old": old, "new": new, "unchanged": change.unchanged, "omitted": change.omitted}
+    return {name: value for name, value in fields.items() if value}
 
 
 def gap_message(gap: EventGap, at_ms: int, host_name: str) -> bytes:

@@ -7,7 +7,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console import change_labels
+from frontends.console import change_labels, change_values
 from frontends.console.pages import Console, Staff, signed_in
 from frontends.console.trail_search import Found, Search
 from frontends.web.languages import said
@@ -31,7 +31,9 @@ class AuditPages:
     async def console_audit(self, request: Request, staff: Staff) -> Response:
         search = await Search.of(AUDIT, request, staff)
         found = await search.page(_read, request.query_params.get("page", ""))
-        return self.console.page("audit", staff, search=search, found=found, labels=change_labels)
+        return self.console.page(
+            "audit", staff, search=search, found=found, labels=change_labels, values=change_values.rows
+        )
 
     @signed_in
     async def console_audit_table(self, request: Request, staff: Staff) -> Response:
@@ -40,13 +42,13 @@ class AuditPages:
             _read,
             {
                 said("Time"): lambda row: staff.clock.at(row.at_ms),
-                said("Changed by"): lambda row: row.client,
+                said("Changed by"): change_labels.acting,
                 said("IP address"): lambda row: row.address,
                 said("Activity"): change_labels.activity,
                 said("User"): lambda row: row.user_id or (row.pseudonym and f"~{row.pseudonym}"),
                 said("Application"): lambda row: search.application(row.application),
                 said("Rule"): lambda row: row.rule,
-                said("Details"): change_labels.details,
+                said("Details"): lambda row: change_values.text(row, search.names) or change_labels.details(row),
                 said("Type"): lambda row: row.kind,
             },
             "audit-trail",
@@ -54,7 +56,7 @@ class AuditPages:
 
 
 async def _read(search: Search, filters: dict[str, Any]) -> Found[AuditEvent]:
-    by, rule, kind = (search.asked.get(name, "") for name in ("by", "rule", "kind"))
+    by, rule, kind = search.user("by"), search.asked.get("rule", ""), search.asked.get("kind", "")
     kinds = change_labels.KINDS.get(kind, [kind] if kind else [])
     found = await search.staff.client.list_changes(ListChangesRequest(by=by, rule=rule, kinds=list(kinds), **filters))
     return Found(found.changes, found.next_page_token, found.coverage)

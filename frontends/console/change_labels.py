@@ -2,8 +2,8 @@
 
 from typing import Final
 
+from frontends.console.change_values import RULE_OPTIONS
 from frontends.console.reports import COLUMNS
-from frontends.console.rules import CONDITIONS
 from frontends.web.languages import said, translated
 from watchword.v1.events_pb2 import AuditEvent
 
@@ -91,6 +91,8 @@ KINDS: Final = {
     "configuration": {
         "application_changed": said("Application saved"),
         "application_removed": said("Application removed"),
+        "application_applied": said("Application saved"),
+        "application_dropped": said("Application removed"),
         "saml_key_prepared": said("SAML key prepared"),
         "saml_key_activated": said("SAML key activated"),
         "settings_changed": said("Setting changed"),
@@ -146,15 +148,15 @@ _AUTHORS: Final = {
     "key": said("API key"),
     "service": said("service"),
 }
-_RULE_OPTIONS: Final = {
-    **CONDITIONS,
-    "action": said("Result"),
-    "methods": said("Allowed methods"),
-    "remember": said("Remember browsers for"),
-    "unenrolled": said("Users who have not enrolled"),
-    "report_only": said("report only"),
-    "schedule": said("Time periods"),
-    "order": said("Order"),
+_USER_FIELDS: Final = {
+    **COLUMNS,
+    "allowed": said("Allowed methods"),
+    "method": said("Default sign-in method"),
+    "pin_mode": said("PIN"),
+    "notify": said("Change notification"),
+    "barred": said("Lost phone"),
+    **dict.fromkeys(("further_groups", "added_groups"), said("Groups")),
+    **dict.fromkeys(("source", "source_id", "left_ms", "overrides"), said("Directory")),
 }
 _REVISION: Final = said("Revision %(number)s")
 
@@ -165,6 +167,8 @@ def activity(event: AuditEvent) -> str:
 
 def author(event: AuditEvent) -> tuple[str, str]:
     """Return the name of the caller who made a change, and the kind of caller."""
+    if event.by_user:
+        return event.user_id, translated(said("console") if event.kind == "console_opened" else said("self-service"))
     kind, _, rest = event.client.partition("/")
     name = rest.partition("/")[0]
     if kind == "service" and "+" in name:  # all services of one process, which does not say which of them acted
@@ -172,11 +176,19 @@ def author(event: AuditEvent) -> tuple[str, str]:
     return name, translated(_AUTHORS.get(kind, said("server")))
 
 
+def acting(event: AuditEvent) -> str:
+    """Return who made a change, for a spreadsheet."""
+    return f"person/{event.user_id or event.pseudonym}" if event.by_user else event.client
+
+
 def details(event: AuditEvent) -> str:
+    """Describe a change that has no old and new values."""
+    if event.changes:
+        return ""
     if event.kind in ("rules_changed", "rules_waiting", "site_changed") and event.subject.isdecimal():
         return translated(_REVISION) % {"number": event.subject}
     if event.kind == "rule_changed":
-        return ", ".join(translated(_RULE_OPTIONS.get(each, each)) for each in event.subject.split(", "))
+        return ", ".join(translated(RULE_OPTIONS.get(each, each)) for each in event.subject.split(", "))
     if event.changed:
-        return ", ".join(translated(COLUMNS.get(each, each)) for each in event.changed)
+        return ", ".join(dict.fromkeys(translated(_USER_FIELDS.get(each, each)) for each in event.changed))
     return "" if event.subject == event.application else event.subject

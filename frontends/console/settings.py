@@ -3,7 +3,7 @@
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple, cast
 
 from google.protobuf.descriptor import FieldDescriptor
 from starlette.requests import Request
@@ -130,6 +130,22 @@ def text_of(found: Settings, name: str) -> str:
     if field.type == field.TYPE_BOOL:
         return "on" if value else "off"
     return _duration(value) if name.endswith("_ms") else str(value)
+
+
+def label_of(name: str) -> str:
+    return DECLARATIONS[name].label if name in DECLARATIONS else name
+
+
+def recorded_text(name: str, recorded: str) -> str:
+    """Format a value from the audit trail, where choices are numbers. Raises KeyError or ValueError."""
+    field = FIELDS[name]
+    if field.type == field.TYPE_STRING:
+        return recorded
+    if field.enum_type is None:
+        value: Any = bool(int(recorded)) if field.type == field.TYPE_BOOL else int(recorded)
+    else:  # the contract numbers the choices from 1
+        value = int(recorded) - cast("Range", DECLARATIONS[name].allowed).least + 1
+    return translated(text_of(Settings(**{name: value}), name))
 
 
 def _duration(value_ms: int) -> str:

@@ -2,20 +2,23 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, field
 from datetime import date, timedelta
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from starlette.requests import Request
 from starlette.responses import Response
 
+from cluster.state.core import features
 from frontends.console.application_names import names_of
 from frontends.console.clock import Clock
 from frontends.console.pages import Staff, address, number_in
 from frontends.console.workbook import ROWS_MAX, Cell, download, workbook
 from frontends.web.languages import said, translated
-from watchword import errors
-from watchword.v1.console_pb2 import TrailCoverage, TrailGap
+from watchword import addresses, errors
+from watchword.user_search import Meant, user_meant
+from watchword.v1.console_pb2 import FoundPerson, TrailCoverage, TrailGap
 
 SHOWN: Final = 100
 PAGE_MAX: Final = 1_000
@@ -33,6 +36,17 @@ MISSING_AFTER: Final = said("The latest entries may be missing.")
 NOWHERE: Final = said("No reachable server has a complete audit trail for this search.")
 TRUNCATED: Final = said("Only the latest %(number)s entries were exported. Choose a shorter period for the others.")
 
+OUTSIDE_SCOPE: Final = said("This user isn’t in a group that you manage. Ask the user’s helpdesk or an operator.")
+AMBIGUOUS: Final = said("Several users match “%(text)s”. Choose one.")
+# Why nothing was found, by the field whose text names nothing that is known.
+UNKNOWN: Final = {
+    "user": said("No user has the name or email address “%(text)s”. For a deleted user, enter the user name."),
+    "by": said("No user is called “%(text)s”, and no certificate or API key with this name matches the search."),
+    "application": said("No application is called “%(text)s”."),
+    "address": said("“%(text)s” is neither an IP address nor a network such as 192.0.2.0/24."),
+}
+CANDIDATES_SHOWN: Final = 10
+
 Row = TypeVar("Row")
 
 
@@ -47,19 +61,48 @@ class Found(NamedTuple, Generic[Row]):
 
 @dataclass(frozen=True, slots=True)
 class Search:
-    """A search on the page `path`. `asked` are the nonempty FIELDS, and `names` the applications' names by ID."""
+    """A search on the page `path`. `asked` are the nonempty FIELDS, and `names` the applications' names by ID.
+
+    `users` says whom the fields `user` and `by` mean. Text that names nothing known is still searched for as it is,
+    because the trail also has former applications, names that no user has, and addresses of other forms.
+    """
 
     path: str
     staff: Staff
     asked: Mapping[str, str]
     names: Mapping[str, str]
+    users: Mapping[str, Meant] = field(default_factory=dict)
 
     @classmethod
     async def of(cls, path: str, request: Request, staff: Staff) -> "Search":
         asked = {name: text for name in FIELDS if (text := request.query_params.get(name, "").strip())}
         if "first" in asked or "last" in asked:
             asked = {name: text for name, text in asked.items() if name not in ("since", "until")}
-        return cls(path, staff, asked, await names_of(staff))
+        users = {name: await _meant(staff, name, asked[name]) for name in ("user", "by") if name in asked}
+        return cls(path, staff, asked, await names_of(staff), users)
+
+    def user(self, name: str) -> str:
+        """Return the user name to search for in the field `user` or `by`."""
+        return self.users.get(name, Meant()).user_id or self.asked.get(name, "")
+
+    def candidates(self) -> list[tuple[FoundPerson, str]]:
+        """Return the users who may be meant, each with the link to this search for that user."""
+        return [
+            (each, self.link(**{name: each.user_id}))
+            for name, meant in self.users.items()
+            if not meant.user_id
+            for each in meant.candidates[:CANDIDATES_SHOWN]
+        ]
+
+    def _unknown(self) -> list[str]:
+        """Return the fields whose text names nothing that is known."""
+        application, address = self.asked.get("application", "").casefold(), self.asked.get("address", "")
+        known = {"", UNNAMED, "portal", "console", *(each.casefold() for pair in self.names.items() for each in pair)}
+        return [
+            *(name for name, meant in self.users.items() if not meant.user_id),
+            *(["application"] if application not in known else []),
+            *(["address"] if address and not addresses.is_address_or_network(address) else []),
+        ]
 
     def link(self, **changed: str) -> str:
         return address(self.path, **{**self.asked, **changed})
@@ -91,7 +134,7 @@ class Search:
         if 0 < until_ms <= since_ms:
             raise ValueError("the period ends before it begins")
         return {
-            "user_id": asked.get("user", ""),
+            "user_id": self.user("user"),
             "applications": self._applications(),
             "address": asked.get("address", ""),
             "since_ms": since_ms,
@@ -111,16 +154,31 @@ class Search:
             filters = self._filters()
         except (ValueError, OverflowError):
             return Found(problem=INVALID)
+        if any(each.is_ambiguous for each in self.users.values()):
+            return Found()
         try:
-            return await read(self, {**filters, "page_token": token, "page_size": size})
+            found = await read(self, {**filters, "page_token": token, "page_size": size})
         except errors.InvalidArgument:
             return Found(problem=INVALID)
+        except errors.WatchwordError as error:
+            if error.reason != "OUTSIDE_SCOPE":
+                raise
+            return Found() if "user" in self._unknown() else Found(problem=OUTSIDE_SCOPE)
+        if not found.rows and addresses.network_in(filters["address"]):
+            is_upgraded = (await self.staff.client.get_status()).command_version >= features.EVENT_VALUES
+            return found if is_upgraded else found._replace(problem=found.problem or OLD_SERVER)
+        return found
 
     def warnings(self, *pages: Found[Any]) -> list[str]:
         """Say why these pages may be incomplete."""
         gaps = [_missing(gap, self.staff.clock) for page in pages if page.coverage for gap in page.coverage.gaps]
         problems = [translated(page.problem) for page in pages if page.problem]
+        if not problems and not any(page.rows for page in pages):
+            problems = [translated(self._why_unknown(each)) % {"text": self.asked[each]} for each in self._unknown()]
         return list(dict.fromkeys([*problems, *gaps, *([translated(NOWHERE)] if gaps else [])]))
+
+    def _why_unknown(self, name: str) -> str:
+        return AMBIGUOUS if self.users.get(name, Meant()).is_ambiguous else UNKNOWN[name]
 
     async def export(self, read: "Read[Row]", columns: Mapping[str, Callable[[Row], Cell]], name: str) -> Response:
         """Export up to ROWS_MAX rows. If any may be missing, the file's name and its last rows say so."""
@@ -137,6 +195,15 @@ class Search:
 
 
 Read = Callable[[Search, dict[str, Any]], Awaitable[Found[Row]]]
+
+
+async def _meant(staff: Staff, name: str, text: str) -> Meant:
+    with suppress(errors.InvalidArgument):  # the search itself then says so
+        meant = await user_meant(staff.client, text)
+        # A certificate is often named after its owner, so a single word must not turn into that user's name.
+        may_be_certificate = name == "by" and meant.candidates and not {" ", "@"} & {*text}
+        return Meant("", meant.candidates) if may_be_certificate else meant
+    return Meant()
 
 
 def _missing(gap: TrailGap, clock: Clock) -> str:

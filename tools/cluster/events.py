@@ -1,6 +1,7 @@
 """`watchword events …`: reads a node's audit trail, and verifies the trail's files."""
 
 import re
+import shlex
 import sys
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime
@@ -13,9 +14,10 @@ import typer
 from tools.output import ExitCode, is_terminal, json_text, terminal_width
 from tools.session import EndpointOption, Session, command, group
 from tools.times import moment_ms
-from watchword.errors import InvalidArgument, one_line
+from watchword.errors import InvalidArgument, NotFound, one_line
 
 if TYPE_CHECKING:
+    from watchword.client import Client
     from watchword.v1 import events_pb2
 
 LINES = 20
@@ -37,7 +39,13 @@ class DecisionName(StrEnum):
 
 
 UserOption = Annotated[
-    str, typer.Option("--user", metavar="USER", help="Show only this user's events.", show_default=False)
+    str,
+    typer.Option(
+        "--user",
+        metavar="USER",
+        help="Show only this user's events: a user name, display name or email address.",
+        show_default=False,
+    ),
 ]
 
 
@@ -87,7 +95,9 @@ async def search(
     token: Annotated[str, typer.Option(metavar="TOKEN_ID", help="The token that was used or changed.")] = "",
     client: Annotated[str, typer.Option(metavar="NAME", help="The client that made the request.")] = "",
     application: Annotated[str, typer.Option(metavar="TEXT", help="The application that a sign-in was for.")] = "",
-    address: Annotated[str, typer.Option(metavar="IP", help="The source address that a sign-in came from.")] = "",
+    address: Annotated[
+        str, typer.Option(metavar="IP", help="The IP address or network that a sign-in came from.")
+    ] = "",
     request_id: Annotated[str, typer.Option(metavar="ID", help="The request ID.")] = "",
     subject: Annotated[str, typer.Option(metavar="TEXT", help="The setting, client or member that was changed.")] = "",
     since: Annotated[
@@ -105,10 +115,14 @@ async def search(
     was offline for a while, its audit trail may have a gap, which is reported. In that case, query another node with
     --endpoint.
 
+    If nothing is found because --user or --address names nothing that is known, a warning says so. A deleted user is
+    found only by the user name.
+
     With --json: {"events": [EVENT], "gaps": [GAP]}; docs/command-line.md describes both
 
     For example: watchword events search --user alice --since 1h
     """
+    from watchword import addresses
     from watchword.v1 import authentication_pb2, events_pb2
 
     request = events_pb2.ReadEventsRequest(
@@ -128,9 +142,12 @@ async def search(
         until_ms=moment_ms("until", until),
     )
     async with session.client(endpoint=endpoint) as asked:
-        found = [document async for document in documents(asked.read_events(request))]
+        found, warnings = await searched(asked, request)
     # A node of an earlier release ignores the address in the request.
-    events = [document for document in found if document["kind"] != "gap" and address in {"", document["address"]}]
+    is_from = addresses.matcher(address)
+    events = [document for document in found if document["kind"] != "gap" and is_from(document["address"] or "")]
+    for warning in warnings:
+        session.output.note(f"warning: {warning}")
     gaps = [document for document in found if document["kind"] == "gap"]
     if session.output.as_json:
         session.output.answer({"events": events, "gaps": gaps})
@@ -142,6 +159,38 @@ async def search(
     for gap in gaps:
         session.output.note(line_of(gap))
     return ExitCode.OK
+
+
+async def searched(client: "Client", request: "events_pb2.ReadEventsRequest") -> tuple[list[dict[str, Any]], list[str]]:
+    """Return the events and gaps, and warnings about the search.
+
+    The texts are first taken as they are: the trail also has names that no user has, and addresses of other forms.
+    """
+    from cluster.state.core.features import EVENT_VALUES
+    from watchword import addresses
+    from watchword.user_search import user_meant
+
+    async def read() -> list[dict[str, Any]]:
+        return [document async for document in documents(client.read_events(request))]
+
+    found, warnings = await read(), []
+    if any(each["kind"] != "gap" for each in found):
+        return found, []
+    if request.address and not addresses.is_address_or_network(request.address):
+        warnings.append("--address is neither an IP address nor a network such as 192.0.2.0/24")
+    elif addresses.network_in(request.address) and (await client.get_status()).command_version < EVENT_VALUES:
+        warnings.append("nodes before release 0.5.0 can't search for a network")
+    if request.user_id and not request.pseudonym:
+        meant, name = await user_meant(client, request.user_id), request.user_id
+        advice = f"find the user name with: watchword user list --search {shlex.quote(name)}"
+        if meant.is_ambiguous:
+            raise NotFound(f"several users are called {name}", advice=advice, reason="AMBIGUOUS_USER")
+        if not meant.user_id:
+            warnings.append(f"no user has the name or email address {name}; {advice}")
+        elif meant.candidates:
+            request.user_id = meant.user_id
+            found = await read()
+    return found, warnings
 
 
 @command(trail, "verify")
@@ -236,12 +285,30 @@ def document_of(event: "events_pb2.AuditEvent") -> dict[str, Any]:
         "request_id": event.request_id or None,
         "address": event.address or None,
         "changed": list(event.changed),
+        "changes": [change_of(event.kind, each) for each in event.changes],
+        "by_user": event.by_user,
         "rule": event.rule or None,
         "revision": event.revision or None,
         "count": event.count or None,
         "node": event.node or None,
         "chain": event.chain or None,
     }
+
+
+def change_of(kind: str, change: "events_pb2.ValueChange") -> dict[str, Any]:
+    old, new = (
+        [subject_of(kind, f"{change.field}={text}").partition("=")[2] for text in side]
+        if kind == "settings_changed"
+        else [*side]
+        for side in (change.old, change.new)
+    )
+    return {"field": change.field, "old": old, "new": new, "unchanged": change.unchanged, "omitted": change.omitted}
+
+
+def change_text(change: dict[str, Any]) -> str:
+    old, new = (", ".join(change[side]) or "none" for side in ("old", "new"))
+    counts = [f"{change[name]:,} {name}" for name in ("unchanged", "omitted") if change[name]]
+    return f"{change['field']}: {old} -> {new}" + (f" ({', '.join(counts)})" if counts else "")
 
 
 def subject_of(kind: str, subject: str) -> str:
@@ -274,8 +341,11 @@ def recorded_subject(text: str) -> str:
 
 def event_row(document: dict[str, Any]) -> tuple[str, ...]:
     whom = document["user_id"] or (f"~{document['pseudonym'][:12]}" if document["pseudonym"] else "")
-    client = (document["client"] or "").removeprefix("client/")
+    client = "the user" if document["by_user"] else (document["client"] or "").removeprefix("client/")
     rule = f'rule "{document["rule"]}" (revision {document["revision"]})' if document["rule"] else ""
+    changes = "; ".join(map(change_text, document["changes"]))
+    # The changes of a rule or a setting include what its subject says.
+    subject = document["subject"] if not changes or document["kind"].startswith("application_") else ""
     count = f"({document['count']:,} times)" if (document["count"] or 0) > 1 else ""
     return (
         f"{datetime.fromtimestamp(document['at_ms'] / 1000, UTC):%Y-%m-%d %H:%M:%S}Z",
@@ -284,7 +354,7 @@ def event_row(document: dict[str, Any]) -> tuple[str, ...]:
         document["decision"] or "",
         document["reason"] or "",
         whom,
-        " ".join(filter(None, (document["subject"] or ",".join(document["changed"]), rule, count))),
+        " ".join(filter(None, (subject or ",".join(document["changed"]), rule, changes, count))),
         document["token_id"] or "",
         client,
         document["application"] or "",
@@ -298,7 +368,7 @@ def short_row(document: dict[str, Any]) -> tuple[str, ...]:
     The source of a sign-in is its application, and that of a change is its client.
     """
     time, _, kind, decision, reason, whom, subject, _, client, application, address = event_row(document)
-    details = address or subject
+    details = subject if document["changes"] else address or subject
     source = application if decision and application else SEVERAL_SERVICES.sub(r"\1…", client)
     return time, f"{kind} {reason}".rstrip(), whom, *(LONG_ID.sub(r"\1…", each) for each in (details, source))
 

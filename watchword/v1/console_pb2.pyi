@@ -1343,7 +1343,7 @@ class ListSignInsRequest(_message.Message):
     until_ms: _builtins.int
     address: _builtins.str
     """Nodes before release 0.4.0 ignore the following filters. Their responses have no `coverage`.
-    The user's IP address.
+    The user's IP address, or since release 0.5.0 a network such as 192.0.2.0/24.
     """
     method: _authentication_pb2.Proof.ValueType
     """Only sign-ins that were accepted with this method; PROOF_UNSPECIFIED for those without a second factor."""
@@ -1553,7 +1553,9 @@ class ListChangesRequest(_message.Message):
     user_id: _builtins.str
     """The affected user."""
     by: _builtins.str
-    """Who made the change: the name of a staff member, a certificate or an API key."""
+    """Who made the change: the name of a staff member, a certificate or an API key; or that of a user, for the
+    changes to their own account.
+    """
     rule: _builtins.str
     """The name of an access rule, in any case."""
     address: _builtins.str

@@ -70,7 +70,9 @@ class ReadEventsRequest(_message.Message):
     after_index: _builtins.int
     """Only events after this log index: to continue at another node after a stream has ended."""
     address: _builtins.str
-    """The user's source address, exactly as `AuditEvent.address` has it."""
+    """The user's source address, or a network such as 192.0.2.0/24. Nodes before release 0.5.0 find only the exact text of
+    `AuditEvent.address`.
+    """
     @_builtins.property
     def kinds(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Kinds of events, such as "verify", "user_locked" and "token_added"."""
@@ -129,6 +131,8 @@ class AuditEvent(_message.Message):
     RULE_FIELD_NUMBER: _builtins.int
     REVISION_FIELD_NUMBER: _builtins.int
     COUNT_FIELD_NUMBER: _builtins.int
+    CHANGES_FIELD_NUMBER: _builtins.int
+    BY_USER_FIELD_NUMBER: _builtins.int
     index: _builtins.int
     """The index of the log entry. It is the same on all nodes."""
     at_ms: _builtins.int
@@ -164,9 +168,15 @@ class AuditEvent(_message.Message):
     revision: _builtins.int
     count: _builtins.int
     """For "sign_in_refused": the number of equal refusals that the event stands for."""
+    by_user: _builtins.bool
+    """The affected user has made this change, for example in the portal. From command version 9 on."""
     @_builtins.property
     def changed(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """For "user_changed": the names of the changed fields, such as "phone" and "mail". From command version 7 on."""
+
+    @_builtins.property
+    def changes(self) -> _containers.RepeatedCompositeFieldContainer[Global___ValueChange]:
+        """For changes of rules, applications and settings: the options that differ. From command version 9 on."""
 
     def __init__(
         self,
@@ -192,14 +202,58 @@ class AuditEvent(_message.Message):
         rule: _builtins.str = ...,
         revision: _builtins.int = ...,
         count: _builtins.int = ...,
+        changes: _abc.Iterable[Global___ValueChange] | None = ...,
+        by_user: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "application", b"application", "at_ms", b"at_ms", "chain", b"chain", "changed", b"changed", "client", b"client", "count", b"count", "decision", b"decision", "index", b"index", "kind", b"kind", "node", b"node", "number", b"number", "of", b"of", "pseudonym", b"pseudonym", "reason", b"reason", "request_id", b"request_id", "revision", b"revision", "rule", b"rule", "subject", b"subject", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "application", b"application", "at_ms", b"at_ms", "by_user", b"by_user", "chain", b"chain", "changed", b"changed", "changes", b"changes", "client", b"client", "count", b"count", "decision", b"decision", "index", b"index", "kind", b"kind", "node", b"node", "number", b"number", "of", b"of", "pseudonym", b"pseudonym", "reason", b"reason", "request_id", b"request_id", "revision", b"revision", "rule", b"rule", "subject", b"subject", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___AuditEvent: _TypeAlias = AuditEvent  # noqa: Y015
+
+@_typing.final
+class ValueChange(_message.Message):
+    """The old and the new value of an option. A list has several entries, and an option that is not set has none."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    FIELD_FIELD_NUMBER: _builtins.int
+    OLD_FIELD_NUMBER: _builtins.int
+    NEW_FIELD_NUMBER: _builtins.int
+    UNCHANGED_FIELD_NUMBER: _builtins.int
+    OMITTED_FIELD_NUMBER: _builtins.int
+    field: _builtins.str
+    """The option of a rule or an application, or the name of a setting. "…" stands for `omitted` further options."""
+    unchanged: _builtins.int
+    """The number of entries that are in both values, and are therefore left out of a long list or a table."""
+    omitted: _builtins.int
+    """The number of removed or added entries for which the event had no room."""
+    @_builtins.property
+    def old(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """"[withheld]" replaces what may be secret, and a shortened text ends with "…". In a rule's `users`, "~" and the
+        pseudonym replace a name that is not known.
+        """
+
+    @_builtins.property
+    def new(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    def __init__(
+        self,
+        *,
+        field: _builtins.str = ...,
+        old: _abc.Iterable[_builtins.str] | None = ...,
+        new: _abc.Iterable[_builtins.str] | None = ...,
+        unchanged: _builtins.int = ...,
+        omitted: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["field", b"field", "new", b"new", "old", b"old", "omitted", b"omitted", "unchanged", b"unchanged"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ValueChange: _TypeAlias = ValueChange  # noqa: Y015
 
 @_typing.final
 class EventGap(_message.Message):

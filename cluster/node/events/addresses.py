@@ -6,10 +6,8 @@ address, so equal addresses in two events look different. docs/format.md has the
 
 from __future__ import annotations
 
-from contextlib import suppress
 from functools import lru_cache
 from hashlib import blake2b
-from ipaddress import IPv6Address
 from typing import Final
 
 from cryptography.exceptions import InvalidTag
@@ -53,15 +51,6 @@ def key_of(state: State) -> AddressKey:
 def key_for_writing(state: State) -> AddressKey | None:
     """Return the key, or None while a node could be downgraded to a release that treats an address as damage."""
     return key_of(state) if state.identity.command_version >= features.EVENT_DETAILS else None
-
-
-def comparable(address: str) -> str:
-    """Return the same text for each spelling of an IP address. A gateway may also report other text."""
-    if ":" in address:
-        with suppress(ValueError):
-            parsed = IPv6Address(address)
-            return str(parsed.ipv4_mapped or parsed)
-    return address.casefold()
 
 
 def _position(index: int, number: int, time: str) -> list[bytes]:

@@ -12,10 +12,11 @@ from itertools import islice
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from cluster.node.events.addresses import AddressKey, comparable
+from cluster.node.events.addresses import AddressKey
 from cluster.node.events.lines import LINE_BYTES_MAX, Line, Note, address_of, peek
 from cluster.node.events.trail import file_name, number_of
 from cluster.services.audit.event_source import TERMS, Wanted
+from watchword.addresses import comparable, network_in
 
 BLOCK_BYTES: Final = 128 * 1024
 INDEXED_MAX: Final = 8_192  # blocks: 1 GiB of files, which is about 2.5 million events
@@ -86,7 +87,8 @@ class Summary(NamedTuple):
 
 
 def hashes_of(wanted: Wanted) -> dict[str, frozenset[str]]:
-    terms = {"address": {comparable(wanted.address)}, **wanted.terms} if wanted.address else wanted.terms
+    is_indexed = wanted.address and network_in(wanted.address) is None
+    terms = {"address": {comparable(wanted.address)}, **wanted.terms} if is_indexed else wanted.terms
     return {term: frozenset(_hashed(values)) for term, values in terms.items()}
 
 

@@ -15,18 +15,18 @@ from typing import Final, NamedTuple
 import msgspec
 
 from cluster.node.events.addresses import AddressKey
+from cluster.node.events.values import WITHHELD, with_changes
 from cluster.services.audit.event_source import EventRecord
 from cluster.state.apply import State
 from cluster.state.core import features
 from cluster.state.core.names import STAFF_USER
-from cluster.state.core.results import ACCEPTANCES, Event, Reason, StepEvent, decision_of
+from cluster.state.core.results import ACCEPTANCES, Event, OwnEvent, Reason, StepEvent, decision_of
 from cluster.state.sign_in import tallies
 
 FORMAT: Final = 1
 CHAIN_BYTES: Final = 32
 CHAIN_START: Final = bytes(CHAIN_BYTES)
 LINE_BYTES_MAX: Final = 64 * 1024
-WITHHELD: Final = "[withheld]"
 NAME_CHARACTERS_MIN: Final = 3  # shorter names occur within many words
 
 _OPENING: Final = b',"chain":"'
@@ -183,7 +183,7 @@ def lines_of(
     `prefix`: how this cluster's identities begin. Without `key`, source addresses are left out. `methods` are the
     result of `methods_of`.
     """
-    time = timestamp(stamp_ms)
+    time, found = timestamp(stamp_ms), list(with_changes(events, pseudonym))
     return [
         Line(
             index=index,
@@ -198,16 +198,18 @@ def lines_of(
             application=_without_name(event.application, event.user_id),
             request_id=event.request_id,
             number=number,
-            of=len(events),
+            of=len(found),
             step=isinstance(event, StepEvent),
             changed=getattr(event, "changed", ()),
             rule=_without_name(getattr(event, "rule", ""), event.user_id),
             revision=getattr(event, "revision", 0),
             count=getattr(event, "count", 0),
-            method=methods[number - 1] if methods else "",
+            changes=changes,
+            by_user=isinstance(event, OwnEvent),
+            method=methods[position] if methods else "",
             sealed_address=key.seal(event.address, index, number, time) if key and event.address else b"",
         )
-        for number, event in enumerate(events, 1)
+        for number, (position, event, changes) in enumerate(found, 1)
     ]
 
 

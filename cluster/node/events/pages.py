@@ -14,7 +14,7 @@ from typing import Final
 
 import msgspec
 
-from cluster.node.events.addresses import AddressKey, comparable
+from cluster.node.events.addresses import AddressKey
 from cluster.node.events.blocks import Block, Summary, files_of, hashes_of, outlined
 from cluster.node.events.lines import WHOLE, Line, Note, address_of, peek
 from cluster.services.audit.event_source import EventPage, EventPlace, EventRecord, Missing, Wanted
@@ -104,7 +104,7 @@ class Search:
         for line in map(peek, reversed(lines)):
             if line is not None and line.of and not self._is_later(line) and self._wanted.fits(line):
                 address = address_of(line, self._key)
-                if not self._wanted.address or comparable(self._wanted.address) == comparable(address):
+                if self._wanted.fits_address(address):
                     yield msgspec.structs.replace(line, address=address)
 
     def _up_to(self, last: EventRecord | None) -> EventPage:

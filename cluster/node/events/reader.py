@@ -253,7 +253,7 @@ def _record(data: bytes, wanted: Wanted, key: AddressKey) -> EventRecord | GapRe
         return None
     if line.kind == Note.GAP and not wanted.pseudonym and not wanted.kinds and line.index > wanted.after_index:
         return GapRecord(line.from_index, line.index)
-    if not line.of or not wanted.fits(line) or (wanted.address and wanted.address != address_of(line, key)):
+    if not line.of or not wanted.fits(line) or (wanted.address and not wanted.fits_address(address_of(line, key))):
         return None
     return replace(line, chain=chain_of(data))
 

@@ -11,13 +11,28 @@ from typing import Final, NamedTuple, Protocol
 
 import msgspec
 
+from watchword.addresses import matcher
+
+USERS_FIELD: Final = "users"  # of a rule. In the trail, each of its values ends with PSEUDONYM_MARK and a pseudonym
+PSEUDONYM_MARK: Final = "~"
+
+
+class Change(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """The old and the new value of one option. events.proto describes the fields, in ValueChange."""
+
+    field: str
+    old: tuple[str, ...] = ()
+    new: tuple[str, ...] = ()
+    unchanged: int = 0
+    omitted: int = 0
+
 
 class EventRecord(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
     """One event of the audit trail, which names users by pseudonyms. Fields that do not apply are empty.
 
     `time` is that of the event's log entry, in UTC. A log entry may cause several events: this is event `number` of
     `of`. `changed` are names of fields. `method` is the name of an accepted sign-in's Proof, since command version 8.
-    `step`: the acceptance didn't end its sign-in, since command version 9.
+    `step`: the acceptance didn't end its sign-in, since command version 9, as are `changes` and `by_user`.
     Readers fill in `address`, and `EventSource.read` also `chain`, the chain value of the event's line.
     """
 
@@ -40,6 +55,8 @@ class EventRecord(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
     revision: int = 0
     method: str = ""
     count: int = 0
+    changes: tuple[Change, ...] = ()
+    by_user: bool = False
     address: str = ""
     chain: str = ""
 
@@ -68,7 +85,7 @@ def application_of(event: EventRecord) -> str:
 # The values by which the console searches events, and which the node therefore indexes.
 TERMS: Final[Mapping[str, Callable[[EventRecord], str]]] = {
     **{name: attrgetter(name) for name in ("pseudonym", "kind", "decision", "reason", "method")},
-    "caller": lambda event: event.client.partition("/")[2].partition("/")[0],
+    "caller": lambda event: event.pseudonym if event.by_user else event.client.partition("/")[2].partition("/")[0],
     "application": lambda event: application_of(event).casefold(),
     "rule": lambda event: event.rule.casefold(),
 }
@@ -79,7 +96,7 @@ class Wanted:
     """A filter for events. An event must match every field that is neither empty nor 0.
 
     `applications` and `rule` match in any case. `callers` are names or pseudonyms without a prefix such as `client/`.
-    `method` also matches events that have none recorded.
+    `address` may be a network. `method` also matches events that have none recorded.
     """
 
     pseudonym: str = ""
@@ -114,6 +131,10 @@ class Wanted:
             "kind": self.kinds,
         }
         return {term: values for term, values in allowed.items() if values}
+
+    @cached_property
+    def fits_address(self) -> Callable[[str], bool]:
+        return matcher(self.address)
 
     def fits(self, event: EventRecord) -> bool:
         """Whether the event matches, apart from `address`, which has to be decrypted first."""

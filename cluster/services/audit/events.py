@@ -2,14 +2,24 @@
 
 import asyncio
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import aclosing
+from itertools import accumulate
 from typing import Any, Final, TypeAlias
 
 from grpc import aio
 
 from cluster.services import limits
-from cluster.services.audit.event_source import EventBatch, EventRecord, EventSource, SourceClosed, Wanted
+from cluster.services.audit.event_source import (
+    PSEUDONYM_MARK,
+    USERS_FIELD,
+    Change,
+    EventBatch,
+    EventRecord,
+    EventSource,
+    SourceClosed,
+    Wanted,
+)
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.errors import CallError, ErrorKind, invalid
@@ -65,10 +75,12 @@ class EventsService(events_pb2_grpc.EventsServicer):
             await self._write(context, events_pb2.ReadEventsResponse(gaps=gaps))
         for start in range(0, len(batch.events), limits.EVENTS_PER_MESSAGE_MAX):
             part = batch.events[start : start + limits.EVENTS_PER_MESSAGE_MAX]
-            known = {each for event in part for each in (event.pseudonym, user_in(event.client)) if each}
-            names = await self._source.names(frozenset(known))
+            names = await self._source.names(pseudonyms_in(part))
             messages = [event_message(event, names, self._node) for event in part]
-            await self._write(context, events_pb2.ReadEventsResponse(events=messages))
+            while messages:
+                count = fitting(messages)
+                await self._write(context, events_pb2.ReadEventsResponse(events=messages[:count]))
+                messages = messages[count:]
 
     async def _write(self, context: Context, response: events_pb2.ReadEventsResponse) -> None:
         try:
@@ -125,6 +137,37 @@ def user_in(client: str) -> str:
     return client.removeprefix(STAFF_USER) if client.startswith(STAFF_USER) else ""
 
 
+def fitting(messages: Sequence[events_pb2.AuditEvent]) -> int:
+    """How many of these events fit into one response. Those with old and new values can have several kilobytes."""
+    sizes = accumulate(each.ByteSize() for each in messages)
+    return max(1, sum(size <= limits.MESSAGE_SENT_BYTES_MAX // 2 for size in sizes))
+
+
+def pseudonyms_in(events: Iterable[EventRecord]) -> frozenset[str]:
+    """The users whom these events name."""
+    found = set[str]()
+    for event in events:
+        found.update((event.pseudonym, user_in(event.client)))
+        for change in event.changes:
+            if change.field == USERS_FIELD:
+                found.update(each.rpartition(PSEUDONYM_MARK)[2] for each in (*change.old, *change.new))
+    return frozenset(filter(_PSEUDONYM.fullmatch, found))
+
+
+def _change_message(change: Change, names: dict[str, str]) -> events_pb2.ValueChange:
+    def named(text: str) -> str:
+        prefix, _, pseudonym = text.rpartition(PSEUDONYM_MARK)
+        return prefix + names[pseudonym] if change.field == USERS_FIELD and pseudonym in names else text
+
+    return events_pb2.ValueChange(
+        field=change.field,
+        old=map(named, change.old),
+        new=map(named, change.new),
+        unchanged=change.unchanged,
+        omitted=change.omitted,
+    )
+
+
 def client_shown(client: str, names: dict[str, str]) -> str:
     """Return the caller for display, with a console user's name instead of the pseudonym if it is still known."""
     details = user_in(client)
@@ -164,6 +207,8 @@ def event_message(event: EventRecord, names: dict[str, str], node: str) -> event
         rule=event.rule,
         revision=event.revision,
         count=event.count,
+        changes=[_change_message(each, names) for each in event.changes],
+        by_user=event.by_user,
         node=node,
         chain=event.chain,
     )

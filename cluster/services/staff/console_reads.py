@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable, Generator, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from time import monotonic
 from typing import Any, Final, TypeAlias
 
@@ -10,7 +11,7 @@ from grpc import aio
 
 from cluster.services import limits
 from cluster.services.audit.event_source import EventPage, EventPlace, EventRecord, Missing, PagedEvents, Wanted
-from cluster.services.audit.events import client_shown, user_in
+from cluster.services.audit.events import client_shown, fitting, pseudonyms_in
 from cluster.services.core import fields
 from cluster.services.core.deadline import budget_s
 from cluster.services.core.gate import current_caller
@@ -210,15 +211,19 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
     async def ListChanges(self, request: messages.ListChangesRequest, context: Context) -> messages.ListChangesResponse:
         search = history.changes_wanted(self._gateway.state, request)
         page = await self._trail.page(search, _place(request.page_token), _page_size(request.page_size, 100), SEARCH_S)
+        rows = await in_slices(history.change_rows(page.events, await self._names(page.events)))
+        if (count := fitting(rows)) < len(rows):
+            last, rows = rows[count - 1], rows[:count]
+            page = replace(page, older=EventPlace(last.index, last.number), older_ms=last.at_ms)
         return messages.ListChangesResponse(
-            changes=await in_slices(history.change_rows(page.events, await self._names(page.events))),
+            changes=rows,
             next_page_token=_token(page.older),
             coverage=history.coverage(page),
         )
 
     async def _names(self, events: Sequence[EventRecord]) -> dict[str, str]:
         """The names of users who exist, by pseudonym."""
-        known = {each for event in events for each in (event.pseudonym, user_in(event.client)) if each}
+        known = pseudonyms_in(events)
         if not known:
             return {}
         await self._refresh()

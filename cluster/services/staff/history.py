@@ -100,7 +100,8 @@ def sign_ins_among(
     """Return the events that `tallies` counts as sign-ins, with this method if one is given."""
     found = []
     for event in events:
-        is_counted = event.reason not in ("", Reason.CANCELLED.name) and not event.step
+        is_test = tallies.is_test(event.kind, event.application, has_user=bool(event.pseudonym))
+        is_counted = event.reason not in ("", Reason.CANCELLED.name) and not event.step and not is_test
         if is_counted and (
             not method or (event.decision, _method(state, event).name) == (Decision.ACCEPT.name, method)
         ):

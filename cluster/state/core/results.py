@@ -152,6 +152,19 @@ class FieldsEvent(Event, frozen=True):
     changed: tuple[str, ...] = ()
 
 
+class ValuesEvent(RuleEvent, frozen=True):
+    """A change of the configuration, with what was there `before` and `after` it: see `cluster.state.event_values`."""
+
+    before: bytes = b""
+    after: bytes = b""
+
+
+class OwnEvent(RuleEvent, frozen=True):
+    """A change that the user has made to their own account, since command version 9."""
+
+    changed: tuple[str, ...] = ()
+
+
 EVENT_KINDS: Final = (
     "verify",
     "user_locked",
@@ -261,6 +274,8 @@ EVENT_KINDS: Final = (
     "branding_changed",
     "application_changed",
     "application_removed",
+    "application_applied",
+    "application_dropped",
     "drill_finished",
     "problem_acknowledged",
     "caller_challenged",

@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
 from msgspec.structs import asdict
 
-from cluster.state.challenges.records import HOUR_MS
+from cluster.state.challenges.records import HELPDESK_APPLICATION, HOUR_MS
 from cluster.state.core import features
 from cluster.state.core.context import Reads
 from cluster.state.core.results import ACCEPTANCES, BYPASS, Event, Reason, StepEvent
@@ -66,10 +66,18 @@ def is_sign_in(event: Event) -> bool:
     return event.kind in KINDS and event.reason not in _UNCOUNTED and not isinstance(event, StepEvent)
 
 
+def is_test(kind: str, application: str, *, has_user: bool) -> bool:
+    """Whether an event ends a call, text message or approval that only verified a phone number or a caller."""
+    return kind == "challenge_ended" and (not has_user or application == HELPDESK_APPLICATION)
+
+
 def count(counted: Counted, reads: Reads, events: Sequence[Event], version: int) -> None:
     """Count the sign-ins among the events of one command."""
     for event in events:
         if is_sign_in(event) and (event.user_id or version >= features.MONTH_OF_TALLIES):
+            is_uncounted = is_test(event.kind, event.application, has_user=bool(event.user_id))
+            if is_uncounted and version >= features.UNCOUNTED_TESTS:
+                continue
             if event.reason not in ACCEPTANCES:
                 proof = Proof.NONE
             elif version >= features.MONTH_OF_TALLIES:

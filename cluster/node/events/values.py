@@ -1,0 +1,172 @@
+"""Turns the old and new data in an event into the `changes` of its line. It is pure.
+
+The trail is plain text, and is sent to other systems. So values that may be secret are withheld, users are named by
+pseudonyms, and the size is limited. Rules and applications are compared option by option, whatever options they have.
+"""
+
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from ipaddress import ip_network
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import asdict, replace
+
+from cluster.services.audit.event_source import PSEUDONYM_MARK, USERS_FIELD, Change
+from cluster.services.rules import rule_file
+from cluster.services.site.file_facts import applications_in
+from cluster.state.core.results import Event, ValuesEvent
+from cluster.state.rules.records import DELETED, Rule
+from cluster.state.site.records import APPLICATIONS_MAX
+
+WITHHELD: Final = "[withheld]"
+MORE: Final = "…"  # in the place of a field: further options have changed
+# Options that name a secret of the cluster. Agents refuse a file that has the secret itself there, but it is stored.
+SECRET_OPTIONS: Final = frozenset({"secret"})
+TEXT_BYTES_MAX: Final = 2_000  # of all values of one event
+VALUE_BYTES_MAX: Final = 500
+FIELD_BYTES_MAX: Final = 40
+FIELDS_MAX: Final = 32
+ENTRIES_MAX: Final = 20  # of a list, for each of the old and the new value
+WHOLE_MAX: Final = 5  # a list with more entries is recorded without those that stay
+_REFERENCE: Final = re.compile(r"secret:[a-z0-9][a-z0-9._-]{0,63}")
+_PRIVATE: Final = re.compile(r"(?<=://)[^/?#]*(?=@)|(?<=[?#]).+", re.DOTALL)  # a URL's password, query and fragment
+_WORDS: Final[Mapping[str, Mapping[Any, str]]] = {
+    option: {value: word for word, value in words.items()}
+    for option, words in (
+        ("action", rule_file.ACTIONS),
+        ("unenrolled", rule_file.UNENROLLED),
+        ("methods", rule_file.METHODS),
+    )
+}
+_UNITS_MS: Final = {"d": 86_400_000, "h": 3_600_000, "min": 60_000, "ms": 1}
+_rule: Final = msgspec.msgpack.Decoder(tuple[int, Rule])
+
+Options = Mapping[str, Any]
+
+
+def with_changes(
+    events: Sequence[Event], pseudonym: Callable[[str], str]
+) -> Iterator[tuple[int, Event, tuple[Change, ...]]]:
+    """Yield the position of each event in `events`, the event, and its changes.
+
+    A new site file is followed by a further event for each application that differs. The state can't read that file.
+    """
+    for position, event in enumerate(events):
+        try:
+            found = _compared(event, pseudonym) if isinstance(event, ValuesEvent) else [(event, ())]
+        except Exception:  # noqa: BLE001 - every node would stop at this entry, and again after each restart
+            found = [(event, (Change(MORE, omitted=1),))]
+        for each, changes in found:
+            yield position, each, changes
+
+
+def _compared(event: ValuesEvent, pseudonym: Callable[[str], str]) -> list[tuple[Event, tuple[Change, ...]]]:
+    if event.kind != "site_changed":
+        return [(event, _changes(*(_options(event, data, pseudonym) for data in (event.before, event.after))))]
+    found: list[tuple[Event, tuple[Change, ...]]] = [(event, ())]
+    old, new = applications_in(event.before), applications_in(event.after)
+    for name in sorted(old.keys() | new.keys())[: 2 * APPLICATIONS_MAX]:
+        if changes := _changes(old.get(name, {}), new.get(name, {})):
+            kind = "application_applied" if name in new else "application_dropped"
+            found.append((replace(event, kind=kind, subject=_cut(name, VALUE_BYTES_MAX)), changes))
+    return found
+
+
+def _options(event: ValuesEvent, data: bytes, pseudonym: Callable[[str], str]) -> Options:
+    if event.kind == "settings_changed":
+        return {event.subject.partition("=")[0]: data.decode()}
+    if not data:
+        return {}
+    if not event.kind.startswith("rule_"):
+        return applications_in(data).get(event.subject, {})
+    position, rule = _rule.decode(data)
+    is_placed = event.kind != "rule_changed" or "order" in event.subject.split(", ")
+    options = _rule_options(rule, pseudonym) | ({"order": position} if is_placed else {})
+    if event.kind == "rule_changed":
+        return options
+    defaults = _rule_options(Rule(rule.name), pseudonym)
+    return {option: value for option, value in options.items() if option == "action" or value != defaults.get(option)}
+
+
+def _rule_options(rule: Rule, pseudonym: Callable[[str], str]) -> dict[str, Any]:
+    """A rule in the words of the rule file."""
+    options = {option.removesuffix("_ms"): value for option, value in asdict(rule).items() if option != "name"}
+    unit = next(unit for unit, size in _UNITS_MS.items() if rule.remember_ms % size == 0)
+    return options | {
+        USERS_FIELD: [
+            DELETED * each.startswith(DELETED) + PSEUDONYM_MARK + pseudonym(each.removeprefix(DELETED))
+            for each in rule.users
+        ],
+        "networks": [str(ip_network(each, strict=False)) for each in rule.networks],
+        "until": _last_day(rule.until_ms) if rule.until_ms else "",
+        "action": _WORDS["action"][rule.action],
+        "methods": [_WORDS["methods"].get(each, each.name) for each in rule.methods],
+        "remember": f"{rule.remember_ms // _UNITS_MS[unit]} {unit}" if rule.remember_ms else "",
+        "unenrolled": _WORDS["unenrolled"][rule.unenrolled],
+        "schedule": rule_file.schedule_text(rule.schedule) if rule.schedule else "",
+    }
+
+
+def _last_day(until_ms: int) -> str:
+    try:
+        return str(rule_file.last_day(until_ms))
+    except (ValueError, OverflowError):
+        return str(until_ms)
+
+
+def _changes(old: Options, new: Options) -> tuple[Change, ...]:
+    """List the options that differ. Each gets an equal share of the space, so that a long one can't hide another."""
+    fields = [each for each in {**new, **old} if repr(_sorted(old.get(each))) != repr(_sorted(new.get(each)))]
+    share = TEXT_BYTES_MAX // (2 * min(len(fields), FIELDS_MAX) or 1)
+    listed = fields if len(fields) <= FIELDS_MAX else fields[: FIELDS_MAX - 1]
+    changes = tuple(_change(each, old.get(each), new.get(each), share) for each in listed)
+    return changes if listed == fields else (*changes, Change(MORE, omitted=len(fields) - len(listed)))
+
+
+def _sorted(value: object) -> object:
+    """The order of a table's keys means nothing."""
+    return sorted((key, _sorted(each)) for key, each in value.items()) if isinstance(value, dict) else value
+
+
+def _change(field: str, old: object, new: object, share_bytes: int) -> Change:
+    before, after = _entries(field, old), _entries(field, new)
+    staying = before.keys() & after.keys() if max(len(before), len(after)) > WHOLE_MAX or isinstance(new, dict) else ()
+    sides = [[text for key, text in side.items() if key not in staying] for side in (before, after)]
+    removed, added = (_fitting(side, share_bytes) for side in sides)
+    omitted = sum(map(len, sides)) - len(removed) - len(added)
+    return Change(_cut(field, FIELD_BYTES_MAX), removed, added, len(staying), omitted)
+
+
+def _entries(field: str, value: object) -> dict[str, str]:
+    """The entries of a value as they are compared, each with the text that is recorded.
+
+    A table has free-form values, such as RADIUS attributes, which may be passwords. Only its keys are recorded.
+    """
+    if isinstance(value, dict):
+        return {repr((key, _sorted(each))): f"{key} = {WITHHELD}" for key, each in value.items()}
+    values = value if isinstance(value, list | tuple) else () if value in (None, "") else (value,)
+    return {repr(each): _text(field, each) for each in values}
+
+
+def _text(field: str, value: object) -> str:
+    if isinstance(value, dict | list) or (field in SECRET_OPTIONS and not _REFERENCE.fullmatch(str(value))):
+        return WITHHELD
+    text = str(value).lower() if isinstance(value, bool) else str(value)
+    return _PRIVATE.sub(WITHHELD, text) if "://" in text else text
+
+
+def _fitting(texts: Sequence[str], room_bytes: int) -> tuple[str, ...]:
+    """The first texts that fit. The very first is shortened if necessary."""
+    found: list[str] = []
+    for text in texts[:ENTRIES_MAX]:
+        cut = _cut(text, VALUE_BYTES_MAX if found else min(VALUE_BYTES_MAX, room_bytes))
+        if (room_bytes := room_bytes - len(cut.encode())) < 0:
+            break
+        found.append(cut)
+    return tuple(found)
+
+
+def _cut(text: str, bytes_max: int) -> str:
+    data = re.sub(r"[\x00-\x1f\x7f-\x9f]", "?", text).encode(errors="replace")
+    return data.decode() if len(data) <= bytes_max else data[: bytes_max - 3].decode(errors="ignore") + "…"

@@ -1,0 +1,91 @@
+"""Adds to a command's events what it has replaced, and marks the changes that users made themselves.
+
+Events are part of the running digest, so whatever is added here can never be reworded. Hence the events carry the old
+and the new data as they are stored. `cluster.node.events.values` compares them, and decides what the trail may show.
+"""
+
+from collections.abc import Callable, Mapping
+from functools import cache
+from typing import Final
+
+from msgspec.msgpack import encode
+from msgspec.structs import asdict, replace
+
+from cluster.state.core import features
+from cluster.state.core.commands import Command, Effect
+from cluster.state.core.context import Context, Reads
+from cluster.state.core.records import Role
+from cluster.state.core.results import Event, OwnEvent, Result, ValuesEvent
+from cluster.state.core.store import SINGLE
+from cluster.state.rules import revisions as rule_revisions
+from cluster.state.settings.records import SETTINGS
+from cluster.state.site import applications, contents, revisions
+from cluster.state.site.commands import ActivateSite
+from cluster.state.site.records import REVISIONS
+
+# What users do to their own accounts. Lockouts and emails merely follow from what they, or strangers, have done.
+_OWN: Final = frozenset(
+    {"token_added", "token_confirmed", "token_renamed", "token_deleted", "token_disabled", "token_unassigned"}
+    | {"user_changed", "pin_set", "pin_changed", "recovery_codes_issued", "activation_issued", "browser_forgotten"}
+    | {"link_used", "sign_in_reported", "console_opened"}
+)
+_FOR_USERS: Final = frozenset({Role.PORTAL, Role.RELAY, Role.CONSOLE, Role.FRONTEND})
+
+# Finds the data of an event's subject in one state. It is empty if there is no such thing.
+Finder = Callable[[Event], bytes]
+
+
+def _settings(reads: Reads) -> Finder:
+    settings = reads.read(SETTINGS, SINGLE)
+    return lambda event: str(getattr(settings, getattr(event, "subject", "").partition("=")[0])).encode()
+
+
+def _rules(reads: Reads) -> Finder:
+    """A rule is packed together with its position in the list."""
+    latest = rule_revisions.latest(reads)
+    rules = rule_revisions.index_of(reads, latest if latest.revision else None).rules
+    packed = {rule.name: encode((position, rule)) for position, rule in enumerate(rules, 1)}
+    return lambda event: packed.get(getattr(event, "rule", ""), b"")
+
+
+def _file(reads: Reads) -> Finder:
+    present = reads.read(REVISIONS, revisions.key_of(revisions.head_of(reads).revision))
+    return lambda _: contents.content_of(reads, present.parts if present else ())
+
+
+def _tables(reads: Reads) -> Finder:
+    """The text of an application's table."""
+
+    def table(event: Event) -> bytes:
+        place = applications.index_of(reads).editable.get(getattr(event, "subject", ""))
+        return _file(reads)(event)[place.start : place.end] if place else b""
+
+    return table
+
+
+_FINDERS: Final[Mapping[str, Callable[[Reads], Finder]]] = {
+    "settings_changed": _settings,
+    **dict.fromkeys(("rule_added", "rule_changed", "rule_removed"), _rules),
+    **dict.fromkeys(("application_changed", "application_removed"), _tables),
+    "site_changed": _file,
+}
+_KINDS: Final = _OWN | _FINDERS.keys()
+
+
+def add(before: Reads, after: Reads, command: Command, result: Result, context: Context) -> Result:
+    """Return the result with these details. `before` and `after` are the states around the command."""
+    if context.command_version < features.EVENT_VALUES or _KINDS.isdisjoint([each.kind for each in result.events]):
+        return result
+    is_by_user = command.effect is Effect.OWN_USE or command.ACCESS.roles <= _FOR_USERS
+    finders = cache(lambda finder: (finder(before), finder(after)))
+
+    def detailed(event: Event) -> Event:
+        if event.kind in _OWN:
+            return OwnEvent(**asdict(event)) if is_by_user and event.user_id else event
+        # The console's commands have an event of their own for what they change in the site file.
+        if event.kind not in _FINDERS or (event.kind == "site_changed" and not isinstance(command, ActivateSite)):
+            return event
+        old, new = finders(_FINDERS[event.kind])
+        return ValuesEvent(**asdict(event), before=old(event), after=new(event))
+
+    return replace(result, events=tuple(map(detailed, result.events)))

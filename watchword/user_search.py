@@ -1,0 +1,46 @@
+"""Finds the user whom somebody means in a search of the audit trail."""
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+from unicodedata import normalize
+
+from watchword.console_calls import ConsoleCalls
+from watchword.names import normalised_name
+from watchword.v1 import console_pb2 as console
+
+EXAMINED_MAX: Final = 200
+
+
+class Meant(NamedTuple):
+    """`user_id` is empty unless the text names one present or deleted user. Then `candidates` may be meant instead.
+
+    `is_ambiguous`: the text is the display name or the email address of all of them, and not only a part of it.
+    """
+
+    user_id: str = ""
+    candidates: Sequence[console.FoundPerson] = ()
+    is_ambiguous: bool = False
+
+
+def _plain(text: str) -> str:
+    return " ".join(normalize("NFC", text).casefold().split())
+
+
+async def user_meant(client: ConsoleCalls, text: str) -> Meant:
+    """Resolve a user name, or else a whole display name or email address, or a user name without its domain.
+
+    A part of a name never selects a user, since the answer would look like that for the user who was meant. Only the
+    user name of a deleted user is kept. Raises InvalidArgument if the text is too long or has control characters.
+    """
+    known = await client.explain_person(text)
+    if known.HasField("user") or any(each.kind == console.HINDRANCE_KIND_DELETED for each in known.hindrances):
+        return Meant(normalised_name(text))
+    found = await client.find_people(console.FindPeopleRequest(text=text, page_size=EXAMINED_MAX))
+    exact = [
+        each
+        for each in found.people
+        if _plain(text) in map(_plain, (each.display_name, each.mail, each.user_id.partition("@")[0]))
+    ]
+    if len(exact) == 1 and not found.next_page_token:
+        return Meant(exact[0].user_id, exact)
+    return Meant("", exact or found.people, is_ambiguous=len(exact) > 1)
