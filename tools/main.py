@@ -23,13 +23,13 @@ HELP = """Watchword: multi-factor authentication on your own servers.
 
 \b
 First steps:
-  watchword up                 try it: start a demo on this machine
+  watchword up --web --phones  try it: start a demo on this machine
   watchword user add alice     add a user, in a second terminal
   watchword token add alice    scan the QR code with a phone
   watchword verify alice       type the code that the phone shows
   watchword setup              install it for production, as root
 
-For help on a command, add -h or run `watchword help COMMAND`.
+`watchword help` describes all commands. For one, add -h or run `watchword help COMMAND`.
 """
 
 EXIT_CODES = """Exit codes: 0 success, or accepted; 1 rejected, or refused by the cluster; 2 usage error, or permission
@@ -116,19 +116,32 @@ SECTIONS: Final = {
     "Advanced: programs that run as services": ("serve", "agent", "container", "connector", "radius", "ldap", "web"),
     "Help": ("help", "version", "support-bundle"),
 }
+# `--help` describes only these, and names the others. `watchword help` describes all.
+EVERYDAY: Final = frozenset(
+    {"up", "setup", "join", "user", "group", "token", "unlock", "bypass", "application", "rules", "settings", "site"}
+    | {"status", "events", "backup", "restore"}
+)
 
 
 class Commands(Group):
     """The top-level group, which lists its commands in sections."""
 
+    describes_all = False
+
     def format_commands(self, ctx: Any, formatter: Any) -> None:  # noqa: ARG002  # typer's signature
-        width = max(map(len, self.commands))
+        described = self.commands.keys() & (self.commands if self.describes_all else EVERYDAY)
+        width = max(map(len, described), default=0)
         for section, names in SECTIONS.items():
-            if known := [self.commands[name] for name in names if name in self.commands]:
+            if known := [name for name in names if name in self.commands]:
                 with formatter.section(section):
-                    formatter.write_dl(
-                        [(f"{each.name:<{width}}", each.get_short_help_str(formatter.width)) for each in known]
-                    )
+                    rows = [(each, self.commands[each].get_short_help_str(formatter.width)) for each in known]
+                    rows = [row for row in rows if row[0] in described]
+                    others = ", ".join(each for each in known if each not in described)
+                    if rows:
+                        rows += [("", f"Also: {others}")] if others else []
+                        formatter.write_dl([(f"{name:<{width}}", text) for name, text in rows])
+                    else:
+                        formatter.write_text(others)
 
 
 def application(words: Collection[str] = ()) -> typer.Typer:
@@ -172,6 +185,7 @@ def help_(
 ) -> int:
     """Show help for a command, such as `watchword help user add`."""
     shown: Any = typer.main.get_command(application(words or ()))
+    shown.describes_all = True
     context = typer.Context(shown, info_name="watchword", help_option_names=HELP_OPTIONS)
     for word in words or ():
         if not isinstance(shown, Group):

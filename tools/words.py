@@ -7,7 +7,6 @@ from typing import Final
 from cluster.state.users.fields import TYPED_FIELDS
 from watchword.errors import WatchwordError
 
-BEGINNING: Final = 3  # the length of the text suggested for finding a misspelled name
 WORDS: Final = {
     "algorithm": "--algorithm",
     "application": "--application",
@@ -59,7 +58,7 @@ def name_user(error: WatchwordError, user: str) -> None:
     match error.reason:
         case "NO_SUCH_USER":
             error.message = f"there is no user {user}"
-            error.advice = f"look for it with: watchword user list --search {shlex.quote(bare_name(user)[:BEGINNING])}"
+            error.advice = f"look for it with: watchword user list --search {shlex.quote(bare_name(user))}"
         case "USER_EXISTS":
             error.message = f"there is already a user {user}"
         case _:

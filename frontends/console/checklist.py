@@ -1,7 +1,7 @@
 """The checklist that leads from `watchword setup` to a finished rollout. It tests connections, and changes none."""
 
 import asyncio
-from collections.abc import Awaitable, Sequence
+from collections.abc import Awaitable
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
@@ -9,8 +9,16 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console import problems
-from frontends.console.checklist_steps import TOPICS, Enrollment, Facts, State, is_finished, is_testing, steps_of
+from frontends.console.checklist_steps import (
+    TOPICS,
+    Enrollment,
+    Facts,
+    State,
+    has_work,
+    is_finished,
+    is_testing,
+    steps_of,
+)
 from frontends.console.pages import Console, Staff, address, number_in, signed_in
 from frontends.console.user_list import USERS
 from frontends.web.languages import said
@@ -24,7 +32,6 @@ TEST_S: Final = 120  # agents ignore an older request
 STATES: Final = {
     State.DONE: said("Completed"),
     State.TO_DO: said("To do"),
-    State.PROBLEM: said("Needs attention"),
     State.UNKNOWN: said("Unknown"),
 }
 
@@ -40,25 +47,29 @@ async def _answer(call: Awaitable[T]) -> T | None:
 
 
 async def _enrollment(staff: Staff) -> Enrollment:
-    async def enabled(*states: console.PersonState.ValueType) -> int:
+    async def count(*states: console.PersonState.ValueType, but: console.PersonState.ValueType) -> int:
         request = console.FindPeopleRequest(states=states, page_size=1)
         total = (await staff.client.find_people(request)).total
-        request.states.append(console.PERSON_STATE_DISABLED)
+        request.states.append(but)
         return total - (await staff.client.find_people(request)).total
 
-    return Enrollment(
-        await enabled(), await enabled(console.PERSON_STATE_NO_FACTOR), await enabled(console.PERSON_STATE_STAFF)
+    without, disabled, of_staff = (
+        console.PERSON_STATE_NO_FACTOR,
+        console.PERSON_STATE_DISABLED,
+        console.PERSON_STATE_STAFF,
     )
+    users, unenrolled, others, others_without = await asyncio.gather(
+        count(but=disabled), count(without, but=disabled), count(but=of_staff), count(without, but=of_staff)
+    )
+    return Enrollment(users, unenrolled, others, others - others_without)
 
 
-async def is_unfinished(staff: Staff, found: Sequence[console.OverviewProblem]) -> bool:
-    """Whether the dashboard links to the checklist. Users are counted only if nothing else is left to do."""
+async def is_unfinished(staff: Staff) -> bool:
+    """Whether a step is left to do, for the dashboard. Users are counted only if nothing else is."""
     status, site = await asyncio.gather(_answer(staff.client.get_status()), _answer(staff.client.list_machines()))
-    steps = steps_of(Facts(status, site, found, None))
-    del steps["enrollment"]
-    if not is_finished(steps):
-        return True
-    return not is_finished(steps_of(Facts(status, site, found, await _answer(_enrollment(staff)))))
+    return has_work(steps_of(Facts(status, site, None))) or has_work(
+        steps_of(Facts(status, site, await _answer(_enrollment(staff))))
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +87,7 @@ class Checklist:
             _answer(staff.client.get_overview()),
             _answer(_enrollment(staff)),
         )
-        steps = steps_of(Facts(status, site, None if overview is None else overview.problems, enrollment))
+        steps = steps_of(Facts(status, site, enrollment))
         check_ms = number_in(request.query_params, "test")
         is_recent = self.console.site.now_s() < check_ms / 1000 + TEST_S
         is_awaited = site is not None and is_testing(site, check_ms)
@@ -92,7 +103,7 @@ class Checklist:
             was_tested=site is not None and check_ms > site.changed_ms and not is_awaited,
             enrollment=enrollment,
             unenrolled=address(USERS, state=console.PERSON_STATE_NO_FACTOR),
-            shown=problems.shown,
+            problem_count=sum(not each.notice for each in overview.problems) if overview else 0,
         )
 
     @signed_in

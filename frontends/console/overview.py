@@ -48,7 +48,7 @@ class Overview:
             "overview",
             staff,
             problems=[problems.shown(each, staff.clock) for each in found.problems],
-            is_unfinished=staff.is_operator and await checklist.is_unfinished(staff, found.problems),
+            is_unfinished=staff.is_operator and await checklist.is_unfinished(staff),
             people=found.people,
             states=STATES,
             counts={each.state: each.count for each in found.states},

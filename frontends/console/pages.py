@@ -10,6 +10,7 @@ from urllib.parse import urlencode
 from starlette.requests import Request
 from starlette.responses import Response
 
+from frontends.console import manual
 from frontends.console.clock import Clock
 from frontends.console.notices import DONE, REFUSED, WRONG
 from frontends.console.visit import Visit
@@ -91,7 +92,9 @@ class Console(FormPages[Visit]):
         may_change = staff.visit.role != administration.ROLE_AUDITOR
         rights = {"is_operator": staff.is_operator, "reads_all": staff.reads_all, "may_change": may_change}
         rights["lacks_passkey"] = self.lacks_passkey(staff)
-        return self.show(page, staff.visit, clock=staff.clock, roles=ROLES, **rights, **values)
+        return self.show(
+            page, staff.visit, clock=staff.clock, roles=ROLES, manual=manual, template=page, **rights, **values
+        )
 
     def has_passkey(self, visit: Visit) -> bool:
         """Whether the session's passkey is recent enough to begin a change that needs one."""

@@ -7,6 +7,7 @@ from starlette.responses import RedirectResponse, Response
 from starlette.routing import Route
 
 from frontends.addresses import parse_network
+from frontends.console import manual
 from frontends.console.applications import ApplicationPages
 from frontends.console.audit_trail import AuditPages
 from frontends.console.branding import BRANDING, BrandingPages
@@ -14,6 +15,7 @@ from frontends.console.callers import CallerPages
 from frontends.console.checklist import Checklist
 from frontends.console.choices import ChoiceLists
 from frontends.console.connectors import ConnectorPages
+from frontends.console.documents import Documents
 from frontends.console.groups import GroupPages
 from frontends.console.local_users import LocalUserPages
 from frontends.console.options import ConsoleOptions
@@ -63,11 +65,13 @@ PARTS: Final = (
     ApplicationPages,
     RulePages,
     ServerPages,
+    Documents,
 )
 
 
 def console_service(options: ConsoleOptions, site: Site) -> Service:
     """Build the console's routes. Raises ConfigurationError."""
+    manual.guides()  # read now, so that no page waits for the disk
     client = site.sign_ins.cluster
     passwords = None if options.ldap is None else Passwords.of(options.ldap, site.directory, site.sign_ins, APPLICATION)
     visits = Visits(site.forms, Console.service, Visit, VISIT_S, "/" if options.own_host_name else "/console")

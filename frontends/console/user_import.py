@@ -78,7 +78,9 @@ class ImportPages:
         return self._page(staff)
 
     def _page(self, staff: Staff, page: str = "import", **values: Any) -> Response:
-        return self.console.page(page, staff, **{"error": "", "users_max": USERS_MAX} | values)
+        return self.console.page(
+            page, staff, **{"error": "", "users_max": USERS_MAX, "bytes_max": FILE_BYTES_MAX} | values
+        )
 
     @signed_in
     async def console_import_sent(self, request: Request, staff: Staff) -> Response:

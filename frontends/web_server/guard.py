@@ -224,6 +224,9 @@ def _page_of(scope: Scope) -> str:
 async def _body(receive: Receive, headers: Headers, bytes_max: int) -> bytes:
     """Read the whole body. Raises Refused if it is too large or too slow."""
     too_large = Refused(413, "body_too_large", said("Request too large"), said("The form contains too much data."))
+    if bytes_max == UPLOAD_BYTES_MAX:
+        text = said("Nothing was saved. Go back, and choose a smaller file.")
+        too_large = Refused(413, "body_too_large", said("The file is too large"), text)
     declared = headers.get("content-length", "0")
     if not declared.isdecimal() or int(declared[:12]) > bytes_max:
         raise too_large

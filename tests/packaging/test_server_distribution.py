@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from frontends.console import manual
 from tests.support.end_to_end.running import Process, free_ports
 from tests.support.packaging.environments import ROOT, Environment, repository, run, source_distribution, wheel
 
@@ -53,6 +54,7 @@ def test_the_wheel_is_complete_and_has_one_package(server: Path) -> None:
     }
     expected |= set((ROOT / "connectors/imports/vocabulary").glob("*.toml"))
     expected.add(ROOT / "tools/generate_reference/site_options.toml")
+    expected |= set(manual.files().values())
     assert names == {f"watchword_server/{path.relative_to(ROOT)}" for path in expected}
 
 

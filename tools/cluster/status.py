@@ -108,9 +108,7 @@ async def status(
         of_site["floating_addresses"] = services_view.holders_in(site)
         session.output.answer(view.document() | of_site | {"problems": [*map(document_of, problems)]})
     else:
-        is_healthy = view.quorum and not needs_repair(view, problems) and all(each["serving"] for each in view.nodes)
-        healthy = f"Healthy: {len(view.nodes)} of {len(view.nodes)} nodes; " if is_healthy else ""
-        session.output.answer({}, healthy + view.headline())
+        session.output.answer({}, first_line(view, problems))
         print_tables(session, view, services, is_brief=is_brief)
         for line in (
             *drain_lines(view),
@@ -123,6 +121,14 @@ async def status(
         session.output.note(line)
     update_root_profile(session, view)
     return ExitCode.OK if view.quorum else ExitCode.NO_ANSWER
+
+
+def first_line(view: "ClusterView", problems: "Sequence[SiteProblem]") -> str:
+    if not view.quorum:
+        return view.headline()
+    serving = sum(bool(each["serving"]) for each in view.nodes)
+    healthy = "Healthy: " if serving == len(view.nodes) and not needs_repair(view, problems) else ""
+    return f"{healthy}{serving} of {len(view.nodes)} nodes; {view.headline()}"
 
 
 def print_tables(session: Session, view: "ClusterView", services: list[dict[str, Any]], *, is_brief: bool) -> None:

@@ -15,6 +15,23 @@ document.addEventListener("keydown", event => {
 // After a refused form, the first field to correct has the focus.
 document.querySelector("[aria-invalid=true]")?.focus();
 
+// A file that is too large is refused at its field, before it is sent. A file with `data-into` fills that text field.
+for (const field of document.querySelectorAll("input[data-bytes-max]")) {
+  field.closest("[hidden]")?.removeAttribute("hidden");
+  field.addEventListener("change", async () => {
+    const [file] = field.files;
+    const fits = !file || file.size <= field.dataset.bytesMax;
+    field.setCustomValidity(fits ? "" : field.dataset.tooLarge);
+    if (!fits) {
+      field.reportValidity();
+      field.value = "";
+      field.addEventListener("blur", () => field.setCustomValidity(""), {once: true});
+    } else if (file && field.dataset.into) {
+      document.getElementById(field.dataset.into).value = await file.text();
+    }
+  });
+}
+
 // A part of the page that refreshes automatically, unless the user is reading or using it.
 const live = document.querySelector("[data-live]");
 const pause = document.querySelector("[data-pause]");
