@@ -93,7 +93,7 @@ class Console(FormPages[Visit]):
         rights = {"is_operator": staff.is_operator, "reads_all": staff.reads_all, "may_change": may_change}
         rights["lacks_passkey"] = self.lacks_passkey(staff)
         return self.show(
-            page, staff.visit, clock=staff.clock, roles=ROLES, manual=manual, template=page, **rights, **values
+            page, staff.visit, clock=staff.clock, roles=ROLES, manual=manual, page_name=page, **rights, **values
         )
 
     def has_passkey(self, visit: Visit) -> bool:

@@ -3,84 +3,25 @@
 # ruff: noqa: F811 - `desk` is a fixture
 
 import html
-import io
 import re
-from collections.abc import Iterator
 from datetime import datetime
 from itertools import pairwise
-from pathlib import Path
 from typing import Any
-from unittest.mock import MagicMock
 from zoneinfo import ZoneInfo
 
-import httpx
-import openpyxl
 import pytest
 
-from cluster.node.consensus.observation import Observation
-from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import Trail
-from cluster.node.events.writer import EventWriter
-from cluster.services.staff import console_reads, history
-from cluster.state.apply import State
-from cluster.state.core.names import client_prefix
-from datastore.files import RealFiles
+from cluster.services.staff import history
 from frontends.console import change_labels, charts, trail_search
 from frontends.console.clock import Clock
+from tests.console.trail import follow, rows_of, sheet_of, trail  # noqa: F401 - a fixture
 from tests.support.console.desk import RULES, Desk, desk, text_of  # noqa: F401 - a fixture
-from tests.support.node.trails import open_trail
 from tests.support.rules.directory import Connector
 from tests.support.rules.organization import DAY_MS, WRONG
 from watchword import errors
 from watchword.v1 import console_pb2 as console
 from watchword.v1.first_factor_pb2 import RefusedSignIn
-
-
-@pytest.fixture
-def trail(desk: Desk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Trail]:
-    """From now on, the node writes and reads an audit trail, and the pages use the node's clock."""
-    node, apply, clock_of = desk.cluster.node, State.apply, Clock.of
-    trail = open_trail(RealFiles(), str(tmp_path / "events"))
-    trail._wall_ms = lambda: node.now_ms
-    prefix = client_prefix(node.state.identity.cluster_id)
-    writer = EventWriter(
-        lambda _: trail, 1, pseudonym=node.state.pseudonyms.of, prefix=prefix, log=MagicMock(), on_defect=print
-    )
-    observation, reader = (
-        Observation(writer, MagicMock(), MagicMock()),
-        TrailReader(tmp_path / "events", lambda: node.state),
-    )
-
-    def recording(state: State, index: int, term: int, stamp_ms: int, groups: Any) -> Any:
-        results = apply(state, index, term, stamp_ms, groups)
-        observation.applied(index, stamp_ms, results, state)
-        assert writer.write_out(sync=False)
-        return results
-
-    async def page(*arguments: Any) -> Any:
-        await reader.update_index()
-        return await reader.page(*arguments)
-
-    monkeypatch.setattr(State, "apply", recording)
-    monkeypatch.setattr(node, "page", page)
-    monkeypatch.setattr(Clock, "of", lambda request, _: clock_of(request, node.now_ms / 1000))
-    monkeypatch.setattr(console_reads, "SEARCH_S", 60)
-    monkeypatch.setattr(console_reads, "COUNTED_WITHIN_S", 60)
-    yield trail
-    trail.close()
-
-
-def rows_of(page: httpx.Response) -> list[str]:
-    rows = page.text.partition("<tbody>")[2].partition("</tbody>")[0].split("<tr>")[1:]
-    return [text_of(httpx.Response(200, text=each)) for each in rows]
-
-
-def sheet_of(file: httpx.Response) -> list[tuple[Any, ...]]:
-    return list(openpyxl.load_workbook(io.BytesIO(file.content)).active.values)[1:]
-
-
-async def follow(desk: Desk, page: httpx.Response, label: str) -> httpx.Response:
-    return await desk.browser.get(html.unescape(re.findall(f'href="([^"]+)"[^>]*>{label}', page.text)[0]))
 
 
 async def sign_in_again(desk: Desk) -> None:
@@ -156,10 +97,11 @@ async def test_the_history_of_a_rule_says_who_changed_what(desk: Desk, trail: Tr
     preview = await desk.get("/rules/move?revision=2&rule=1&to=2")
     await desk.send(preview, re.findall('method="post" action="/console(/rules[^"]*)"', preview.text)[0])
     page = await follow(desk, await desk.get("/rules"), 'History<span class="unseen"> Administrators')
+    result = "Result: Require a second factor Allowed methods: Passkey, Code"
     assert [row.partition("Rule ")[2] for row in rows_of(page)] == [
-        "changed Administrators Order olga console 192.0.2.1",
-        "changed Administrators Groups operator certificate",
-        "added Administrators operator certificate",
+        "changed Administrators Position: 1 → 2 olga console 192.0.2.1",
+        "changed Administrators Groups: administrators → board operator certificate",
+        f"added Administrators Groups: administrators {result} Position: 1 operator certificate",
     ]
     assert sheet_of(await follow(desk, page, "Export"))[0][1:4] == ("person/olga", "192.0.2.1", "Rule changed")
     await desk.cluster.apply("")
@@ -183,10 +125,13 @@ async def test_pages_and_exports_say_what_is_missing(desk: Desk, trail: Trail, m
         await desk.cluster.verify("anna", "vpn")
     monkeypatch.setattr(trail_search, "ROWS_MAX", 2)
     assert sheet_of(await desk.get("/sign-ins/table"))[2][0].startswith("Only the latest 2 ")
-    assert "No entries match" in text_of(await desk.get("/sign-ins?user=ben"))
+    assert "No entries match" in text_of(await desk.get("/sign-ins?user=olga&answer=refused"))
     trail.note_gap(0, 10_000, "a snapshot")
     for path in ("/sign-ins", "/audit"):
-        text, file = text_of(await desk.get(f"{path}?user=ben")), await desk.get(f"{path}/table?user=ben")
+        text, file = (
+            text_of(await desk.get(f"{path}?user=olga&address=::1")),
+            await desk.get(f"{path}/table?user=olga&address=::1"),
+        )
         assert "may be missing" in text, "the gap is reported"
         assert "No entries match" not in text
         assert "may be missing" in sheet_of(file)[0][0]

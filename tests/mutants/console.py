@@ -93,7 +93,7 @@ CONSOLE = (
     _row(
         "apply_without_a_passkey",
         PASSKEY,
-        _never(console.check_others, "command.ACCESS.passkey"),
+        _never(console.check_others, "command.ACCESS.passkey is Passkey.ALWAYS"),
         _PASSKEY,
         "a code was enough",
     ),

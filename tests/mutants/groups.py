@@ -59,8 +59,7 @@ MUTANTS = (
          ("groups-foreign-nested", reading.ActiveDirectory.foreign_members, "groups += ", "_ = ", "member was missed")),
     *_of(_IDENTITY, f"{_ENTRIES}all_names_are_listed_and_only_changed_parts_are_stored",
          ("groups-two-accepted", group_checks.checked, "known.is_tightened", "False", "two groups was accepted")),
-    *_of("a step needs evidence", "console/test_checklist.py::test_a_missing_or_outdated_answer_is_unknown",
-         ("checklist-old-test", checklist_steps._results, "< changed_ms", "< 0", _UNKNOWN),
-         ("checklist-no-quorum", checklist_steps._progress, "status.quorum", "True", _UNKNOWN),
-         ("checklist-no-list", checklist_steps._progress, "facts.problems is None", "False", _UNKNOWN)),
+    *_of("a step needs an answer",
+         "console/test_checklist.py::test_a_missing_answer_is_unknown_and_does_not_reopen_the_setup",
+         ("checklist-no-answer", checklist_steps._step, "State.UNKNOWN", "State.DONE", _UNKNOWN)),
 )

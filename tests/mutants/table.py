@@ -4,6 +4,7 @@ import re
 
 from tests.mutants import (
     access,
+    access_changes,
     alerts,
     api,
     audit_trail,
@@ -56,6 +57,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *audit_trail.AUDIT_TRAIL,
     *credentials.CREDENTIALS,
     *access.MUTANTS,
+    *access_changes.MUTANTS,
     *claims.MUTANTS,
     *api.API,
     *ldap_proxy.LDAP_PROXY,

@@ -81,6 +81,7 @@ def test_a_command_without_a_declaration_cannot_be_registered():
         ("serial", {"ACCESS": allow(Role.OPERATOR)}),
         ("whom", {"ACCESS": allow(Role.HELPDESK)}),
         ("whom", {"ACCESS": allow(Role.OPERATOR, console=True)}),
+        ("whom", {"ACCESS": allow(Role.OPERATOR, console=True, effect=Effect.NONE)}),
         ("whom", {"ACCESS": allow(Role.OPERATOR, key=True)}),
         ("whom", {"ACCESS": allow(Role.HELPDESK, effect=Effect.FACTORS)}),
     ):
