@@ -19,8 +19,7 @@ from cluster.state.core.results import Event, OwnEvent, Result, ValuesEvent
 from cluster.state.core.store import SINGLE
 from cluster.state.rules import revisions as rule_revisions
 from cluster.state.settings.records import SETTINGS
-from cluster.state.site import applications, contents, revisions
-from cluster.state.site.commands import ActivateSite
+from cluster.state.site import contents, revisions
 from cluster.state.site.records import REVISIONS
 
 # What users do to their own accounts. Lockouts and emails merely follow from what they, or strangers, have done.
@@ -53,20 +52,9 @@ def _file(reads: Reads) -> Finder:
     return lambda _: contents.content_of(reads, present.parts if present else ())
 
 
-def _tables(reads: Reads) -> Finder:
-    """The text of an application's table."""
-
-    def table(event: Event) -> bytes:
-        place = applications.index_of(reads).editable.get(getattr(event, "subject", ""))
-        return _file(reads)(event)[place.start : place.end] if place else b""
-
-    return table
-
-
 _FINDERS: Final[Mapping[str, Callable[[Reads], Finder]]] = {
     "settings_changed": _settings,
     **dict.fromkeys(("rule_added", "rule_changed", "rule_removed"), _rules),
-    **dict.fromkeys(("application_changed", "application_removed"), _tables),
     "site_changed": _file,
 }
 _KINDS: Final = _OWN | _FINDERS.keys()
@@ -82,8 +70,7 @@ def add(before: Reads, after: Reads, command: Command, result: Result, context: 
     def detailed(event: Event) -> Event:
         if event.kind in _OWN:
             return OwnEvent(**asdict(event)) if is_by_user and event.user_id else event
-        # The console's commands have an event of their own for what they change in the site file.
-        if event.kind not in _FINDERS or (event.kind == "site_changed" and not isinstance(command, ActivateSite)):
+        if event.kind not in _FINDERS:
             return event
         old, new = finders(_FINDERS[event.kind])
         return ValuesEvent(**asdict(event), before=old(event), after=new(event))

@@ -26,7 +26,7 @@ RULE = '[[rules]]\nname = "No contractors"\naction = "deny"\napplications = ["ca
 async def searched(desk: Desk, capsys: Any, *options: str) -> tuple[int, list[dict[str, Any]], str]:
     code = await desk.cluster.command("events", "search", "--json", *options)
     out, err = capsys.readouterr()
-    return code, json.loads(out)["events"] if out else [], err
+    return code, json.loads(out)["events"] if out else [], out + err
 
 
 @pytest.mark.usefixtures("trail")

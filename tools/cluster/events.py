@@ -118,11 +118,10 @@ async def search(
     If nothing is found because --user or --address names nothing that is known, a warning says so. A deleted user is
     found only by the user name.
 
-    With --json: {"events": [EVENT], "gaps": [GAP]}; docs/command-line.md describes both
+    With --json: {"events": [EVENT], "gaps": [GAP]} and any "warnings"; docs/command-line.md describes them
 
     For example: watchword events search --user alice --since 1h
     """
-    from watchword import addresses
     from watchword.v1 import authentication_pb2, events_pb2
 
     request = events_pb2.ReadEventsRequest(
@@ -143,22 +142,25 @@ async def search(
     )
     async with session.client(endpoint=endpoint) as asked:
         found, warnings = await searched(asked, request)
-    # A node of an earlier release ignores the address in the request.
-    is_from = addresses.matcher(address)
+    print_found(session, found, address, warnings)
+    return ExitCode.OK
+
+
+def print_found(session: Session, found: list[dict[str, Any]], address: str, warnings: list[str]) -> None:
+    from watchword import addresses
+
+    is_from = addresses.matcher(address)  # a node of an earlier release ignores the address in the request
     events = [document for document in found if document["kind"] != "gap" and is_from(document["address"] or "")]
-    for warning in warnings:
-        session.output.note(f"warning: {warning}")
     gaps = [document for document in found if document["kind"] == "gap"]
     if session.output.as_json:
-        session.output.answer({"events": events, "gaps": gaps})
-        return ExitCode.OK
+        session.output.answer({"events": events, "gaps": gaps} | ({"warnings": warnings} if warnings else {}))
+        return
     if is_terminal() and not session.output.wide and terminal_width(sys.stdout) < WIDE:
         session.output.table(SHORT, [short_row(document) for document in events], empty="no events")
     else:
         session.output.table(COLUMNS, [event_row(document) for document in events], empty="no events")
-    for gap in gaps:
-        session.output.note(line_of(gap))
-    return ExitCode.OK
+    for line in (*map(line_of, gaps), *(f"warning: {each}" for each in warnings)):
+        session.output.note(line)
 
 
 async def searched(client: "Client", request: "events_pb2.ReadEventsRequest") -> tuple[list[dict[str, Any]], list[str]]:
@@ -166,7 +168,7 @@ async def searched(client: "Client", request: "events_pb2.ReadEventsRequest") ->
 
     The texts are first taken as they are: the trail also has names that no user has, and addresses of other forms.
     """
-    from cluster.state.core.features import EVENT_VALUES
+    from cluster.state.core import features
     from watchword import addresses
     from watchword.user_search import user_meant
 
@@ -178,7 +180,7 @@ async def searched(client: "Client", request: "events_pb2.ReadEventsRequest") ->
         return found, []
     if request.address and not addresses.is_address_or_network(request.address):
         warnings.append("--address is neither an IP address nor a network such as 192.0.2.0/24")
-    elif addresses.network_in(request.address) and (await client.get_status()).command_version < EVENT_VALUES:
+    elif addresses.network_in(request.address) and (await client.get_status()).command_version < features.EVENT_VALUES:
         warnings.append("nodes before release 0.5.0 can't search for a network")
     if request.user_id and not request.pseudonym:
         meant, name = await user_meant(client, request.user_id), request.user_id

@@ -183,7 +183,7 @@ def lines_of(
     `prefix`: how this cluster's identities begin. Without `key`, source addresses are left out. `methods` are the
     result of `methods_of`.
     """
-    time, found = timestamp(stamp_ms), list(with_changes(events, pseudonym))
+    time, found = timestamp(stamp_ms), with_changes(events, pseudonym)
     return [
         Line(
             index=index,

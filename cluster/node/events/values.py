@@ -5,7 +5,7 @@ pseudonyms, and the size is limited. Rules and applications are compared option 
 """
 
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from ipaddress import ip_network
 from typing import Any, Final
 
@@ -39,38 +39,50 @@ _WORDS: Final[Mapping[str, Mapping[Any, str]]] = {
         ("methods", rule_file.METHODS),
     )
 }
+_IN_CONSOLE: Final = ("application_changed", "application_removed")
 _UNITS_MS: Final = {"d": 86_400_000, "h": 3_600_000, "min": 60_000, "ms": 1}
 _rule: Final = msgspec.msgpack.Decoder(tuple[int, Rule])
 
 Options = Mapping[str, Any]
+Found = tuple[int, Event, tuple[Change, ...]]
 
 
-def with_changes(
-    events: Sequence[Event], pseudonym: Callable[[str], str]
-) -> Iterator[tuple[int, Event, tuple[Change, ...]]]:
-    """Yield the position of each event in `events`, the event, and its changes.
+def with_changes(events: Sequence[Event], pseudonym: Callable[[str], str]) -> list[Found]:
+    """Return the position of each event in `events`, the event, and its changes.
 
-    A new site file is followed by a further event for each application that differs. The state can't read that file.
+    The state can't read the site file, so a new one is followed by a further event for each application that differs.
+    If the same request has already had an event for that application, as in the console, that one gets the changes.
     """
+    found: list[Found] = []
     for position, event in enumerate(events):
+        found.append((position, event, ()))
+        if not isinstance(event, ValuesEvent):
+            continue
         try:
-            found = _compared(event, pseudonym) if isinstance(event, ValuesEvent) else [(event, ())]
+            if event.kind == "site_changed":
+                _add_applications(found, position, event)
+            else:
+                old, new = (_options(event, data, pseudonym) for data in (event.before, event.after))
+                found[-1] = position, event, _changes(old, new)
         except Exception:  # noqa: BLE001 - every node would stop at this entry, and again after each restart
-            found = [(event, (Change(MORE, omitted=1),))]
-        for each, changes in found:
-            yield position, each, changes
+            found[-1] = *found[-1][:2], (Change(MORE, omitted=1),)
+    return found
 
 
-def _compared(event: ValuesEvent, pseudonym: Callable[[str], str]) -> list[tuple[Event, tuple[Change, ...]]]:
-    if event.kind != "site_changed":
-        return [(event, _changes(*(_options(event, data, pseudonym) for data in (event.before, event.after))))]
-    found: list[tuple[Event, tuple[Change, ...]]] = [(event, ())]
+def _add_applications(found: list[Found], position: int, event: ValuesEvent) -> None:
+    earlier = {
+        getattr(each, "subject", ""): place
+        for place, (_, each, _) in enumerate(found)
+        if each.kind in _IN_CONSOLE and (each.client, each.request_id) == (event.client, event.request_id)
+    }
     old, new = applications_in(event.before), applications_in(event.after)
     for name in sorted(old.keys() | new.keys())[: 2 * APPLICATIONS_MAX]:
-        if changes := _changes(old.get(name, {}), new.get(name, {})):
+        changes = _changes(old.get(name, {}), new.get(name, {}))
+        if name in earlier:
+            found[earlier[name]] = *found[earlier[name]][:2], changes
+        elif changes:
             kind = "application_applied" if name in new else "application_dropped"
-            found.append((replace(event, kind=kind, subject=_cut(name, VALUE_BYTES_MAX)), changes))
-    return found
+            found.append((position, replace(event, kind=kind, subject=_cut(name, VALUE_BYTES_MAX)), changes))
 
 
 def _options(event: ValuesEvent, data: bytes, pseudonym: Callable[[str], str]) -> Options:
@@ -78,8 +90,6 @@ def _options(event: ValuesEvent, data: bytes, pseudonym: Callable[[str], str]) -
         return {event.subject.partition("=")[0]: data.decode()}
     if not data:
         return {}
-    if not event.kind.startswith("rule_"):
-        return applications_in(data).get(event.subject, {})
     position, rule = _rule.decode(data)
     is_placed = event.kind != "rule_changed" or "order" in event.subject.split(", ")
     options = _rule_options(rule, pseudonym) | ({"order": position} if is_placed else {})

@@ -150,8 +150,9 @@ def pseudonyms_in(events: Iterable[EventRecord]) -> frozenset[str]:
         found.update((event.pseudonym, user_in(event.client)))
         for change in event.changes:
             if change.field == USERS_FIELD:
-                found.update(each.rpartition(PSEUDONYM_MARK)[2] for each in (*change.old, *change.new))
-    return frozenset(filter(_PSEUDONYM.fullmatch, found))
+                ends = (each.rpartition(PSEUDONYM_MARK)[2] for each in (*change.old, *change.new))
+                found.update(filter(_PSEUDONYM.fullmatch, ends))
+    return frozenset(found - {""})
 
 
 def _change_message(change: Change, names: dict[str, str]) -> events_pb2.ValueChange:

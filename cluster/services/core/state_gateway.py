@@ -16,6 +16,7 @@ from cluster.services.roles import is_allowed, not_allowed
 from cluster.state.apply import State
 from cluster.state.core import codec, features
 from cluster.state.core.commands import Barrier, Command, Passkey
+from cluster.state.core.names import STAFF_USER
 from cluster.state.core.records import NO_ACCESS, AccessContext, without_page
 from cluster.state.core.results import Result
 from cluster.state.members.versions import needed_version
@@ -79,12 +80,13 @@ class StateGateway:
             generated=generated,
             version=needed_version(command),
             access=self.understood(access),
-            session=self._session_for(command),
+            session=self._session_for(command, client),
         )
 
-    def _session_for(self, command: Command) -> bytes:
-        is_understood = self.state.identity.command_version >= features.SESSION_IN_ENVELOPE
-        return current_caller().session if command.ACCESS.passkey is Passkey.FOR_ACCESS and is_understood else b""
+    def _session_for(self, command: Command, client: str) -> bytes:
+        if command.ACCESS.passkey is not Passkey.FOR_ACCESS or not client.split("/", 3)[-1].startswith(STAFF_USER):
+            return b""
+        return current_caller().session if self.state.identity.command_version >= features.SESSION_IN_ENVELOPE else b""
 
     def understood(self, access: AccessContext) -> AccessContext:
         """The part of a sign-in's context that all nodes know."""

@@ -64,7 +64,6 @@ PASSWORD_ALLOWANCE: Final = 8  # the portal shares the allowance of directory pa
 POSSIBLE_MEMBERSHIPS: Final = 8  # a directory can report that a membership is uncertain
 RECHECKED_SIGN_INS: Final = 8  # revocation also ends a sign-in that has just succeeded
 RETIRED_DIRECTORIES: Final = 8  # removing a directory from the site file retires its connector
-SITE_PROBLEMS: Final = 8  # every node lists the problems of the whole site
 SYNCABLE_PASSKEYS: Final = 8  # a passkey records whether it can be synchronized
 URGENT_MAIL: Final = 8  # awaited emails and security notifications are sent first
 
