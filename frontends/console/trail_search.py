@@ -78,7 +78,7 @@ class Search:
         asked = {name: text for name in FIELDS if (text := request.query_params.get(name, "").strip())}
         if "first" in asked or "last" in asked:
             asked = {name: text for name, text in asked.items() if name not in ("since", "until")}
-        users = {name: await _meant(staff, name, asked[name]) for name in ("user", "by") if name in asked}
+        users = {name: await _meant(staff, name, text) for name, text in asked.items() if name in ("user", "by")}
         return cls(path, staff, asked, await names_of(staff), users)
 
     def user(self, name: str) -> str:
