@@ -62,6 +62,24 @@ async def add(desk, kind, **fields):
     return await desk.send(await desk.get(f"{EDIT}?kind={kind}"), EDIT, **fields)
 
 
+async def test_an_applications_page_has_its_guides_and_its_certificate(desk):
+    await with_directory(desk)
+    assert "/console/manual/docs/gateways/openvpn.md" in (await desk.get("/application?name=campus")).text
+    page = (await desk.get("/application?name=gateway")).text
+    assert ("gateways/cisco-saml.md" in page, "/application/certificate?name=gateway" in page) == (True, True)
+    file = await desk.get("/application/certificate?name=gateway")
+    assert file.text == (await desk.operator.get_saml_certificates("gateway"))[0].pem
+    assert file.headers["content-disposition"] == 'attachment; filename="gateway.pem"'
+    for query in ("name=gateway&next=1", "name=campus", ""):
+        assert (await desk.get(f"/application/certificate?{query}")).status_code == 404
+
+
+async def test_a_logo_that_is_far_too_large_is_explained_without_a_script_too(desk):
+    form = await desk.get("/branding")
+    assert f'data-bytes-max="{LOGO_BYTES_MAX}"' in form.text
+    assert "choose a smaller file" in (await upload(desk, "/branding", form, logo=bytes(1 << 20))).text
+
+
 async def test_branding_is_previewed_and_names_the_issuer(desk):
     form, logo = await desk.get("/branding"), PNG.ljust(LOGO_BYTES_MAX)
     for wrong in ({"logo": b"<svg ></svg>"}, {"logo": logo + b"x"}, {"accent_color": "#ffee00"}, {"issuer": "a:b"}):

@@ -191,6 +191,10 @@ def test_an_administrator_brands_the_pages_and_imports_tokens(office: Office) ->
     logo = {"name": "logo.png", "mimeType": "image/png", "buffer": wordmark.locator("b").screenshot()}
     go_on(page, "Branding")
     page.get_by_label("Organization name").fill("Nordlicht")
+    page.set_input_files("#logo", logo | {"buffer": bytes(1 << 20)})
+    expect(page.locator("#logo")).to_have_js_property(
+        "validationMessage", "Choose a PNG or JPEG image of up to 256 KB."
+    )
     page.set_input_files("#logo", logo)
     page.get_by_label("The logo already shows the name").check()
     page.get_by_label("Accent color").fill("#7a1f5c")
@@ -219,6 +223,9 @@ def test_an_administrator_brands_the_pages_and_imports_tokens(office: Office) ->
     seen(page, "token-import-preview")
     press(page, "Import the valid rows")
     page.get_by_text("Rows imported: 1 of 2").wait_for()
+    page.goto(f"{office.url}/console/application/edit?kind=saml")
+    page.set_input_files("#metadata-file", {"name": "sp.xml", "mimeType": "text/xml", "buffer": b"<xml/>"})
+    expect(page.locator("#metadata")).to_have_value("<xml/>")
     page.goto(f"{office.url}/console?language=de")
     for path in ("application/edit?kind=entra", "application/edit?kind=saml", "settings?group=security", "staff"):
         assert page.goto(f"{office.url}/console/{path}").url.endswith(path)

@@ -27,6 +27,7 @@ PAGES = {
     "directory": "/directory",
     "unmatched": "/directory/unmatched",
     "settings": "/settings",
+    "manual": "/manual/docs/console-reference.md",
 }
 
 

@@ -1,7 +1,12 @@
 """The counts of sign-ins by hour: what is counted, how many there may be, and when they go."""
 
 import pytest
+from msgspec.msgpack import encode
 
+from cluster.services.audit.event_source import EventRecord
+from cluster.services.core.slices import at_once
+from cluster.services.staff.history import sign_ins_among
+from cluster.state.challenges.commands import BeginFacts, TryPhone
 from cluster.state.core.results import Reason
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import tallies
@@ -12,7 +17,7 @@ from cluster.state.users.commands import AddUser
 from cluster.state.users.records import Method
 from factors.challenge import Outcome
 from tests.support.state.fixtures import FRONTEND, START_MS, Driver, new_state, reloaded
-from tests.support.state.phones import Network
+from tests.support.state.phones import PHONE, Network
 
 HOUR_MS = 3600 * 1000
 FIRST_MS = START_MS // HOUR_MS * HOUR_MS
@@ -58,6 +63,20 @@ def test_a_call_is_counted_when_it_ends() -> None:
     assert counts(network.driver) == []
     network.report(begun, Outcome.PRESSED)
     assert counts(network.driver) == [(Reason.ACCEPTED, Proof.PHONE_CALL, "vpn", 1)]
+
+
+def test_verifying_a_phone_number_is_no_sign_in() -> None:
+    network = Network()
+    network.open("DE", home=True)
+    network.connect(Method.PHONE_CALL)
+    facts = encode(BeginFacts(bytes(32), ((PHONE, "DE"),)))
+    network.report(network.driver.run(TryPhone(PHONE, Method.PHONE_CALL), generated=facts).token_id, Outcome.PRESSED)
+    assert counts(network.driver) == []
+    ended = [
+        EventRecord(1, "", "challenge_ended", reason="ACCEPTED", pseudonym=user, application=application)
+        for user, application in (("", ""), ("aa", "helpdesk"), ("aa", "vpn"))
+    ]
+    assert at_once(sign_ins_among(network.driver.state, ended, "")) == ended[2:]
 
 
 def test_former_hours_go() -> None:

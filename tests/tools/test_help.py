@@ -9,6 +9,8 @@ import pytest
 from tests.tools.process import watchword
 from tools.main import run
 from tools.output import indented, wrapped
+from tools.words import name_user
+from watchword.errors import NotFound
 from watchword.version import __version__
 
 
@@ -40,6 +42,19 @@ def test_it_helps(arguments: tuple[str, ...], words: tuple[str, ...]) -> None:
 def test_the_help_begins_with_the_first_steps(capsys: pytest.CaptureFixture[str]) -> None:
     run(["--help"])
     assert "  First steps:" in capsys.readouterr().out.splitlines()[:5]
+
+
+def test_the_option_describes_the_everyday_commands_and_the_command_all(capsys: pytest.CaptureFixture[str]) -> None:
+    run(["--help"])
+    short = capsys.readouterr().out
+    run(["help"])
+    assert ("\n  failover " in short, "\n  failover " in capsys.readouterr().out) == (False, True)
+    assert ("failover" in short, "watchword up --web --phones" in short) == (True, True)
+
+
+def test_an_unknown_name_is_suggested_whole_for_a_search() -> None:
+    name_user(error := NotFound("no user", reason="NO_SUCH_USER"), "Rossi")
+    assert error.advice.endswith("--search Rossi")
 
 
 @pytest.mark.parametrize(("typed", "meant"), [("app", "application"), ("logs", "events"), ("user search", "list")])

@@ -1,6 +1,7 @@
 """`watchword status` with a profile that does not have every node."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -42,7 +43,9 @@ def test_a_node_that_is_down_is_named(
     first.answers["GetStatus"] = [answer(member(1, first, term=2), member(2, second))]
     second.stop()
     assert run(["status"]) == 0
-    assert f"node-2 ({second.endpoint}) does not answer: start it\n" in capsys.readouterr().err
+    out, err = capsys.readouterr()
+    assert f"node-2 ({second.endpoint}) does not answer: start it\n" in err
+    assert re.match("[0-9] of 2 nodes; ", out)
 
 
 @pytest.mark.parametrize("on_terminal", [True, False])

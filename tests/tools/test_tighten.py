@@ -12,6 +12,7 @@ from tests.support.services.direct_node import CLIENT_ROLES
 from tests.support.services.site import RecordingNode
 from tools.site import tighten
 from tools.site.tighten_previews import PREVIEWS
+from watchword.v1.administration_pb2 import ROLE_OPERATOR
 
 __all__ = ["connector"]  # a fixture
 
@@ -42,11 +43,14 @@ async def test_it_names_the_affected_users_and_makes_only_confirmed_changes(org,
     for name in ("alice", "guest", "contractor"):
         await passkey_of(org, name)
     await org.operator.set_local("contractor")
+    for name in ("guest", "idle"):
+        await org.operator.set_user_role(name, ROLE_OPERATOR)
     before = unsafe(org)
     assert await org.command("tighten", "--dry-run", "--json") == 0
     listed = {each["name"]: each["affected"] for each in json.loads(capsys.readouterr().out)["settings"]}
     assert list(listed) == before
     assert [each["names"] for each in listed["lenient_directory"]] == [["guest"], ["alice"], ["bob"]]
+    assert [each["names"] for each in listed["access_without_passkey"]] == [["idle"]]
     assert await org.command("tighten") == 2
     assert await org.command("tighten", "ring_ms", "--yes") == 2
     assert unsafe(org) == before

@@ -62,6 +62,8 @@ class _UserSelectionEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_UserSel
     """Enrolled users who have no PIN, passkey or email address that the portal accepts as a second proof."""
     USER_SELECTION_IN_FOREIGN_GROUP: _UserSelection.ValueType  # 6
     """Users who are in a group of another domain that Watchword follows."""
+    USER_SELECTION_OPERATOR_WITHOUT_PASSKEY: _UserSelection.ValueType  # 7
+    """Operators of the console who have no passkey."""
 
 class UserSelection(_UserSelection, metaclass=_UserSelectionEnumTypeWrapper): ...
 
@@ -76,6 +78,8 @@ USER_SELECTION_WITHOUT_SECOND_PROOF: UserSelection.ValueType  # 5
 """Enrolled users who have no PIN, passkey or email address that the portal accepts as a second proof."""
 USER_SELECTION_IN_FOREIGN_GROUP: UserSelection.ValueType  # 6
 """Users who are in a group of another domain that Watchword follows."""
+USER_SELECTION_OPERATOR_WITHOUT_PASSKEY: UserSelection.ValueType  # 7
+"""Operators of the console who have no passkey."""
 Global___UserSelection: _TypeAlias = UserSelection  # noqa: Y015
 
 @_typing.final
