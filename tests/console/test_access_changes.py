@@ -165,7 +165,7 @@ def test_every_query_of_a_helpdesk_was_examined_for_sign_ins() -> None:
     limited = {"ListSignIns", "GetOverview", "ExplainPerson", "FindPeople", "GetUser", "ListTokens", "ListForwarded"}
     assert queries - limited == {
         *("SelectUsers", "ListUsers", "ListGroups", "GetSettings", "GetStatus", "ListMail", "GetConnector", "Await"),
-        *("GetPhones", "GetRules", "ExplainRules", "ListApplications", "ListMachines"),
+        *("GetPhones", "GetRules", "ExplainRules", "ListApplications", "ListMachines", "CheckGroups"),
     }
 
 
