@@ -31,7 +31,7 @@ MUTANTS = (
          ("own-users-unlimited", ConsoleSessions.limit, "limit(response, own)", "limit(None, own)", _SHOWN),
          ("own-users-search", history.of_own_users, 'is_own(names.get(event.pseudonym, ""))', "True", _SHOWN),
          ("own-users-named", ConsoleReads.ListSignIns, "is_own and request.user_id", "False", "it was not refused"),
-         ("own-users-protected", scopes.manages, "_check_unprotected(reads, user_id)", "pass", _SHOWN),
+         ("own-users-protected", scopes.manages, "_check_unprotected(reads, user_id, now_ms)", "pass", _SHOWN),
          ("own-users-fraud", overview.fraud_reports, "if is_own:", "if False:", _SHOWN),
          ("own-users-figures", own_users.limit, 'response.ClearField("period")', "pass", _SHOWN),
          ("own-users-attempts", own_users.limit, 'response.ClearField("attempts")', "pass", _SHOWN),
