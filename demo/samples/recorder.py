@@ -39,7 +39,8 @@ class Recorder:
         self._prefix = client_prefix(first.identity.cluster_id)
         self._settings = msgspec.structs.replace(first.settings, **settings)
         self.state = first
-        quiet = msgspec.structs.replace(self._settings, self_notices=0)
+        # The sample commands name no console session.
+        quiet = msgspec.structs.replace(self._settings, self_notices=0, access_without_passkey=1)
         self.state = self._reloaded(ROLES.encode(_ROLES), SETTINGS.encode(quiet))
 
     def _reloaded(self, roles: bytes | None, settings: bytes) -> State:
