@@ -156,7 +156,8 @@ _USER_FIELDS: Final = {
     "notify": said("Change notification"),
     "barred": said("Lost phone"),
     **dict.fromkeys(("further_groups", "added_groups"), said("Groups")),
-    **dict.fromkeys(("source", "source_id", "left_ms", "overrides"), said("Directory")),
+    **dict.fromkeys(("source", "source_id", "left_ms"), said("Directory")),
+    "overrides": said("Overrides the directory"),
 }
 _REVISION: Final = said("Revision %(number)s")
 

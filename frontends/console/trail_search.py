@@ -45,7 +45,7 @@ UNKNOWN: Final = {
     "application": said("No application is called “%(text)s”."),
     "address": said("“%(text)s” is neither an IP address nor a network such as 192.0.2.0/24."),
 }
-CANDIDATES_SHOWN: Final = 10
+CANDIDATES_SHOWN: Final = 25
 
 Row = TypeVar("Row")
 
