@@ -15,7 +15,7 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 ROOT = Path(__file__).resolve().parents[3]
-NOT_COPIED = (".*", "__pycache__", "*.egg-info", "build", "dist", "docs", "tests", "bench")
+NOT_COPIED = (".*", "__pycache__", "*.egg-info", "build", "dist", "tests", "bench")
 PIP = (sys.executable, "-P", "-m", "pip", "--isolated", "--disable-pip-version-check", "--quiet")
 
 
