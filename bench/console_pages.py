@@ -79,7 +79,7 @@ QUERIES: Final = {
     "/group": ("name=department+7",),
     "/rules/explain": (f"{USER}&application=gateway-7",),
     "/rules/move": ("revision=1&rule=1&to=2",),
-    "/rules/limit": ("application=gateway-7",),
+    "/application/groups": ("name=gateway-7",),
     **dict.fromkeys(("/application", "/application/edit", "/application/confirm"), ("name=gateway-7",)),
 }
 SIGNING_IN: Final = ("/password",)  # these redirect an operator who has signed in

@@ -23,11 +23,7 @@ from cluster.node.events.lines import CHAIN_START, Line, Note, chained, timestam
 from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import file_name
 from cluster.node.interpreter import prepare
-from cluster.services.core.slices import in_slices
 from cluster.services.problems.listing import all_problems
-from cluster.services.rules import traits
-from cluster.services.rules.review import reviewed
-from cluster.services.rules.rule_file import rules_in
 from cluster.services.staff.console_reads import ConsoleReads
 from cluster.state.apply import Record, State
 from cluster.state.clients.records import IssuingKey
@@ -36,7 +32,6 @@ from cluster.state.core.records import ClusterIdentity, Role
 from cluster.state.core.results import Reason
 from cluster.state.genesis import genesis
 from cluster.state.members.records import Member
-from cluster.state.rules.deciding import RuleIndex
 from cluster.state.sign_in.records import ATTEMPTS, Attempt
 from cluster.state.users.records import USER_DETAILS, Method, UserDetails
 from watchword.v1 import cluster_pb2
@@ -48,10 +43,6 @@ EVENTS: Final = 200_000
 TIMES: Final = 20
 NOW_MS: Final = 1_800_000_000_000
 CLUSTER: Final = "c1" * 16
-RULES: Final = "".join(
-    f'[[rules]]\nname = "{number}"\napplications = ["gateway-{number}"]\ngroups = ["department {number}"]\n'
-    for number in range(40)
-)
 READS: Final[dict[str, tuple[str, Any]]] = {
     "people, all": ("FindPeople", messages.FindPeopleRequest()),
     "people, some": ("FindPeople", messages.FindPeopleRequest(text="user0123")),
@@ -181,13 +172,6 @@ async def measure(directory: Path) -> dict[str, dict[str, float]]:
     for name in READS:
         await read(name)()  # some are slower once
         found[name] = await cost(read(name), held)
-    rules = RuleIndex(rules_in(RULES.encode()))
-
-    async def dry_run() -> object:
-        samples = await reads.samples(await in_slices(traits.apart(state, rules, NOW_MS)))
-        return await in_slices(reviewed(state, rules, {}, samples, NOW_MS))
-
-    found["dry run of 40 rules"] = await cost(dry_run, held, times=3)
     return found
 
 

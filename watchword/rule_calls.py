@@ -15,6 +15,7 @@ from watchword.site_calls import CONTENT_BYTES_MAX, PART_BYTES
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1 import rules_pb2 as rules
+from watchword.v1.site_pb2 import PermittedGroups
 from watchword.verification import describe_client, name_of, text
 
 MEMBERSHIPS_MAX: Final = 200  # in one request
@@ -83,9 +84,17 @@ class RuleCalls(Calls):
             return await self._call(lambda stubs: stubs.rules.GetRules, request)
 
     async def replace_rules(
-        self, file: bytes, replaces: int = 0, *, dry_run: bool = False, at_once: bool = False
+        self,
+        file: bytes,
+        replaces: int = 0,
+        *,
+        dry_run: bool = False,
+        at_once: bool = False,
+        permitted_groups: Mapping[str, Iterable[str]] | None = None,
     ) -> rules.ReplaceRulesResponse:
         """Replace all rules with those of a file. `replaces` is the revision that `get_rules` returned.
+
+        A dry run also takes the `permitted_groups` that change at the same time, by application.
 
         Raises:
             InvalidArgument: the file is wrong. The message names the rule and the cause.
@@ -101,11 +110,20 @@ class RuleCalls(Calls):
             replaces=replaces,
             dry_run=dry_run,
             at_once=at_once,
+            permitted_groups=_permitted(permitted_groups or {}),
         )
         with newer_call():
             for part in parts:
                 upload = rules.PutRulesPartRequest(request_id=self._request_id(None), data=part)
                 await self._call(lambda stubs: stubs.rules.PutRulesPart, upload)
+            return await self._call(lambda stubs: stubs.rules.ReplaceRules, request, attempt_s_max=CHECK_S)
+
+    async def review_permitted_groups(self, groups: Mapping[str, Iterable[str]]) -> rules.ReplaceRulesResponse:
+        """The dry run of new permitted groups, by application, under the rules that are in effect."""
+        request = rules.ReplaceRulesRequest(
+            request_id=self._request_id(None), dry_run=True, keeps_rules=True, permitted_groups=_permitted(groups)
+        )
+        with newer_call():
             return await self._call(lambda stubs: stubs.rules.ReplaceRules, request, attempt_s_max=CHECK_S)
 
     async def explain_rules(self, user_id: str, application: str, address: str = "") -> rules.ExplainRulesResponse:
@@ -166,6 +184,10 @@ class RuleCalls(Calls):
         """Report the groups whose members are stored."""
         request = rules.ReportGroupsRequest(request_id=self._request_id(None), lease=lease, epoch=epoch, groups=groups)
         await self._call(lambda stubs: stubs.rules.ReportGroups, request)
+
+
+def _permitted(groups: Mapping[str, Iterable[str]]) -> dict[str, PermittedGroups]:
+    return {name: PermittedGroups(names=[text("groups", one) for one in each]) for name, each in groups.items()}
 
 
 def _may_be_user(name: str) -> bool:

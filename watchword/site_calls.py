@@ -1,7 +1,7 @@
 """The client's calls for the site file, its secrets, and machines."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from hashlib import sha256
 from typing import Final
 
@@ -55,6 +55,17 @@ class SiteCalls(Calls):
         request.request_id = self._request_id(request_id)
         with newer_call():
             return await self._call(lambda stubs: stubs.site.ChangeApplication, request)
+
+    async def permit_groups(
+        self, name: str, groups: Iterable[str], replaces: int, *, request_id: str | None = None
+    ) -> site.PermitGroupsResponse:
+        """Set the permitted groups of an application in revision `replaces`. Without any, everyone may use it."""
+        request = site.PermitGroupsRequest(
+            name=text("name", name), groups=[text("groups", each) for each in groups], replaces=replaces
+        )
+        request.request_id = self._request_id(request_id)
+        with newer_call():
+            return await self._call(lambda stubs: stubs.site.PermitGroups, request)
 
     async def change_branding(
         self, branding: site.ChangeBrandingRequest, logo: bytes = b"", *, request_id: str | None = None

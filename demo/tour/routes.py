@@ -35,7 +35,7 @@ from frontends.web.pages import TEMPLATES
 from tools.output import shown_path
 from watchword.client import Client
 from watchword.errors import NotFound, WatchwordError
-from watchword.v1.authentication_pb2 import REASON_RULE_DENIED
+from watchword.v1.authentication_pb2 import REASON_NOT_PERMITTED, REASON_RULE_DENIED
 from watchword.v1.cluster_pb2 import GetStatusResponse
 
 LOOK_S: Final = 0.5
@@ -54,6 +54,10 @@ EMAIL_POLICY: Final = (
     "default-src 'none'; style-src 'unsafe-inline'; img-src data:; frame-ancestors 'self'; "
     "sandbox allow-popups allow-popups-to-escape-sandbox"
 )
+_REFUSALS: Final = {
+    REASON_NOT_PERMITTED: "denied: she isn’t in a permitted group",
+    REASON_RULE_DENIED: "denied by a rule",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -224,7 +228,7 @@ class DemoPages:
         password = [PASSWORD] if gateway.asks_password(reading.parsed((await self._client.get_site()).file)) else []
         if not await gateway.is_accepted(port, secret, user, *password, await self._apps.unused_code(user)):
             latest = (await self._client.get_user(user)).attempts[:1]
-            how = "denied by a rule" if any(each.reason == REASON_RULE_DENIED for each in latest) else "rejected"
+            how = next((_REFUSALS[each.reason] for each in latest if each.reason in _REFUSALS), "rejected")
             raise NotSignedIn(f"{user.title()} was {how}. Her page in the console has the details.")
 
     async def _sign_in(self, request: Request) -> Response:

@@ -29,6 +29,7 @@ from cluster.state.site.records import (
     Details,
     options_of,
 )
+from frontends.console import rule_texts
 from frontends.console.application_names import id_for, names_of
 from frontends.console.group_checks import unusable
 from frontends.console.pages import Console, Staff, address, number_in, signed_in, with_passkey
@@ -177,7 +178,7 @@ class ApplicationPages:
         site, tables = await site_of(staff)
         names = await names_of(staff)
         rows = [
-            (name, names.get(name, name), each["kind"], editable.peers_of(each))
+            (name, names.get(name, name), each["kind"], editable.peers_of(each), each.get("permitted_groups", ()))
             for name, each in sorted(tables.get("applications", {}).items())
         ]
         return self.console.page("applications", staff, rows=rows, kinds=KINDS, has_site=bool(site.revision))
@@ -202,6 +203,7 @@ class ApplicationPages:
         certificates = await staff.client.get_saml_certificates(name) if options["kind"] == "saml" else ()
         details = connection_details(name, tables, machines, secret or None, certificates)
         details["application_id"] = options.get("application_id")
+        rules = await asyncio.to_thread(rule_texts.rules_in, (await staff.client.get_rules()).file)
         is_starting = details.get("servers") == [] and any(
             options["kind"] in each.services for each in machines.machines
         )
@@ -214,6 +216,8 @@ class ApplicationPages:
             peers=editable.peers_of(options),
             display_name=(await names_of(staff)).get(name, name),
             options=options,
+            permitted=list(site.permitted_groups[name].names) if name in site.permitted_groups else [],
+            pair=[rules[each] for each in rule_texts.pair_for(rules, name)],
             is_removable=options["kind"] not in KINDS_WITHOUT_REMOVAL,
             password=options.get("password", "passcode"),
             first_factor=options.get("first_factor"),

@@ -86,6 +86,8 @@ KINDS: Final = {
         "rule_removed": said("Rule removed"),
         "rules_changed": said("Rules took effect"),
         "rules_waiting": said("Rules wait for the directory"),
+        "permitted_groups_changed": said("Permitted groups took effect"),
+        "permitted_groups_waiting": said("Permitted groups wait for the directory"),
         "group_methods_set": said("Group’s methods changed"),
     },
     "configuration": {

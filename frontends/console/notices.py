@@ -48,6 +48,8 @@ DONE: Final[Mapping[str, str]] = {
     "application_saved": said("The application was saved. The servers apply the change within a minute."),
     "application_removed": said("The application was removed."),
     "secret_replaced": said("The secret was replaced."),
+    "permitted_saved": said("The permitted groups were saved, and are in effect."),
+    "permitted_wait": said("The permitted groups were saved. They take effect when their members have been read."),
     "rules_saved": said("The rules were saved, and are in effect."),
     "rules_wait": said("The rules were saved. They take effect when their directory groups have been synchronized."),
 }

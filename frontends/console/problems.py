@@ -158,6 +158,9 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     "group_renamed": Plain(said("The group %(subject)s was renamed in the directory.")),
     "group_other_domain": Plain(said("The group %(subject)s has members from other domains.")),
     "rule_waits": Plain(said("The new rules are not in effect until the group %(subject)s is read."), UNREAD),
+    "rule_permitted_groups_wait": Plain(
+        said("The new permitted groups of %(subject)s are not in effect until they are read."), UNREAD
+    ),
     "rule_group_unreadable": Plain(said("Not all members of the group %(subject)s can be read.")),
     "rule_shuts_out": Plain(
         said("The new rules are not in effect."),

@@ -94,7 +94,22 @@ def rule_of(form: Mapping[str, str], methods: Sequence[str]) -> Rule:
     return rule | {"report_only": "report_only" in form}
 
 
-def may_admit(rule: Rule, application: str) -> bool:
-    """Whether the rule can let a user in to this application, before later rules are checked."""
-    named = [each.lower() for each in rule.get("applications", ())]
-    return (not named or application in named) and rule.get("action") != "deny" and not rule.get("report_only")
+def pair_for(rules: Sequence[Rule], application: str) -> tuple[int, ...]:
+    """The indexes of two rules that do no more than limit the application to groups; empty if there is no such pair."""
+
+    def has_only(rule: Rule, option: str) -> bool:
+        options = {key for key, value in rule.items() if value and (key, value) != ("action", "require")}
+        named = [each.lower() for each in rule.get("applications", ())]
+        return options == {"name", "applications", option} and named == [application]
+
+    denials = (index for index, each in enumerate(rules) if has_only(each, "action") and each["action"] == "deny")
+    last = next(denials, 0)
+    admitting = [index for index, each in enumerate(rules[:last]) if has_only(each, "groups")]
+    return (admitting[0], last) if len(admitting) == 1 else ()
+
+
+def without(file: bytes, indexes: Sequence[int]) -> bytes:
+    """The file without these rules."""
+    for index in sorted(indexes, reverse=True):
+        file = edited(file, Edit(0, index, 0))
+    return file

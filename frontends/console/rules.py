@@ -1,21 +1,21 @@
-"""The pages for access rules. Each change is shown with the warnings of a dry run before it is saved."""
+"""The pages for access rules. Each change is reviewed before it is saved."""
 
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console import rule_texts
+from frontends.console import reviews, rule_texts
 from frontends.console.application_names import id_of, labels_of
 from frontends.console.group_checks import unusable
 from frontends.console.pages import Console, Staff, number_in, signed_in, with_passkey
 from frontends.console.rule_texts import Edit, Rule
 from frontends.web.forms import form_of
-from frontends.web.languages import said, translated
+from frontends.web.languages import said
 from frontends.web.method_labels import LABELS, PROOFS
 from watchword import errors
 from watchword.methods import BYPASS, NAMES
@@ -59,8 +59,6 @@ OUTCOMES: Final[Mapping[int, str]] = {
     challenges.REQUIREMENT_KIND_FORWARD: said("The sign-in is forwarded to the other RADIUS server."),
 }
 WORDS: Final = {"conditions": CONDITIONS, "actions": ACTIONS, "methods": METHODS, "unenrolled": UNENROLLED}
-MEMBERS: Final = said("%(application)s: allowed groups")
-OTHERS: Final = said("%(application)s: deny everyone else")
 
 
 async def _present(staff: Staff) -> tuple[GetRulesResponse, list[Rule]]:
@@ -83,14 +81,17 @@ class RulePages:
             *self.console.route(f"{RULES}/explain", self.console_rules_explained),
             *self.console.route(f"{RULES}/edit", self.console_rule_form, self.console_rule_previewed),
             *self.console.route(f"{RULES}/move", self.console_rule_moved),
-            *self.console.route(f"{RULES}/limit", self.console_limit_form, self.console_limit_previewed),
             self.console.form(f"{RULES}/save", self.console_rules_saved),
         )
 
     @signed_in
     async def console_rules(self, _: Request, staff: Staff) -> Response:
         found, rules = await _present(staff)
-        return self.console.page("rules", staff, found=found, rules=rules, words=WORDS, labels=await labels_of(staff))
+        labels = await labels_of(staff)
+        warnings = reviews.sentences_of(found.warnings, labels, staff.clock)
+        return self.console.page(
+            "rules", staff, found=found, rules=rules, words=WORDS, labels=labels, warnings=warnings
+        )
 
     @signed_in
     async def console_rules_explained(self, request: Request, staff: Staff) -> Response:
@@ -163,52 +164,20 @@ class RulePages:
             return self._outdated(staff)
         return await self._preview(staff, found, rules, Edit(found.revision, removed, position, None))
 
-    @signed_in
-    @with_passkey
-    async def console_limit_form(self, request: Request, staff: Staff) -> Response:
-        application = request.query_params.get("application", "")
-        label = (await labels_of(staff)).get(application, application)
-        return self.console.page("rules-limit", staff, application=application, label=label, groups="", error="")
-
-    @signed_in
-    async def console_limit_previewed(self, request: Request, staff: Staff) -> Response:
-        """Limit an application to groups, with two rules at the end: one admits their members, one denies the rest."""
-        form, (found, rules) = await form_of(request), await _present(staff)
-        application, groups = form.get("application", ""), rule_texts.rule_of(form, ())["groups"]
-        label = (await labels_of(staff)).get(application, application)
-        values: dict[str, Any] = {"application": application, "label": label, "groups": form.get("groups", "")}
-        if not groups or not application:  # an empty condition would hold for everyone
-            return self.console.page("rules-limit", staff.noting("check_input"), **values, error="")
-        if wrong := await unusable(staff, groups, in_rules=True):
-            return self.console.page("rules-limit", staff.noting("not_saved"), **values, error=wrong)
-        added = [
-            {"name": translated(MEMBERS) % {"application": label}, "applications": [application], "groups": groups},
-            {"name": translated(OTHERS) % {"application": label}, "applications": [application], "action": "deny"},
-        ]
-        earlier = [each["name"] for each in rules if rule_texts.may_admit(each, application)]
-        try:
-            edit = Edit(found.revision, None, len(rules), rule_texts.text_of(added))
-            return await self._preview(staff, found, rules, edit, earlier)
-        except errors.InvalidArgument as error:
-            return self.console.page("rules-limit", staff.noting("not_saved"), **values, error=str(error))
-
-    async def _preview(
-        self, staff: Staff, found: GetRulesResponse, before: Sequence[Rule], edit: Edit, earlier: Sequence[str] = ()
-    ) -> Response:
+    async def _preview(self, staff: Staff, found: GetRulesResponse, before: Sequence[Rule], edit: Edit) -> Response:
         """Show the list as it would be. Raises InvalidArgument if the cluster would not accept it."""
         file = await asyncio.to_thread(rule_texts.edited, found.file, edit)
         checked = await staff.client.replace_rules(file, dry_run=True)
         rules = await asyncio.to_thread(rule_texts.rules_in, file)
-        count = len(rules) - len(before) + (edit.removed is not None)
+        count, labels = len(rules) - len(before) + (edit.removed is not None), await labels_of(staff)
         return self.console.page(
             "rules-preview",
             staff,
             rules=rules,
             changed=range(edit.position, edit.position + count),
             removed=before[edit.removed]["name"] if edit.removed is not None and not count else "",
-            earlier=earlier,
-            checked=checked,
-            labels=await labels_of(staff),
+            review=reviews.review_of(checked, labels, staff.clock),
+            labels=labels,
             sealed=self.console.site.forms.seal(SEALED, edit, VALID_S),
             words=WORDS,
         )

@@ -21,6 +21,7 @@ from frontends.console.local_users import LocalUserPages
 from frontends.console.options import ConsoleOptions
 from frontends.console.overview import Overview
 from frontends.console.pages import APPLICATION, START, Console
+from frontends.console.permitted_groups import PermittedGroupPages
 from frontends.console.reports import Reports
 from frontends.console.rules import RulePages
 from frontends.console.servers import ServerPages
@@ -63,6 +64,7 @@ PARTS: Final = (
     BrandingPages,
     StaffList,
     ApplicationPages,
+    PermittedGroupPages,
     RulePages,
     ServerPages,
     Documents,

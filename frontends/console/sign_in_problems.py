@@ -22,6 +22,10 @@ class Plain(NamedTuple):
 
 PREFIX: Final = "HINDRANCE_KIND_"
 # Keyed by the kind's name in console.proto, which documents the details.
+_NOT_PERMITTED: Final = Plain(
+    said("The user isn’t in any of the application’s permitted groups."),
+    said("If the user should have access, have them added to one of these groups."),
+)
 KINDS: Final[Mapping[str, Plain]] = {
     "CLUSTER": Plain(
         said("No user can sign in right now."), said("Most servers are offline. Contact an operator immediately.")
@@ -161,6 +165,7 @@ KINDS: Final[Mapping[str, Plain]] = {
         said("The application does not accept this method."),
         said("The user needs another method here. A new passkey may need an operator’s approval."),
     ),
+    "NOT_PERMITTED": _NOT_PERMITTED,
     "REPORTED": Plain(
         said("The user reported a sign-in as fraud."),
         said("The password may be compromised, so have it changed."),
@@ -286,6 +291,11 @@ WITH_DETAIL: Final[Mapping[str, Plain]] = {
         said("An access rule does not allow this method: %(detail)s."),
         said("The user needs another method here. A new passkey may need an operator’s approval."),
     ),
+    "NOT_PERMITTED membership unknown": Plain(
+        said("It is unknown whether the user is in one of the application’s permitted groups."),
+        said("Ask an operator to check the directory synchronization."),
+    ),
+    "REFUSED NOT_PERMITTED": _NOT_PERMITTED,
     "NO_PASSWORD_TRIES unfamiliar": Plain(
         said("No password tries left until %(until)s, except from familiar IP addresses."),
         said("Elsewhere, the user can verify the second factor first. Unlocking restores the tries."),

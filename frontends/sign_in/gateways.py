@@ -257,7 +257,7 @@ class GatewayDialog(Dialog):
             return self.apply(Requirement(disputed=bool(account.directory_id)))
         if because and required.user_id:
             because = await self._exception(account, required.user_id)
-        if because and not required.rule and not required.ambiguous:
+        if because and required.kind != "DENY" and not required.rule and not required.ambiguous:
             return Outcome(BY_EXCEPTION, because)
         return self.apply(required)
 

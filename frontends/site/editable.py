@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from cluster.state.core.records import Role
 from cluster.state.site.declarations import SERVICE_OF
 from cluster.state.site.peers import has_plain_peers, wrong_details
+from cluster.state.site.permitted_option import OPTION as PERMITTED
 from cluster.state.site.records import (
     EDITABLE_KINDS,
     KINDS_WITH_SECRET,
@@ -67,7 +68,8 @@ def application_of(name: str, options: Tables) -> Application | None:
     kind = options.get("kind")
     if kind not in EDITABLE_KINDS:
         return None
-    options = {option: value for option, value in options.items() if (kind, option) != ("radius", _KEPT)}
+    kept = {PERMITTED, _KEPT} if kind == "radius" else {PERMITTED}
+    options = {option: value for option, value in options.items() if option not in kept}
     if (details := details_of(options)) and wrong_details(kind, details):
         return None
     checks_passwords = options.get("password") == "ldap" or options.get("first_factor") == "directory"

@@ -11,6 +11,7 @@ from typing import Any, Final, Literal, NamedTuple
 import msgspec
 from msgspec import Struct, inspect
 
+from cluster.state.site import permitted_option
 from cluster.state.site.records import APPLICATIONS_MAX, CONTENT_BYTES_MAX, GENERATED, SECRET_NAME
 from frontends.site import schema
 from watchword.errors import InvalidArgument
@@ -73,6 +74,7 @@ def parsed(data: bytes) -> Tables:
 def tables_in(data: bytes) -> Tables:
     """The checked tables, with a Reference for each secret and the proxy filled in. Raises SiteError."""
     found = parsed(data)
+    permitted_in(found)
     proxy = _checked(found["proxy"], schema.TABLES["proxy"], "proxy", "")["address"] if "proxy" in found else ""
     tables: Tables = {name: {} for name in _NAMED}
     for name, table in found.items():
@@ -87,6 +89,14 @@ def tables_in(data: bytes) -> Tables:
     _check_owners(tables)
     _check_folders(tables)
     return tables
+
+
+def permitted_in(written: Tables) -> permitted_option.Groups:
+    """The permitted groups of a parsed site file, by application. Raises SiteError."""
+    try:
+        return permitted_option.groups_in(written)
+    except permitted_option.WrongOption as wrong:
+        raise SiteError(wrong.problem[:300], advice=wrong.advice) from None
 
 
 def _named(name: str, table: object) -> Mapping[str, Any]:

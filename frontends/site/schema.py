@@ -107,6 +107,7 @@ _CONSOLE_URL: Final[Field] = ("console_url", _ADDRESS[1] | None, None)
 _TLS: Final[list[Field]] = [*_of(WebOptions, only={"certificate_file", "key"}), ("acme", AcmeOptions | None, None)]
 _NETWORKS: Final[Field] = ("networks", Annotated[tuple[str, ...], Meta(min_length=1, max_length=256)], PRIVATE)
 _ASKS_PASSWORD: Final[Field] = ("ask_password", bool, True)
+_PERMITTED: Final[Field] = ("permitted_groups", tuple[str, ...], ())  # the cluster checks them, so no program gets them
 
 DIRECTORY: Final = _table(
     "directory",
@@ -129,7 +130,7 @@ TABLES: Final[dict[str, type[Struct]]] = {
         *_TLS,
         *_of(WebOptions, only={"proxies", "posts_per_second", "pins", "log_level", "translations"}),
     ),
-    "portal": _table("portal", *_of(PortalOptions, but={"ldap"}), _ASKS_PASSWORD),
+    "portal": _table("portal", *_of(PortalOptions, but={"ldap"}), _ASKS_PASSWORD, _PERMITTED),
     "console": _table(
         "console", *_of(ConsoleOptions, but={"ldap", "networks", "own_host_name"}), _NETWORKS, _ASKS_PASSWORD, *_TLS
     ),
@@ -146,10 +147,12 @@ TABLES: Final[dict[str, type[Struct]]] = {
 
 # `[applications.NAME]`, by its option `kind`.
 APPLICATIONS: Final[dict[str, type[Struct]]] = {
-    "radius": _table("radius", *_of(radius.ClientOptions, but={"name"})),
-    "ldap": _table("ldap", *_of(ldap.ClientOptions, but={"name"})),
-    "oidc": _table("oidc", *_of(OidcClientOptions, optional={"id", "name"}, but={"application_key"})),
-    "saml": _table("saml", *_of(SamlClientOptions, optional={"name"}, but={"application_key", "signing_key"})),
-    "plugin": _table("plugin", *_of(PluginClientOptions, but={"name"})),
-    "entra": _table("entra", *_of(EntraOptions, but={"signing_keys", "application_key"})),
+    "radius": _table("radius", *_of(radius.ClientOptions, but={"name"}), _PERMITTED),
+    "ldap": _table("ldap", *_of(ldap.ClientOptions, but={"name"}), _PERMITTED),
+    "oidc": _table("oidc", *_of(OidcClientOptions, optional={"id", "name"}, but={"application_key"}), _PERMITTED),
+    "saml": _table(
+        "saml", *_of(SamlClientOptions, optional={"name"}, but={"application_key", "signing_key"}), _PERMITTED
+    ),
+    "plugin": _table("plugin", *_of(PluginClientOptions, but={"name"}), _PERMITTED),
+    "entra": _table("entra", *_of(EntraOptions, but={"signing_keys", "application_key"}), _PERMITTED),
 }

@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from cluster.state.core.records import Role
 from cluster.state.site.declarations import BY_COMMAND, CONNECTORS, LOOK, ROUTES, SERVICE_OF
+from cluster.state.site.permitted_option import OPTION as PERMITTED
 from cluster.state.site.records import CONTENT_BYTES_MAX, GENERATED, SERVICE_ROLES, SIGNING_KEYS, saml_key_of
 from connectors.directory import options as directory
 from connectors.ldap import GLOBAL_CATALOG_PORTS
@@ -269,7 +270,7 @@ def _supplied(connector: str, tables: Tables, machine: MachineOptions, kept: Pur
 def _applications(tables: Tables, kind: str) -> Iterator[tuple[str, Tables]]:
     for name, each in tables["applications"].items():
         if each["kind"] == kind:
-            yield name, {option: value for option, value in each.items() if option != "kind"}
+            yield name, _only(each, each.keys() - {"kind", PERMITTED})
 
 
 def _keys(name: str) -> Reference:
@@ -350,7 +351,7 @@ def _web(tables: Tables, pages: Collection[str], machine: MachineOptions) -> Tab
     if "portal" in tables and "portal" not in pages:
         options["portal_elsewhere"] = True
     for name in {"portal", "console"} & set(pages):
-        own = _only(tables[name], tables[name].keys() - CERTIFICATE_OPTIONS)
+        own = _only(tables[name], tables[name].keys() - CERTIFICATE_OPTIONS - {PERMITTED})
         checks = _password_checks(tables) if own.pop("ask_password", True) else []
         options[name] = own | ({"ldap": checks} if checks else {})
     if "api" in pages:

@@ -108,16 +108,6 @@ async def test_the_form_for_a_rule_keeps_its_hours(desk: Desk) -> None:
     assert "sun 08:00-18:00 Asia/Tokyo" in text_of(await desk.get("/rules/explain?user=anna&application=campus"))
 
 
-async def test_limiting_an_application_names_the_rules_that_come_first(desk: Desk) -> None:
-    await desk.cluster.apply(RULES)
-    assert alert(await desk.post("/rules/limit", application="vpn", groups=" ")) == WRONG["check_input"]
-    preview = await desk.post("/rules/limit", application="vpn", groups="VPN")
-    assert "may let other users in: Administrators " in text_of(preview)
-    await desk.send(preview, "/rules/save")
-    await desk.cluster.add("bert")
-    assert [await desk.cluster.verify(each, "vpn") for each in ("anna", "bert")] == ["ACCEPTED", "RULE_DENIED"]
-
-
 async def test_an_import_changes_only_what_its_preview_has_shown(desk: Desk) -> None:
     rows = "anna;;anna@example.com;", "bert;Bert Müller;b@example.org;0170 1234567", "carl;;;12"
     file = "\r\n".join(("Login;Full Name;E-Mail;Handy", *rows, ""))

@@ -107,16 +107,15 @@ def test_an_administrator_adds_a_vpn_and_limits_it_to_a_group(office: Office) ->
     server, secret = (page.locator(f"dt:text-is('{each}') + dd code").inner_text() for each in ("Servers", "Secret"))
     seen(page, "application")
     assert radclient(server, secret, "hugo", office.apps["hugo"].now()) == "Access-Accept"
-    go_on(page, "Limit to groups…")
+    go_on(page, "Limit to permitted groups…")
     page.get_by_label("Groups").fill("VPN")
     page.get_by_role("option", name="VPN Local").click()
-    seen(page, "limit")
+    seen(page, "permitted-form")
     press(page, "Review changes…")
-    seen(page, "rules-preview")
-    press(page, "Save rules")
-    page.get_by_text("The rules were saved").wait_for()
-    wait_for(lambda: (rules := office.call("get_rules")).active_revision == rules.revision, "the new rules")
-    seen(page, "rules")
+    seen(page, "permitted-preview")
+    press(page, "Save")
+    page.get_by_text("The permitted groups were saved").wait_for()
+    wait_for(lambda: office.call("get_site").permitted_groups["office-vpn"].names, "the permitted groups")
     answers = [radclient(server, secret, each, next_code(office.apps[each])) for each in ("lena", "hugo")]
     assert answers == ["Access-Accept", "Access-Reject"]
     press(page, "Test the rules")
@@ -125,6 +124,16 @@ def test_an_administrator_adds_a_vpn_and_limits_it_to_a_group(office: Office) ->
     page.keyboard.press("Enter")
     page.get_by_text("Access is denied.").wait_for()
     seen(page, "rules-explained")
+    press(page, "Rules")
+    go_on(page, "Add rule")
+    page.get_by_label("Name", exact=True).fill("No calls")
+    for method in ("Passkey", "Code"):
+        page.get_by_label(method, exact=True).check()
+    press(page, "Review changes…")
+    seen(page, "rules-preview")
+    press(page, "Save rules")
+    page.get_by_text("The rules were saved").wait_for()
+    seen(page, "rules")
     looks_at_the_other_pages(office, page)
 
 

@@ -56,10 +56,10 @@ def go_to(console: Page, name: str) -> None:
     sees(console, name)
 
 
-async def has_pending_rules(cluster: Cluster) -> bool:
+async def has_pending_groups(cluster: Cluster) -> bool:
     async with cluster.client() as client:
         rules = await client.get_rules()
-    return rules.active_revision < rules.revision
+    return any(each.kind == "permitted_groups_wait" for each in rules.warnings)
 
 
 def test_protecting_a_vpn(cluster: Cluster, demo: Page, console: Page) -> None:
@@ -81,21 +81,47 @@ def test_protecting_a_vpn(cluster: Cluster, demo: Page, console: Page) -> None:
     gateway.get_by_label("RADIUS secret").fill(console.locator("dt:text-is('Secret') + dd code").inner_text())
     assert connect("Karla") == "Karla is connected."
     console.context.clear_cookies()  # the console asks for the passkey again, and then continues
-    press(console, "Limit to groups…")
+    press(console, "Limit to permitted groups…")
     press(console, "Use the demo operator’s passkey")
     console.get_by_label("Groups").fill("Remote")
     console.get_by_role("option", name="Remote workers").click()
     press(console, "Review changes…")
-    press(console, "Save rules")
-    console.get_by_text("The rules were saved").wait_for()
+    press(console, "Save")
+    console.get_by_text("The permitted groups were saved").wait_for()
     with ThreadPoolExecutor(1) as thread:  # Playwright has this thread's event loop
-        wait_for(lambda: not thread.submit(asyncio.run, has_pending_rules(cluster)).result(), "the new rules")
+        wait_for(lambda: not thread.submit(asyncio.run, has_pending_groups(cluster)).result(), "the new groups")
     assert connect("Lena") == "Lena is connected."
     wait_for(lambda: "only once" not in connect("Karla"), "Karla's next code")
-    assert "Karla was denied by a rule" in gateway.inner_text(".note")
+    assert "she isn’t in a permitted group" in gateway.inner_text(".note")
     examine(gateway, "demo-vpn")
+    adds_a_stricter_rule_and_a_denial(console)
+    wait_for(lambda: "only once" not in connect("Karla"), "Karla's next code")
+    assert "she isn’t in a permitted group" in gateway.inner_text(".note")
     go_to(console, "Audit trail")
-    expect(console.get_by_role("row").filter(has_text="Rule added").first).to_contain_text("operator")
+    expect(console.get_by_role("row").filter(has_text="Permitted groups").last).to_contain_text("operator")
+
+
+def adds_a_stricter_rule_and_a_denial(console: Page) -> None:
+    """The first rule must not open the VPN, and the review must say that it overrules the second."""
+    go_to(console, "Rules")
+    press(console, "Add rule")
+    console.get_by_label("Name", exact=True).fill("No calls or texts")
+    for method in ("Passkey", "Code"):
+        console.get_by_label(method, exact=True).check()
+    console.get_by_label("Position in the list").fill("1")
+    press(console, "Review changes…")
+    console.get_by_role("heading", name="Who is affected").wait_for()
+    assert not console.get_by_role("row").filter(has_text="Office VPN").filter(has_text="Gain access").count()
+    examine(console, "demo-review")
+    press(console, "Save rules")
+    press(console, "Add rule")
+    console.get_by_label("Name", exact=True).fill("Block all contractors")
+    console.get_by_label("Groups").fill("local:Contractors")
+    console.keyboard.press("Tab")
+    console.locator("[name=action]").select_option("deny")
+    press(console, "Review changes…")
+    console.get_by_text("because the rule “No calls or texts” matches first").wait_for()
+    press(console, "Cancel")
 
 
 def test_investigating_the_sample_history(console: Page) -> None:

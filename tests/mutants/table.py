@@ -28,6 +28,7 @@ from tests.mutants import (
     offsite,
     pages,
     passwordless,
+    permitted,
     problems,
     promises,
     repair,
@@ -86,6 +87,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *alerts.MUTANTS,
     *directory.MUTANTS,
     *groups.MUTANTS,
+    *permitted.MUTANTS,
     *comparisons.MUTANTS,
 )
 BY_NAME = {mutant.name: mutant for mutant in MUTANTS}

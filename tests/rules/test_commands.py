@@ -7,11 +7,12 @@ from typing import Any
 import pytest
 
 from frontends.site import texts
-from tests.rules.recipes import recipe
 from tests.support.rules.examples import rule
 from tests.support.rules.organization import Organization
 
 Capture = pytest.CaptureFixture[str]
+VPN = 'applications = ["vpn"]'
+ONE_GROUP = rule(VPN, 'groups = ["VPN"]', name="VPN users") + rule(VPN, 'action = "deny"', name="VPN: nobody else")
 
 
 async def test_from_the_dry_run_to_the_explanation(org: Organization, tmp_path: Path, capsys: Capture) -> None:
@@ -23,7 +24,7 @@ async def test_from_the_dry_run_to_the_explanation(org: Organization, tmp_path: 
     await org.add("anna", group="vpn")
     await org.add("new", token=False, group="vpn")
     file = tmp_path / "rules.toml"
-    file.write_text(recipe("vpn-for-one-group"), encoding="utf-16", newline="\r\n")  # as PowerShell writes it
+    file.write_text(ONE_GROUP, encoding="utf-16", newline="\r\n")  # as PowerShell writes it
     tried = await document("apply", str(file), "--dry-run")
     assert (tried["changed"], tried["warnings"][-1]["users"]) == (False, 1)
     assert await org.command("rules", "apply", str(file)) == 2, "there is no terminal to ask on"

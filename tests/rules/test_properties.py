@@ -13,15 +13,12 @@ from cluster.state.invariants import violations
 from cluster.state.rules import enforcement
 from cluster.state.rules.records import METHODS
 from cluster.state.rules.requirements import FrontEnd, Outcome, requirement_of
+from tests.rules.random_lists import ADDRESSES, GROUPS, NAMES, random_rules
 from tests.support.rules.directory import Connector
 from tests.support.rules.organization import DAY_MS, Organization
 from tests.support.state.fixtures import reloaded
 from watchword.v1.settings_pb2 import Settings
 
-NAMES = ["anna", "ben", "carl", "dora"]
-GROUPS = ["sales", "admins"]
-NETWORKS = ["10.0.0.0/8", "10.1.0.0/16", "2001:db8::/32", "0.0.0.0/0"]
-ADDRESSES = ["10.1.2.3", "10.2.0.1", "192.0.2.7", "2001:db8::1", "2001:db9::1"]  # one from each range
 FRONT_ENDS = [
     FrontEnd("vpn", can_forward=True),
     FrontEnd("vpn", password=True, can_forward=True),
@@ -30,28 +27,6 @@ FRONT_ENDS = [
 ]
 REMEMBERED = {1: "remembered for a day", 2: "remembered for two days"}
 ROUNDS = [30, pytest.param(600, marks=pytest.mark.long)]
-
-
-def random_rules(random: Random, naming: float) -> list[dict[str, Any]]:
-    def some(values: list[str]) -> list[str]:
-        return random.sample(values, random.randint(1, len(values) // 2 + 1))
-
-    rules = []
-    for number in range(random.randint(2, 5)):
-        action = random.choice(["require", "require", "require", "deny", "skip", "skip"])
-        options = {
-            "applications": (0.4, some(["vpn", "wiki", "entra"])),
-            "groups": (0.35, some(GROUPS)),
-            "users": (naming, some(NAMES)),
-            "networks": (0.45, some(NETWORKS)),
-            "report_only": (0.05, True),
-            "methods": (0.4 * (action != "deny"), some(["passkey", "code", "text", "bypass"])),
-            "unenrolled": (0.7 * (action != "deny"), random.choice(["allow", "deny", "enroll", "forward"])),
-            "remember": (0.6 * (action != "deny"), random.choice(["1d", "2d"])),
-        }
-        chosen = {name: value for name, (chance, value) in options.items() if random.random() < chance}
-        rules.append({"name": f"Rule {number}", "action": action, **chosen})
-    return rules
 
 
 def grants(org: Organization, user: str, address: str) -> set[tuple[int, str]]:

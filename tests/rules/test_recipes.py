@@ -71,6 +71,12 @@ class Vpn:
         found = await self.org.operator.get_rules()
         assert found.active_revision == found.revision
 
+    async def limit(self) -> None:
+        """Add the recipe's permitted groups to the VPN, and wait until the connector has read them."""
+        await self.org.manage(radius=["vpn"])
+        await self.org.manage(recipe("vpn-for-one-group"), radius=["vpn"])
+        await until(lambda: any(each.kind == "permitted_groups_changed" for each in self.org.node.recorded))
+
     async def synchronize(self) -> None:
         await synchronise(self.org.role("connector"), self.connector, lambda _done, _of: None, full=False)
 
@@ -112,7 +118,7 @@ async def test_vpn_for_one_group(vpn: Vpn, domain: samba.Domain) -> None:
     for user in USERS:
         await vpn.org.add(user)
     assert await vpn.sign_in("outsider") == "code"
-    await vpn.apply(recipe("vpn-for-one-group"))
+    await vpn.limit()
     assert [await vpn.sign_in(user) for user in ("direct", "nested")] == ["code", "code"]
     assert "don't have access" in await vpn.sign_in("outsider")
 
@@ -146,6 +152,7 @@ async def test_no_second_factor_in_the_office(vpn: Vpn) -> None:
 async def test_a_gradual_rollout_with_an_end_date(vpn: Vpn) -> None:
     org, printed = vpn.org, "2027-03-31"
     last_day = max(org.date(1), org.date(0).fromisoformat(printed))  # the log's time can't go back to the printed day
+    await vpn.limit()
     await vpn.apply(recipe("gradual-rollout").replace(printed, str(last_day)))
     assert [await vpn.sign_in(user) for user in ("direct", "nested")] == ["password", "password"]
     assert "don't have access" in await vpn.sign_in("outsider")

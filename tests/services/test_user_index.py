@@ -1,5 +1,6 @@
 """Finding people: by any part of what is known of them, by group and by state, and after every change."""
 
+from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -7,8 +8,7 @@ from random import Random
 
 import pytest
 
-from cluster.services.rules import traits
-from cluster.services.rules.review import reviewed
+from cluster.services.rules import dry_run, population, traits
 from cluster.services.rules.rule_file import rules_in
 from cluster.services.staff import user_index
 from cluster.services.staff.user_index import (
@@ -27,6 +27,7 @@ from cluster.services.staff.user_index import (
 )
 from cluster.state.clients.commands import AcquireLease
 from cluster.state.core.records import Role
+from cluster.state.rules import known_groups
 from cluster.state.rules.deciding import RuleIndex
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in import working_factors
@@ -235,10 +236,18 @@ def test_samples_give_the_same_dry_run_as_all_users(seed: int) -> None:
                 random.choice(_changes(driver, name, random))()
         state, now_ms = driver.state, driver.now_ms
         done(index.refresh(state))
-        samples = list(done(index.samples(done(traits.apart(state, rules, now_ms)))))
-        largest = max(largest, *(count for _, count in samples))
-        few, every = (done(reviewed(state, rules, {}, each, now_ms)) for each in (samples, traits.everyone(state)))
-        assert few == every
+        apart = done(traits.apart(state, rules, now_ms))
+        samples = [list(each) for each in index.samples(apart)]
+        largest = max(largest, *Counter(alike for batch in samples for _, alike in batch if alike).values())
+        alone = [[(key, None) for key in traits.users_after(state, b"")]]
+        sides = population.sides_of(*dry_run.policies(state, rules, {}), known_groups.of(state, now_ms))
+        few, unindexed, every = (
+            done(dry_run.tried(state, dry_run.Proposal(sides, {}, {}), each, now_ms))
+            for each in (samples, traits.everyone(state, apart), alone)
+        )
+        for each in (*few.review.changes, *unindexed.review.changes, *every.review.changes):
+            each.ClearField("examples")
+        assert few == unindexed == every
         has_any = partial(working_factors.has_any, state, now_ms=now_ms)
         assert done(index.first_with(has_any, b"u1", 2)) == list(filter(has_any, traits.users_after(state, b"u1")))[:2]
     assert largest > 10

@@ -34,13 +34,18 @@ WITH_OWN_LIMIT = {"portal"}
 BINDS_ACCOUNTS = {"entra"}
 # An application may take a bind's name for the user's identity, and users can often edit their email address.
 BY_BIND = {"ldap"}
+# Roles decide who opens it, so that a group can't lock the operators out.
+WITHOUT_PERMITTED_GROUPS = {"console"}
 
 FAILURES_MAX, DENIALS_MAX = 5, 3  # the defaults of `lockout_failures` and `reach_denials`
 OUTCOMES_SINCE = 9  # the command version that records outcomes
 
 
 class Row(NamedTuple):
-    """`wrong` is as in `Attempt`. A wrong factor is given FAILURES_MAX times, and then the right one."""
+    """`wrong` is as in `Attempt`. A wrong factor is given FAILURES_MAX times, and then the right one.
+
+    If it is "group", the user makes no mistake, but is in none of the application's permitted groups.
+    """
 
     path: str
     method: str
@@ -90,6 +95,9 @@ def outcome(row: Row) -> Outcome:
             events = _accepted(row) * _opens_session_first(row)
             events += ["sign_in_refused WRONG_PASSWORD"] * (row.version >= OUTCOMES_SINCE)
             return Outcome(False, Counter(events), wrong_passwords=1)
+        case "group" if row.path not in WITHOUT_PERMITTED_GROUPS:
+            is_by_phone = row.method in BY_PHONE and row.path in WITHOUT_PASSWORD | SESSIONS.keys()
+            return Outcome(False, Counter([f"{'challenge_refused' if is_by_phone else 'verify'} NOT_PERMITTED"]))
         case "pin":
             return Outcome(False, Counter(_asked_for_pin(row) + _wrong_pin(row)))
         case "factor" if row.method == PASSKEY:  # a signature can't be guessed, so failures lock nobody

@@ -9,13 +9,16 @@ from itertools import product
 import pytest
 
 from cluster.state.core.commands import VERSION
+from cluster.state.rules import permitted
 from cluster.state.site.declarations import SERVICE_OF
 from tests.sign_in import expected
 from tests.sign_in.expected import Outcome, Row
+from tests.support.long import long_except
+from tests.support.rules.permitting import permit
 from tests.support.sign_in.attempts import Attempt
-from tests.support.sign_in.company import NO_PIN, PIN_MODE, PINS, Company, company
+from tests.support.sign_in.company import NO_PIN, PIN, PIN_MODE, PIN_REQUIRED, PINS, Company, Person, company
 from tests.support.sign_in.directory import NETBIOS
-from tests.support.sign_in.paths import PATHS, sign_in
+from tests.support.sign_in.paths import PATHS, SHORTCUTS, sign_in
 from tests.support.sign_in.servers import APPLICATIONS
 from watchword.methods import CODE, METHODS, TEXT
 
@@ -29,6 +32,7 @@ NAMES = {
 }
 # A gateway that holds requests takes equal ones from one address for the same sign-in.
 ADDRESSES = [f"198.51.100.{number + 1}" for number in range(expected.FAILURES_MAX + 1)]
+GROUP = "permitted"
 RECORDED_S = 10  # refusals are recorded in the background
 
 
@@ -38,16 +42,28 @@ def rows_of(method: str, pins: str, version: int = VERSION) -> Iterator[Row]:
         yield from (row._replace(wrong=each) for each in sorted(expected.proofs(row)))
 
 
+async def hired(firm: Company, row: Row) -> Person:
+    """Permitted groups are lifted meanwhile, since a passkey is added in the portal."""
+    if not permitted.were_used(firm.org.node.state):
+        return await firm.hire(row.method)
+    await permit(firm.org, {})
+    person = await firm.hire(row.method)
+    await limit_all(firm)
+    if row.wrong != "group":
+        await firm.org.operator.set_membership(person.user, GROUP, member=True)
+    return person
+
+
 async def play(firm: Company, row: Row) -> Callable[[], Outcome]:
     """A new user makes the row's attempts. Returns a function that reads what has come of them so far."""
     firm.directory.accounts.clear()  # searches stay fast
-    person, recorded = await firm.hire(row.method), firm.org.node.recorded
+    person, recorded = await hired(firm, row), firm.org.node.recorded
     events_before, emails_before, admitted = len(recorded), len(firm.emails(person)), None
     mistakes = [*["factor"] * expected.FAILURES_MAX, ""] if row.wrong == "factor" else [row.wrong]
     for wrong, address in zip(mistakes, ADDRESSES, strict=False):
         attempt = Attempt(firm, person, row.method, NAMES[row.name](person.account), wrong, address)
         if admitted := await sign_in(row.path, attempt):
-            assert (wrong, attempt.given) == ("", expected.proofs(row)), row
+            assert (wrong, attempt.given) in [("", expected.proofs(row)), ("group", expected.proofs(row))], row
             assert admitted.user in {"", person.user}, row
 
     def outcome() -> Outcome:
@@ -94,6 +110,38 @@ async def test_a_text_message_after_a_pin_while_the_version_is_held(tmp_path):
     rows = rows_of(TEXT, PIN_MODE, VERSION - 1)
     async with company(tmp_path, PIN_MODE, VERSION - 1) as firm:
         await compare(firm, (row for row in rows if row.name == "capitals"))
+
+
+@pytest.mark.parametrize(("pins", "method"), long_except(product(PINS, METHODS), (NO_PIN, CODE)))
+async def test_only_members_of_the_permitted_groups_get_in(tmp_path, pins, method):
+    rows = [row for row in rows_of(method, pins) if row == Row(row.path, method, pins, VERSION)]
+    async with company(tmp_path, pins) as firm:
+        await limit_all(firm)
+        await compare(firm, (row._replace(wrong=wrong) for row in rows for wrong in ("", "group")))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("path", SHORTCUTS)
+async def test_a_sign_in_that_begins_with_the_factor_needs_the_group_too(tmp_path, path):
+    method = SHORTCUTS[path][0]
+    async with company(tmp_path, PIN_REQUIRED) as firm:
+        person = await firm.hire(method)
+        if path.endswith("pin"):  # a PIN replaces only a local user's password
+            await firm.org.add("local", token=False)
+            await firm.org.operator.set_local("local")
+            await firm.enroll(person := Person("local", pin=PIN), method)
+            await firm.org.operator.set_pin("local", PIN)
+        assert await sign_in(path, Attempt(firm, person, method, person.user))
+        await limit_all(firm)
+        assert not await sign_in(path, Attempt(firm, person, method, person.user))
+        assert "NOT_PERMITTED" in [each.reason.name for each in firm.org.node.recorded]
+        await firm.org.operator.set_membership(person.user, GROUP, member=True)
+        assert await sign_in(path, Attempt(firm, person, method, person.user))
+
+
+async def limit_all(firm: Company) -> None:
+    names = (*(name for each in APPLICATIONS.values() for name in each), "portal")
+    await permit(firm.org, dict.fromkeys(names, (f"local:{GROUP}",)))
 
 
 def test_every_kind_of_application_has_a_path():

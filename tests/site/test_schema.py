@@ -49,6 +49,7 @@ PLAIN_TEXTS = (
     "directory.items.base",
     "directory.items.groups",
     "applications.*.groups",
+    "*.permitted_groups",
     "directory.items.filter",
     "texts.*http.fields.[*]",
     "texts.*http.unicode_fields.[*]",

@@ -17,8 +17,16 @@ from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import continuations, tallies
 from cluster.state.sign_in.commands import PutContinuation
 from cluster.state.sign_in.records import CONTINUATIONS
-from cluster.state.site.commands import AddMachine, ChangeApplication, SetMachine
-from cluster.state.site.records import APPLICATION_INDEX, MAINTENANCE, METHOD_LINE, REVISIONS_KEPT, TURN, Application
+from cluster.state.site.commands import ActivateSite, AddMachine, ChangeApplication, SetMachine
+from cluster.state.site.records import (
+    APPLICATION_INDEX,
+    MAINTENANCE,
+    METHOD_LINE,
+    REVISIONS_KEPT,
+    TURN,
+    Application,
+    LaterFileFacts,
+)
 from cluster.state.users.commands import DeleteUser
 from cluster.state.users.fields import POSSIBLY
 from frontends.site import editable, services
@@ -152,6 +160,11 @@ def a_rule_names_a_group_with_its_source(site):
     site.entry([pack(Assess("anna", "vpn"), request_id="deny", client=FRONTEND, access=access)])
 
 
+def a_site_file_has_permitted_groups(site):
+    facts = msgspec.msgpack.encode(LaterFileFacts(permitted={"vpn": ("local:vpn",)}))
+    site.run(ActivateSite(0, site.upload(b"# site"), site.upload(needs_of())), generated=facts)
+
+
 def _load_more(site, table, records):
     more = [(table.name, key, table.encode(record)) for key, record in records]
     site.state, site.log = State.load(site.state.position, sorted([*site.state.records(), *more])), None
@@ -193,6 +206,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_user_signs_in_from_an_ipv6_address,
         a_client_has_all_continuations_of_version_8,
         ended_challenges_fill_the_table,
+        a_site_file_has_permitted_groups,
         a_machine_is_drained,
         a_code_is_typed_again,
         a_passkey_is_added,

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 import typer
 
 from cluster.state.site.declarations import KINDS
-from tools.output import ExitCode
+from tools.output import ExitCode, Output
 from tools.scopes import warn_of_groups
 from tools.session import Session, command, group
 from tools.site.files import read_file
@@ -79,6 +79,7 @@ async def add(
         list[str] | None, _repeated("METADATA", "A SAML metadata file; with --acs-url, an entity ID.")
     ] = None,
     acs_url: Annotated[list[str] | None, _repeated("URL", "With --saml: a reply URL, instead of metadata.")] = None,
+    permitted_group: Annotated[list[str] | None, _repeated("GROUP", "Only members of this group may sign in.")] = None,
     group: Annotated[list[str] | None, _repeated("GROUP", "A group that the application may see.")] = None,
     service_account: Annotated[
         list[str] | None, _repeated("NAME", "With --ldap: a name that binds without a second factor, such as a DN.")
@@ -96,7 +97,7 @@ async def add(
     LDAP, "issuer", "discovery" and "client_id" for OpenID Connect, "url" for a plug-in, "discovery" and
     "client_id" for Entra ID, "metadata_url", "entity_id", "sign_in_url", "certificate" in PEM and more for SAML
 
-    For example: watchword application add vpn --radius 192.0.2.10
+    For example: watchword application add vpn --radius 192.0.2.10 --permitted-group VPN
     """
     from frontends.site import reading, services, texts
     from tools.site import changes
@@ -109,8 +110,8 @@ async def add(
     if service_account and not ldap:
         raise InvalidArgument("--service-account is for LDAP applications", advice="add --ldap, or remove it")
     further = _sign_in_options(first_factor, subject, passwordless=passwordless)
-    further |= {"service_accounts": service_account} if service_account else {}
-    further |= _saml_options(saml or [], acs_url or []) | ({"groups": group} if group else {})
+    lists = {"service_accounts": service_account, "groups": group, "permitted_groups": permitted_group}
+    further |= _saml_options(saml or [], acs_url or []) | {option: each for option, each in lists.items() if each}
     ((kind, peers),) = given.items()
     secret = changes.new_value(name).decode() if KINDS[kind].secret else None
     is_stored = secret is None
@@ -123,6 +124,7 @@ async def add(
         text = texts.with_application(text, name, _new_options(name, kind, peers, tables) | further)
         await changes.check_secrets(client, services.validated(text.encode()), coming={name})
         await changes.check_new_options(client, text)
+        await _warn_of_unread(client, name, permitted_group or [], session.output)
         if secret is not None and not is_stored:
             await _store_new(client, name, secret)
             is_stored = True
@@ -130,10 +132,17 @@ async def add(
         return text
 
     async with session.client() as client:
-        await warn_of_groups(client, group or (), session.output.note)
+        await warn_of_groups(client, [*(group or ()), *(permitted_group or ())], session.output.note)
         if oidc and not subject and ("first_factor" in further or not await _keeps_names(client)):
             further["subject"] = Subject.PERMANENT_ID.value
         return await _report_added(session, client, name, await _changed(client, add_to), secret)
+
+
+async def _warn_of_unread(client: "Client", name: str, groups: list[str], output: Output) -> None:
+    """A new application's permitted groups apply at once."""
+    for each in (await client.review_permitted_groups({name: groups})).warnings if groups else ():
+        if each.kind == "waits":
+            output.note(f"warning: members of {each.detail} can sign in once the directory connector has read them")
 
 
 async def _report_added(session: Session, client: "Client", name: str, text: str, secret: str | None) -> ExitCode:

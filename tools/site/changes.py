@@ -17,10 +17,11 @@ from cluster.state.site import upgrades
 from cluster.state.site.records import APPLICATION_INDEX, GENERATED, ApplicationIndex
 from frontends.site import editable, services, texts
 from frontends.site.browsers import console_url
-from frontends.site.reading import SiteError, Tables, parsed
+from frontends.site.reading import SiteError, Tables, parsed, permitted_in
 from tools.cluster import settings as setting_words
 from tools.cluster.services_view import is_pending, is_silent, problems_of
 from tools.output import Output
+from tools.site.rules import GROUPS_S
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, InvalidArgument
 from watchword.v1.settings_pb2 import Settings
@@ -103,6 +104,29 @@ async def activate(client: Client, text: str, replaces: int, kept: KeptWithRevis
     return await client.activate_site(
         text.encode(), msgspec.json.encode(needs), replaces, restore_kept=kept is not None
     )
+
+
+def other_permitted_groups(before: bytes, after: str) -> dict[str, tuple[str, ...]]:
+    """The permitted groups that a valid site file changes, by application. Removed applications are left out."""
+    tables = parsed(after.encode())
+    try:
+        old = permitted_in(parsed(before))
+    except SiteError:
+        old = {}
+    new, names = permitted_in(tables), (*tables.get("applications", {}), *tables.keys() & {"portal"})
+    return {name: new.get(name, ()) for name in names if new.get(name) != old.get(name)}
+
+
+async def permitted_groups_read(client: Client, output: Output) -> bool:
+    """Wait a while until the site's permitted groups are in effect, and warn if they aren't."""
+    deadline = time.monotonic() + GROUPS_S
+    while waiting := [each for each in (await client.get_rules()).warnings if each.kind == "permitted_groups_wait"]:
+        if time.monotonic() > deadline:
+            break
+        await asyncio.sleep(POLL_S)
+    for each in waiting:
+        output.note(f"warning: {each.text}")
+    return not waiting
 
 
 async def index_for(client: Client, text: str, tables: Tables) -> ApplicationIndex:

@@ -1,13 +1,15 @@
 """`watchword site …`: shows and changes the site file."""
 
+from itertools import chain
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from tools.output import ExitCode, Output
 from tools.scopes import warn_of_groups
 from tools.session import Session, command, group
+from tools.site import reviews
 from tools.site.files import edited, read_file
 from tools.site.rules import replaced
 from tools.times import moment
@@ -16,6 +18,7 @@ from watchword.errors import FailedPrecondition
 if TYPE_CHECKING:
     from frontends.site.texts import Written
     from watchword.client import Client
+    from watchword.v1.rules_pb2 import ReplaceRulesResponse
     from watchword.v1.site_pb2 import KeptWithRevision
 
 site = group("site", "The configuration of all services, in one file that the cluster stores.")
@@ -74,11 +77,11 @@ async def apply(
 
     Machines take the change one at a time. If it fails on one, that machine keeps its last good revision, and
     those that share a service with it don't take the change. A file from `site show` is refused if another operator has
-    changed the site since.
+    changed the site since. For new rules or permitted groups, it shows who gains and who loses.
 
     Exit codes: 1 if another operator was first, or if the change has failed on a machine; 2 if the file is wrong.
 
-    With --json: {"revision", "changed", "diff", "destinations"}
+    With --json: {"revision", "changed", "diff", "destinations", "changes"}; changes are as in `rules apply`
     """
     from frontends.site import texts
 
@@ -110,9 +113,10 @@ async def apply_written(
         )
     await changes.check_new_options(client, given.text)
     await changes.check_secrets(client, tables, coming=kept.secrets if kept else ())
-    listed = [group for each in tables.get("applications", {}).values() for group in each.get("groups", ())]
-    await warn_of_groups(client, [*listed, *filter(None, settings.protected_groups.split(";"))], output.note)
-    rule_lines, rules_revision = await _checked_rules(client, given, output)
+    groups = changes.other_permitted_groups(present.file, given.text)
+    await warn_of_groups(client, _groups_in(tables, groups, settings.protected_groups), output.note)
+    rule_lines, rules_revision = await _checked_rules(client, given)
+    review = None if kept else await _reviewed(client, (given.rules or "").encode() if rule_lines else None, groups)
     after = settings_document(settings)
     names = [field.name for field, _ in settings.ListFields()]
     diff = [*lines, *(f"setting {name}: {as_text(before[name])} -> {as_text(after[name])}" for name in names)]
@@ -123,6 +127,8 @@ async def apply_written(
         output.answer({}, *(f" {line}" for line in diff))
         if destinations:
             output.answer({}, "", DESTINATIONS_HEADING, *(f" {line}" for line in destinations), "")
+    if review is not None:
+        reviews.show(review, output)
     revision = present.revision
     # The same file again makes machines retry, for example after a port was freed.
     is_new = bool(lines or kept) or any(each.report.problem for each in (await client.list_machines()).machines)
@@ -136,14 +142,36 @@ async def apply_written(
             output.note("warning: the access rules wait for their directory groups: check `watchword status`")
         if single := list(changes.single_servers(await changes.taken(client, output))):
             output.note(f"only one machine runs {', '.join(single)}, so each change of it causes a short gap")
-    if not dry_run and rule_lines:
-        await replaced(client, given.rules or "", rules_revision, output)
+    if not dry_run:
+        await _replace_rules(
+            client, (given.rules or "") if rule_lines else None, rules_revision, output, waits=bool(groups)
+        )
     changes.warn_without_password(given.text, output)
     verdict = "The file is valid. Nothing was changed." if dry_run else f"Revision {revision} is active."
     document = {"revision": revision, "changed": not dry_run and bool(is_new or names or rule_lines), "diff": diff}
-    document["destinations"] = destinations
+    document |= {"destinations": destinations, "changes": [] if review is None else reviews.changes_document(review)}
     output.answer(document, verdict if is_new or names or rule_lines else "There is nothing to change.")
     return ExitCode.OK
+
+
+def _groups_in(tables: dict[str, Any], permitted: dict[str, tuple[str, ...]], protected: str) -> list[str]:
+    seen = (each.get("groups", ()) for each in tables.get("applications", {}).values())
+    return [*chain(*seen, *permitted.values(), filter(None, protected.split(";")))]
+
+
+async def _replace_rules(client: "Client", rules: str | None, replaces: int, output: Output, *, waits: bool) -> None:
+    """New rules, if any, follow the permitted groups, since those may replace rules that deny."""
+    from tools.site import changes
+
+    is_in_effect = not waits or await changes.permitted_groups_read(client, output)
+    if rules is not None and not is_in_effect:
+        raise FailedPrecondition(
+            "the access rules were not changed, because the new permitted groups are not in effect yet",
+            reason="SITE_NOT_TAKEN",
+            advice="check the directory connector, and then make the change to the rules again",
+        )
+    if rules is not None:
+        await replaced(client, rules, replaces, output)
 
 
 async def _restored(client: "Client", kept: "KeptWithRevision") -> list[str]:
@@ -157,8 +185,8 @@ async def _restored(client: "Client", kept: "KeptWithRevision") -> list[str]:
     return lines
 
 
-async def _checked_rules(client: "Client", given: "Written", output: Output) -> tuple[list[str], int]:
-    """Check the access rules in a site file. Returns the lines that differ, and the revision that they replace."""
+async def _checked_rules(client: "Client", given: "Written") -> tuple[list[str], int]:
+    """Compare the access rules in a site file. Returns the lines that differ, and the revision that they replace."""
     from frontends.site import texts
 
     if given.rules is None:
@@ -173,9 +201,16 @@ async def _checked_rules(client: "Client", given: "Written", output: Output) -> 
             reason="SITE_CHANGED",
             advice="get the present file with `watchword site show`, and make your change there",
         )
-    for each in (await client.replace_rules(given.rules.encode(), dry_run=True)).warnings:
-        output.note(f"warning: {each.text}")
     return texts.difference(before, given.rules), present.revision
+
+
+async def _reviewed(
+    client: "Client", rules: bytes | None, groups: dict[str, tuple[str, ...]]
+) -> "ReplaceRulesResponse | None":
+    """The dry run of new rules and new permitted groups together. None if neither changes."""
+    if rules is not None:
+        return await client.replace_rules(rules, dry_run=True, permitted_groups=groups)
+    return await client.review_permitted_groups(groups) if groups else None
 
 
 @command(site, "edit")
@@ -280,7 +315,7 @@ async def revert(
     The last revision that a certificate wrote also gets back the secrets and access rules that were changed in the
     console since. Other secrets and rules, and all settings, keep their present values.
 
-    With --json: {"revision", "changed", "diff", "destinations"}
+    With --json: {"revision", "changed", "diff", "destinations", "changes"}; changes are as in `rules apply`
     """
     from frontends.site.texts import Written
 

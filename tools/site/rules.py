@@ -4,13 +4,14 @@ import asyncio
 import re
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Final
+from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
 from tools.output import ExitCode, Output
 from tools.prompt import confirmed
 from tools.session import Session, command, group
+from tools.site import reviews
 from tools.site.files import edited, read_file
 from tools.times import duration, moment
 from watchword.errors import FailedPrecondition, InvalidArgument
@@ -60,7 +61,9 @@ async def show(session: Session) -> ExitCode:
         fields = ("name", "directory", "exists", "members", "problem")
         groups = [{name: getattr(each, name) for name in fields} for each in found.groups]
         document = {"revision": found.revision, "active_revision": found.active_revision, "file": text}
-        session.output.answer(document | {"groups": groups, "warnings": list(map(_warning, found.warnings))})
+        session.output.answer(
+            document | {"groups": groups, "warnings": list(map(reviews.warning_document, found.warnings))}
+        )
     else:
         print(text, end="")
     for each in found.warnings:
@@ -78,14 +81,16 @@ async def apply(
 ) -> ExitCode:
     """Check a rule file, and replace all rules with it.
 
-    It warns of rules that can never match, of unknown groups and applications, of applications that escape the rules by
-    their own options, and of users who would have no usable method. Rules that name a new directory group take effect
-    once the directory connector has read it. A file from `rules show` is refused if the rules have changed since.
+    It shows who gains and who loses access, an exemption or their last usable method, for each application. It warns of
+    rules that can never match, of new denials that an earlier rule overrules, of unknown groups and applications, and
+    of applications that escape the rules by their own options. Rules that name a new directory group take effect once
+    the directory connector has read it. A file from `rules show` is refused if the rules have changed since.
 
     Exit codes: 1 if you decline, if another operator was first, or if no operator could open the console; 2 if the
     file is wrong.
 
-    With --json: {"revision", "changed", "in_effect", "diff", "warnings"}; warnings are as in `rules show`
+    With --json: {"revision", "changed", "in_effect", "diff", "warnings", "changes": [{"application", "kind", "gain",
+    "users", "examples", "from_ms", "partial", "unconfirmed"}]}; warnings are as in `rules show`
 
     For example: watchword rules apply rules.toml --dry-run
     """
@@ -135,8 +140,7 @@ async def _apply(
         )
     if not output.as_json:
         output.answer({}, *(f" {line}" for line in diff))
-    for each in checked.warnings:
-        output.note(f"warning: {each.text}")
+    reviews.show(checked, output)
     revision, in_effect = present.revision, present.active_revision == present.revision
     has_old_offsets = any(each.kind == "time_zone_changed" for each in present.warnings)
     changes = not dry_run and (bool(diff) or has_old_offsets or (at_once and not in_effect))
@@ -149,7 +153,8 @@ async def _apply(
     verdict = f"Revision {revision} is in effect." if in_effect else f"Revision {revision} is stored, and waits."
     if not changes:
         verdict = "The file is valid. Nothing was changed." if dry_run else "There is nothing to change."
-    output.answer(document | {"warnings": list(map(_warning, checked.warnings))}, verdict)
+    document["warnings"] = list(map(reviews.warning_document, checked.warnings))
+    output.answer(document | {"changes": reviews.changes_document(checked)}, verdict)
     return ExitCode.OK
 
 
@@ -170,10 +175,6 @@ async def replaced(
     for each in found.warnings:
         output.note(f"warning: {each.text}")
     return stored.revision, found.active_revision >= stored.revision
-
-
-def _warning(warning: "RuleWarning") -> dict[str, Any]:
-    return {name: getattr(warning, name) or None for name in ("kind", "rule", "subject", "users", "from_ms", "text")}
 
 
 @command(rules, "tighten")
@@ -210,7 +211,7 @@ async def tighten(
         if changes := not dry_run and confirmed("Apply network rules to unknown addresses?", yes):
             await client.set_settings(Settings(lenient_unknown_address=False))
     verdict = "Network rules now apply to unknown addresses." if changes else "Nothing was changed."
-    output.answer({"changed": changes, "affected": list(map(_warning, affected))}, verdict)
+    output.answer({"changed": changes, "affected": list(map(reviews.warning_document, affected))}, verdict)
     return ExitCode.OK if changes or dry_run else ExitCode.REJECTED
 
 
@@ -236,10 +237,12 @@ async def explain(
 ) -> ExitCode:
     """Show which rule decides a user's sign-in.
 
-    Each rule is listed with the reason why it does or doesn't apply. The result assumes that the password is correct.
+    The application's permitted groups come first. Each rule is listed with the reason why it does or doesn't apply. The
+    result assumes that the password is correct.
 
     With --json: {"action", "rule", "revision", "outcome", "methods", "remember_ms", "locked_until_ms", "groups",
-    "rules": [{"name", "hit", "missed", "unknown", "schedule", "report_only"}]}; "rule" is null if none matches
+    "permitted_groups", "permitted", "rules": [{"name", "hit", "missed", "unknown", "schedule", "report_only"}]}; "rule"
+    is null if none decides
 
     For example: watchword rules explain alice --application vpn --address 192.0.2.7
     """
@@ -259,6 +262,8 @@ async def explain(
         "remember_ms": required.remember_ms or None,
         "locked_until_ms": required.locked_until_ms or None,
         "groups": list(found.groups),
+        "permitted_groups": list(found.permitted_groups) or None,
+        "permitted": not found.not_permitted,
         "rules": [
             {
                 "name": each.rule,
@@ -272,13 +277,22 @@ async def explain(
         ],
     }
     decides = f'The rule "{found.rule}" decides (revision {found.revision})' if found.rule else "No rule matches"
-    lines = [f"Groups: {', '.join(found.groups) or 'none'}", *_matches(found), f"{decides}: {document['action']}."]
+    decides = "The permitted groups decide" if found.not_permitted else decides
+    lines = [f"Groups: {', '.join(found.groups) or 'none'}", *_permitted(found), *_matches(found)]
+    lines.append(f"{decides}: {document['action']}.")
     session.output.answer(document, *lines, f"The user {_outcome(found, required.kind, methods)}.")
     return ExitCode.OK
 
 
+def _permitted(found: "ExplainRulesResponse") -> list[str]:
+    member = (
+        "membership is unknown" if found.membership_unknown else "not a member" if found.not_permitted else "member"
+    )
+    return [f"Permitted groups: {', '.join(found.permitted_groups)} ({member})"] if found.permitted_groups else []
+
+
 def _matches(found: "ExplainRulesResponse") -> list[str]:
-    lines, is_decided = [], False
+    lines, is_decided = [], found.not_permitted
     is_combined = any(each.applies and each.unknown and not each.missed for each in found.matches)
     for each in found.matches:
         why = "report only" if each.report_only and not is_decided else "not reached"

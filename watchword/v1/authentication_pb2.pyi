@@ -121,6 +121,8 @@ class _ReasonEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Reason.ValueTy
     """
     REASON_RULE_METHOD: _Reason.ValueType  # 41
     """A rule does not allow this method, or this passkey until an operator has approved it."""
+    REASON_NOT_PERMITTED: _Reason.ValueType  # 42
+    """The user is not known to be in one of the application's permitted groups. This is no failure either."""
     REASON_WRONG_PASSWORD: _Reason.ValueType  # 50
     """The following reasons are not about a second factor, and are not counted as failures.
 
@@ -223,6 +225,8 @@ A rule denies the sign-in.
 """
 REASON_RULE_METHOD: Reason.ValueType  # 41
 """A rule does not allow this method, or this passkey until an operator has approved it."""
+REASON_NOT_PERMITTED: Reason.ValueType  # 42
+"""The user is not known to be in one of the application's permitted groups. This is no failure either."""
 REASON_WRONG_PASSWORD: Reason.ValueType  # 50
 """The following reasons are not about a second factor, and are not counted as failures.
 

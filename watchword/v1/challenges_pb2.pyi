@@ -270,7 +270,9 @@ class Requirement(_message.Message):
     locked_until_ms: _builtins.int
     """Unix time in milliseconds. With SECOND_FACTOR, it is set if the user is locked out of all methods but passkeys."""
     rule: _builtins.str
-    """After a checked password: the name of the rule that matched, if any, and the revision of the list."""
+    """After a checked password: the name of the rule that matched, if any, and the revision of the list. It is
+    "permitted_groups" for a user who is in none of the application's permitted groups.
+    """
     revision: _builtins.int
     token_id: _builtins.str
     """With ACCEPT: "rule-skip" or "rule-unenrolled"."""

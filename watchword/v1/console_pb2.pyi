@@ -181,6 +181,8 @@ class _HindranceKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Hindran
     HINDRANCE_KIND_RULE_DENIED: _HindranceKind.ValueType  # 60
     """An access rule denied the sign-in, or did not allow its method. `detail` has the rule's name and revision."""
     HINDRANCE_KIND_RULE_METHOD: _HindranceKind.ValueType  # 61
+    HINDRANCE_KIND_NOT_PERMITTED: _HindranceKind.ValueType  # 62
+    """The user is in none of the application's permitted groups. `detail` is "membership unknown" if that is not certain."""
     HINDRANCE_KIND_NO_PASSWORD_TRIES: _HindranceKind.ValueType  # 70
     """The pages check no password until `until_ms`. `detail` is "unfamiliar" if they still do from familiar addresses."""
     HINDRANCE_KIND_REFUSED: _HindranceKind.ValueType  # 71
@@ -294,6 +296,8 @@ HINDRANCE_KIND_REPORTED: HindranceKind.ValueType  # 49
 HINDRANCE_KIND_RULE_DENIED: HindranceKind.ValueType  # 60
 """An access rule denied the sign-in, or did not allow its method. `detail` has the rule's name and revision."""
 HINDRANCE_KIND_RULE_METHOD: HindranceKind.ValueType  # 61
+HINDRANCE_KIND_NOT_PERMITTED: HindranceKind.ValueType  # 62
+"""The user is in none of the application's permitted groups. `detail` is "membership unknown" if that is not certain."""
 HINDRANCE_KIND_NO_PASSWORD_TRIES: HindranceKind.ValueType  # 70
 """The pages check no password until `until_ms`. `detail` is "unfamiliar" if they still do from familiar addresses."""
 HINDRANCE_KIND_REFUSED: HindranceKind.ValueType  # 71

@@ -24,19 +24,24 @@ _sym_db = _symbol_database.Default()
 
 from watchword.v1 import challenges_pb2 as watchword_dot_v1_dot_challenges__pb2
 from watchword.v1 import groups_pb2 as watchword_dot_v1_dot_groups__pb2
+from watchword.v1 import site_pb2 as watchword_dot_v1_dot_site__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18watchword/v1/rules.proto\x12\x0cwatchword.v1\x1a\x1dwatchword/v1/challenges.proto\x1a\x19watchword/v1/groups.proto\"h\n\x0bRuleWarning\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0c\n\x04rule\x18\x02 \x01(\t\x12\x0c\n\x04text\x18\x03 \x01(\t\x12\x0f\n\x07subject\x18\x04 \x01(\t\x12\r\n\x05users\x18\x05 \x01(\r\x12\x0f\n\x07\x66rom_ms\x18\x06 \x01(\x03\"m\n\tRuleGroup\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05known\x18\x02 \x01(\x08\x12\x0e\n\x06\x65xists\x18\x03 \x01(\x08\x12\x0f\n\x07members\x18\x04 \x01(\r\x12\x0f\n\x07problem\x18\x05 \x01(\t\x12\x11\n\tdirectory\x18\x06 \x01(\t\"(\n\x0fGetRulesRequest\x12\x15\n\ronly_warnings\x18\x01 \x01(\x08\"\xc1\x01\n\x10GetRulesResponse\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x11\n\x04\x66ile\x18\x02 \x01(\x0c\x42\x03\x80\x01\x01\x12\r\n\x05\x61t_ms\x18\x03 \x01(\x03\x12\n\n\x02\x62y\x18\x04 \x01(\t\x12\x17\n\x0f\x61\x63tive_revision\x18\x05 \x01(\x04\x12\'\n\x06groups\x18\x06 \x03(\x0b\x32\x17.watchword.v1.RuleGroup\x12+\n\x08warnings\x18\x07 \x03(\x0b\x32\x19.watchword.v1.RuleWarning\"<\n\x13PutRulesPartRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x11\n\x04\x64\x61ta\x18\x02 \x01(\x0c\x42\x03\x80\x01\x01\"\x16\n\x14PutRulesPartResponse\"\x7f\n\x13ReplaceRulesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05parts\x18\x02 \x03(\x0c\x12\x11\n\x04\x66ile\x18\x03 \x01(\x0c\x42\x03\x80\x01\x01\x12\x10\n\x08replaces\x18\x04 \x01(\x04\x12\x0f\n\x07\x64ry_run\x18\x05 \x01(\x08\x12\x0f\n\x07\x61t_once\x18\x06 \x01(\x08\"\xaa\x01\n\x14ReplaceRulesResponse\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\r\n\x05rules\x18\x02 \x01(\r\x12\x16\n\x0e\x61waited_groups\x18\x03 \x03(\t\x12+\n\x08warnings\x18\x04 \x03(\x0b\x32\x19.watchword.v1.RuleWarning\x12,\n\ttightened\x18\x05 \x03(\x0b\x32\x19.watchword.v1.RuleWarning\"Q\n\x13\x45xplainRulesRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x13\n\x0b\x61pplication\x18\x02 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x03 \x01(\t\"\x8c\x02\n\x14\x45xplainRulesResponse\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x0c\n\x04rule\x18\x02 \x01(\t\x12(\n\x06\x61\x63tion\x18\x03 \x01(\x0e\x32\x18.watchword.v1.RuleAction\x12.\n\x0brequirement\x18\x04 \x01(\x0b\x32\x19.watchword.v1.Requirement\x12(\n\x07matches\x18\x05 \x03(\x0b\x32\x17.watchword.v1.RuleMatch\x12\x0e\n\x06groups\x18\x06 \x03(\t\x12\x13\n\x0buser_exists\x18\x07 \x01(\x08\x12\x13\n\x0buser_barred\x18\x08 \x01(\x08\x12\x16\n\x0euser_ambiguous\x18\t \x01(\x08\"r\n\tRuleMatch\x12\x0c\n\x04rule\x18\x01 \x01(\t\x12\x0e\n\x06missed\x18\x02 \x03(\t\x12\x13\n\x0breport_only\x18\x03 \x01(\x08\x12\x0f\n\x07unknown\x18\x04 \x03(\t\x12\x0f\n\x07\x61pplies\x18\x05 \x01(\x08\x12\x10\n\x08schedule\x18\x06 \x01(\t\"*\n\x14ListForwardedRequest\x12\x12\n\x05\x61\x66ter\x18\x01 \x01(\tB\x03\x80\x01\x01\"\\\n\x15ListForwardedResponse\x12*\n\x05users\x18\x01 \x03(\x0b\x32\x1b.watchword.v1.ForwardedUser\x12\x17\n\nnext_after\x18\x02 \x01(\tB\x03\x80\x01\x01\"Y\n\rForwardedUser\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\r\n\x05\x61t_ms\x18\x02 \x01(\x03\x12\x13\n\x0b\x61pplication\x18\x03 \x01(\t\x12\x0e\n\x06\x65xists\x18\x04 \x01(\x08\"=\n\x16GetWantedGroupsRequest\x12\r\n\x05lease\x18\x01 \x01(\t\x12\x14\n\x0cwith_digests\x18\x02 \x01(\x08\"\xe1\x02\n\x17GetWantedGroupsResponse\x12\r\n\x05names\x18\x01 \x03(\t\x12)\n\x08reported\x18\x02 \x03(\x0b\x32\x17.watchword.v1.RuleGroup\x12\r\n\x05\x62inds\x18\x03 \x01(\x08\x12\'\n\x05\x62ound\x18\x04 \x03(\x0b\x32\x18.watchword.v1.BoundGroup\x12)\n\x07\x66oreign\x18\x05 \x03(\x0b\x32\x18.watchword.v1.BoundGroup\x12\x11\n\thas_names\x18\x06 \x01(\x08\x12L\n\x0cname_digests\x18\x07 \x03(\x0b\x32\x36.watchword.v1.GetWantedGroupsResponse.NameDigestsEntry\x12\x14\n\x0crequested_ms\x18\x14 \x01(\x03\x1a\x32\n\x10NameDigestsEntry\x12\x0b\n\x03key\x18\x01 \x01(\r\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"2\n\nMembership\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x0e\n\x06groups\x18\x02 \x03(\t\";\n\x16ListMembershipsRequest\x12\r\n\x05lease\x18\x01 \x01(\t\x12\x12\n\x05\x61\x66ter\x18\x02 \x01(\tB\x03\x80\x01\x01\"^\n\x17ListMembershipsResponse\x12*\n\x08\x61\x63\x63ounts\x18\x01 \x03(\x0b\x32\x18.watchword.v1.Membership\x12\x17\n\nnext_after\x18\x02 \x01(\tB\x03\x80\x01\x01\"u\n\x15PutMembershipsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05lease\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12*\n\x08\x61\x63\x63ounts\x18\x04 \x03(\x0b\x32\x18.watchword.v1.Membership\"\x18\n\x16PutMembershipsResponse\"p\n\x13ReportGroupsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05lease\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12\'\n\x06groups\x18\x04 \x03(\x0b\x32\x17.watchword.v1.RuleGroup\"\x16\n\x14ReportGroupsResponse*n\n\nRuleAction\x12\x1b\n\x17RULE_ACTION_UNSPECIFIED\x10\x00\x12\x17\n\x13RULE_ACTION_REQUIRE\x10\x01\x12\x14\n\x10RULE_ACTION_DENY\x10\x02\x12\x14\n\x10RULE_ACTION_SKIP\x10\x03\x32\xf8\x08\n\x05Rules\x12I\n\x08GetRules\x12\x1d.watchword.v1.GetRulesRequest\x1a\x1e.watchword.v1.GetRulesResponse\x12U\n\x0cPutRulesPart\x12!.watchword.v1.PutRulesPartRequest\x1a\".watchword.v1.PutRulesPartResponse\x12U\n\x0cReplaceRules\x12!.watchword.v1.ReplaceRulesRequest\x1a\".watchword.v1.ReplaceRulesResponse\x12U\n\x0c\x45xplainRules\x12!.watchword.v1.ExplainRulesRequest\x1a\".watchword.v1.ExplainRulesResponse\x12X\n\rListForwarded\x12\".watchword.v1.ListForwardedRequest\x1a#.watchword.v1.ListForwardedResponse\x12R\n\x0b\x43heckGroups\x12 .watchword.v1.CheckGroupsRequest\x1a!.watchword.v1.CheckGroupsResponse\x12R\n\x0bRebindGroup\x12 .watchword.v1.RebindGroupRequest\x1a!.watchword.v1.RebindGroupResponse\x12^\n\x0fGetWantedGroups\x12$.watchword.v1.GetWantedGroupsRequest\x1a%.watchword.v1.GetWantedGroupsResponse\x12O\n\nBindGroups\x12\x1f.watchword.v1.BindGroupsRequest\x1a .watchword.v1.BindGroupsResponse\x12X\n\rPutGroupNames\x12\".watchword.v1.PutGroupNamesRequest\x1a#.watchword.v1.PutGroupNamesResponse\x12^\n\x0fListMemberships\x12$.watchword.v1.ListMembershipsRequest\x1a%.watchword.v1.ListMembershipsResponse\x12[\n\x0ePutMemberships\x12#.watchword.v1.PutMembershipsRequest\x1a$.watchword.v1.PutMembershipsResponse\x12U\n\x0cReportGroups\x12!.watchword.v1.ReportGroupsRequest\x1a\".watchword.v1.ReportGroupsResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18watchword/v1/rules.proto\x12\x0cwatchword.v1\x1a\x1dwatchword/v1/challenges.proto\x1a\x19watchword/v1/groups.proto\x1a\x17watchword/v1/site.proto\"\x89\x01\n\x0bRuleWarning\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0c\n\x04rule\x18\x02 \x01(\t\x12\x0c\n\x04text\x18\x03 \x01(\t\x12\x0f\n\x07subject\x18\x04 \x01(\t\x12\r\n\x05users\x18\x05 \x01(\r\x12\x0f\n\x07\x66rom_ms\x18\x06 \x01(\x03\x12\x0f\n\x07variant\x18\x07 \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\x08 \x01(\t\"\xb2\x01\n\x0c\x41\x63\x63\x65ssChange\x12\x13\n\x0b\x61pplication\x18\x01 \x01(\t\x12\x14\n\x0c\x64isplay_name\x18\x02 \x01(\t\x12\x0c\n\x04kind\x18\x03 \x01(\t\x12\x0c\n\x04gain\x18\x04 \x01(\x08\x12\r\n\x05users\x18\x05 \x01(\r\x12\x15\n\x08\x65xamples\x18\x06 \x03(\tB\x03\x80\x01\x01\x12\x0f\n\x07\x66rom_ms\x18\x07 \x01(\x03\x12\x0f\n\x07partial\x18\x08 \x01(\x08\x12\x13\n\x0bunconfirmed\x18\t \x01(\x08\"L\n\x0c\x41\x63\x63\x65ssReview\x12+\n\x07\x63hanges\x18\x01 \x03(\x0b\x32\x1a.watchword.v1.AccessChange\x12\x0f\n\x07omitted\x18\x02 \x01(\r\"m\n\tRuleGroup\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05known\x18\x02 \x01(\x08\x12\x0e\n\x06\x65xists\x18\x03 \x01(\x08\x12\x0f\n\x07members\x18\x04 \x01(\r\x12\x0f\n\x07problem\x18\x05 \x01(\t\x12\x11\n\tdirectory\x18\x06 \x01(\t\"(\n\x0fGetRulesRequest\x12\x15\n\ronly_warnings\x18\x01 \x01(\x08\"\xc1\x01\n\x10GetRulesResponse\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x11\n\x04\x66ile\x18\x02 \x01(\x0c\x42\x03\x80\x01\x01\x12\r\n\x05\x61t_ms\x18\x03 \x01(\x03\x12\n\n\x02\x62y\x18\x04 \x01(\t\x12\x17\n\x0f\x61\x63tive_revision\x18\x05 \x01(\x04\x12\'\n\x06groups\x18\x06 \x03(\x0b\x32\x17.watchword.v1.RuleGroup\x12+\n\x08warnings\x18\x07 \x03(\x0b\x32\x19.watchword.v1.RuleWarning\"<\n\x13PutRulesPartRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x11\n\x04\x64\x61ta\x18\x02 \x01(\x0c\x42\x03\x80\x01\x01\"\x16\n\x14PutRulesPartResponse\"\xbd\x02\n\x13ReplaceRulesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05parts\x18\x02 \x03(\x0c\x12\x11\n\x04\x66ile\x18\x03 \x01(\x0c\x42\x03\x80\x01\x01\x12\x10\n\x08replaces\x18\x04 \x01(\x04\x12\x0f\n\x07\x64ry_run\x18\x05 \x01(\x08\x12\x0f\n\x07\x61t_once\x18\x06 \x01(\x08\x12P\n\x10permitted_groups\x18\x07 \x03(\x0b\x32\x36.watchword.v1.ReplaceRulesRequest.PermittedGroupsEntry\x12\x13\n\x0bkeeps_rules\x18\x08 \x01(\x08\x1aU\n\x14PermittedGroupsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12,\n\x05value\x18\x02 \x01(\x0b\x32\x1d.watchword.v1.PermittedGroups:\x02\x38\x01\"\xd6\x01\n\x14ReplaceRulesResponse\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\r\n\x05rules\x18\x02 \x01(\r\x12\x16\n\x0e\x61waited_groups\x18\x03 \x03(\t\x12+\n\x08warnings\x18\x04 \x03(\x0b\x32\x19.watchword.v1.RuleWarning\x12,\n\ttightened\x18\x05 \x03(\x0b\x32\x19.watchword.v1.RuleWarning\x12*\n\x06review\x18\x06 \x01(\x0b\x32\x1a.watchword.v1.AccessReview\"Q\n\x13\x45xplainRulesRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x13\n\x0b\x61pplication\x18\x02 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x03 \x01(\t\"\xd9\x02\n\x14\x45xplainRulesResponse\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x0c\n\x04rule\x18\x02 \x01(\t\x12(\n\x06\x61\x63tion\x18\x03 \x01(\x0e\x32\x18.watchword.v1.RuleAction\x12.\n\x0brequirement\x18\x04 \x01(\x0b\x32\x19.watchword.v1.Requirement\x12(\n\x07matches\x18\x05 \x03(\x0b\x32\x17.watchword.v1.RuleMatch\x12\x0e\n\x06groups\x18\x06 \x03(\t\x12\x13\n\x0buser_exists\x18\x07 \x01(\x08\x12\x13\n\x0buser_barred\x18\x08 \x01(\x08\x12\x16\n\x0euser_ambiguous\x18\t \x01(\x08\x12\x18\n\x10permitted_groups\x18\n \x03(\t\x12\x15\n\rnot_permitted\x18\x0b \x01(\x08\x12\x1a\n\x12membership_unknown\x18\x0c \x01(\x08\"r\n\tRuleMatch\x12\x0c\n\x04rule\x18\x01 \x01(\t\x12\x0e\n\x06missed\x18\x02 \x03(\t\x12\x13\n\x0breport_only\x18\x03 \x01(\x08\x12\x0f\n\x07unknown\x18\x04 \x03(\t\x12\x0f\n\x07\x61pplies\x18\x05 \x01(\x08\x12\x10\n\x08schedule\x18\x06 \x01(\t\"*\n\x14ListForwardedRequest\x12\x12\n\x05\x61\x66ter\x18\x01 \x01(\tB\x03\x80\x01\x01\"\\\n\x15ListForwardedResponse\x12*\n\x05users\x18\x01 \x03(\x0b\x32\x1b.watchword.v1.ForwardedUser\x12\x17\n\nnext_after\x18\x02 \x01(\tB\x03\x80\x01\x01\"Y\n\rForwardedUser\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\r\n\x05\x61t_ms\x18\x02 \x01(\x03\x12\x13\n\x0b\x61pplication\x18\x03 \x01(\t\x12\x0e\n\x06\x65xists\x18\x04 \x01(\x08\"=\n\x16GetWantedGroupsRequest\x12\r\n\x05lease\x18\x01 \x01(\t\x12\x14\n\x0cwith_digests\x18\x02 \x01(\x08\"\xe1\x02\n\x17GetWantedGroupsResponse\x12\r\n\x05names\x18\x01 \x03(\t\x12)\n\x08reported\x18\x02 \x03(\x0b\x32\x17.watchword.v1.RuleGroup\x12\r\n\x05\x62inds\x18\x03 \x01(\x08\x12\'\n\x05\x62ound\x18\x04 \x03(\x0b\x32\x18.watchword.v1.BoundGroup\x12)\n\x07\x66oreign\x18\x05 \x03(\x0b\x32\x18.watchword.v1.BoundGroup\x12\x11\n\thas_names\x18\x06 \x01(\x08\x12L\n\x0cname_digests\x18\x07 \x03(\x0b\x32\x36.watchword.v1.GetWantedGroupsResponse.NameDigestsEntry\x12\x14\n\x0crequested_ms\x18\x14 \x01(\x03\x1a\x32\n\x10NameDigestsEntry\x12\x0b\n\x03key\x18\x01 \x01(\r\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"2\n\nMembership\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x0e\n\x06groups\x18\x02 \x03(\t\";\n\x16ListMembershipsRequest\x12\r\n\x05lease\x18\x01 \x01(\t\x12\x12\n\x05\x61\x66ter\x18\x02 \x01(\tB\x03\x80\x01\x01\"^\n\x17ListMembershipsResponse\x12*\n\x08\x61\x63\x63ounts\x18\x01 \x03(\x0b\x32\x18.watchword.v1.Membership\x12\x17\n\nnext_after\x18\x02 \x01(\tB\x03\x80\x01\x01\"u\n\x15PutMembershipsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05lease\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12*\n\x08\x61\x63\x63ounts\x18\x04 \x03(\x0b\x32\x18.watchword.v1.Membership\"\x18\n\x16PutMembershipsResponse\"p\n\x13ReportGroupsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05lease\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12\'\n\x06groups\x18\x04 \x03(\x0b\x32\x17.watchword.v1.RuleGroup\"\x16\n\x14ReportGroupsResponse*n\n\nRuleAction\x12\x1b\n\x17RULE_ACTION_UNSPECIFIED\x10\x00\x12\x17\n\x13RULE_ACTION_REQUIRE\x10\x01\x12\x14\n\x10RULE_ACTION_DENY\x10\x02\x12\x14\n\x10RULE_ACTION_SKIP\x10\x03\x32\xf8\x08\n\x05Rules\x12I\n\x08GetRules\x12\x1d.watchword.v1.GetRulesRequest\x1a\x1e.watchword.v1.GetRulesResponse\x12U\n\x0cPutRulesPart\x12!.watchword.v1.PutRulesPartRequest\x1a\".watchword.v1.PutRulesPartResponse\x12U\n\x0cReplaceRules\x12!.watchword.v1.ReplaceRulesRequest\x1a\".watchword.v1.ReplaceRulesResponse\x12U\n\x0c\x45xplainRules\x12!.watchword.v1.ExplainRulesRequest\x1a\".watchword.v1.ExplainRulesResponse\x12X\n\rListForwarded\x12\".watchword.v1.ListForwardedRequest\x1a#.watchword.v1.ListForwardedResponse\x12R\n\x0b\x43heckGroups\x12 .watchword.v1.CheckGroupsRequest\x1a!.watchword.v1.CheckGroupsResponse\x12R\n\x0bRebindGroup\x12 .watchword.v1.RebindGroupRequest\x1a!.watchword.v1.RebindGroupResponse\x12^\n\x0fGetWantedGroups\x12$.watchword.v1.GetWantedGroupsRequest\x1a%.watchword.v1.GetWantedGroupsResponse\x12O\n\nBindGroups\x12\x1f.watchword.v1.BindGroupsRequest\x1a .watchword.v1.BindGroupsResponse\x12X\n\rPutGroupNames\x12\".watchword.v1.PutGroupNamesRequest\x1a#.watchword.v1.PutGroupNamesResponse\x12^\n\x0fListMemberships\x12$.watchword.v1.ListMembershipsRequest\x1a%.watchword.v1.ListMembershipsResponse\x12[\n\x0ePutMemberships\x12#.watchword.v1.PutMembershipsRequest\x1a$.watchword.v1.PutMembershipsResponse\x12U\n\x0cReportGroups\x12!.watchword.v1.ReportGroupsRequest\x1a\".watchword.v1.ReportGroupsResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'watchword.v1.rules_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
+  _globals['_ACCESSCHANGE'].fields_by_name['examples']._loaded_options = None
+  _globals['_ACCESSCHANGE'].fields_by_name['examples']._serialized_options = b'\200\001\001'
   _globals['_GETRULESRESPONSE'].fields_by_name['file']._loaded_options = None
   _globals['_GETRULESRESPONSE'].fields_by_name['file']._serialized_options = b'\200\001\001'
   _globals['_PUTRULESPARTREQUEST'].fields_by_name['data']._loaded_options = None
   _globals['_PUTRULESPARTREQUEST'].fields_by_name['data']._serialized_options = b'\200\001\001'
+  _globals['_REPLACERULESREQUEST_PERMITTEDGROUPSENTRY']._loaded_options = None
+  _globals['_REPLACERULESREQUEST_PERMITTEDGROUPSENTRY']._serialized_options = b'8\001'
   _globals['_REPLACERULESREQUEST'].fields_by_name['file']._loaded_options = None
   _globals['_REPLACERULESREQUEST'].fields_by_name['file']._serialized_options = b'\200\001\001'
   _globals['_EXPLAINRULESREQUEST'].fields_by_name['user_id']._loaded_options = None
@@ -55,56 +60,62 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_LISTMEMBERSHIPSREQUEST'].fields_by_name['after']._serialized_options = b'\200\001\001'
   _globals['_LISTMEMBERSHIPSRESPONSE'].fields_by_name['next_after']._loaded_options = None
   _globals['_LISTMEMBERSHIPSRESPONSE'].fields_by_name['next_after']._serialized_options = b'\200\001\001'
-  _globals['_RULEACTION']._serialized_start=2553
-  _globals['_RULEACTION']._serialized_end=2663
-  _globals['_RULEWARNING']._serialized_start=100
-  _globals['_RULEWARNING']._serialized_end=204
-  _globals['_RULEGROUP']._serialized_start=206
-  _globals['_RULEGROUP']._serialized_end=315
-  _globals['_GETRULESREQUEST']._serialized_start=317
-  _globals['_GETRULESREQUEST']._serialized_end=357
-  _globals['_GETRULESRESPONSE']._serialized_start=360
-  _globals['_GETRULESRESPONSE']._serialized_end=553
-  _globals['_PUTRULESPARTREQUEST']._serialized_start=555
-  _globals['_PUTRULESPARTREQUEST']._serialized_end=615
-  _globals['_PUTRULESPARTRESPONSE']._serialized_start=617
-  _globals['_PUTRULESPARTRESPONSE']._serialized_end=639
-  _globals['_REPLACERULESREQUEST']._serialized_start=641
-  _globals['_REPLACERULESREQUEST']._serialized_end=768
-  _globals['_REPLACERULESRESPONSE']._serialized_start=771
-  _globals['_REPLACERULESRESPONSE']._serialized_end=941
-  _globals['_EXPLAINRULESREQUEST']._serialized_start=943
-  _globals['_EXPLAINRULESREQUEST']._serialized_end=1024
-  _globals['_EXPLAINRULESRESPONSE']._serialized_start=1027
-  _globals['_EXPLAINRULESRESPONSE']._serialized_end=1295
-  _globals['_RULEMATCH']._serialized_start=1297
-  _globals['_RULEMATCH']._serialized_end=1411
-  _globals['_LISTFORWARDEDREQUEST']._serialized_start=1413
-  _globals['_LISTFORWARDEDREQUEST']._serialized_end=1455
-  _globals['_LISTFORWARDEDRESPONSE']._serialized_start=1457
-  _globals['_LISTFORWARDEDRESPONSE']._serialized_end=1549
-  _globals['_FORWARDEDUSER']._serialized_start=1551
-  _globals['_FORWARDEDUSER']._serialized_end=1640
-  _globals['_GETWANTEDGROUPSREQUEST']._serialized_start=1642
-  _globals['_GETWANTEDGROUPSREQUEST']._serialized_end=1703
-  _globals['_GETWANTEDGROUPSRESPONSE']._serialized_start=1706
-  _globals['_GETWANTEDGROUPSRESPONSE']._serialized_end=2059
-  _globals['_GETWANTEDGROUPSRESPONSE_NAMEDIGESTSENTRY']._serialized_start=2009
-  _globals['_GETWANTEDGROUPSRESPONSE_NAMEDIGESTSENTRY']._serialized_end=2059
-  _globals['_MEMBERSHIP']._serialized_start=2061
-  _globals['_MEMBERSHIP']._serialized_end=2111
-  _globals['_LISTMEMBERSHIPSREQUEST']._serialized_start=2113
-  _globals['_LISTMEMBERSHIPSREQUEST']._serialized_end=2172
-  _globals['_LISTMEMBERSHIPSRESPONSE']._serialized_start=2174
-  _globals['_LISTMEMBERSHIPSRESPONSE']._serialized_end=2268
-  _globals['_PUTMEMBERSHIPSREQUEST']._serialized_start=2270
-  _globals['_PUTMEMBERSHIPSREQUEST']._serialized_end=2387
-  _globals['_PUTMEMBERSHIPSRESPONSE']._serialized_start=2389
-  _globals['_PUTMEMBERSHIPSRESPONSE']._serialized_end=2413
-  _globals['_REPORTGROUPSREQUEST']._serialized_start=2415
-  _globals['_REPORTGROUPSREQUEST']._serialized_end=2527
-  _globals['_REPORTGROUPSRESPONSE']._serialized_start=2529
-  _globals['_REPORTGROUPSRESPONSE']._serialized_end=2551
-  _globals['_RULES']._serialized_start=2666
-  _globals['_RULES']._serialized_end=3810
+  _globals['_RULEACTION']._serialized_start=3183
+  _globals['_RULEACTION']._serialized_end=3293
+  _globals['_RULEWARNING']._serialized_start=126
+  _globals['_RULEWARNING']._serialized_end=263
+  _globals['_ACCESSCHANGE']._serialized_start=266
+  _globals['_ACCESSCHANGE']._serialized_end=444
+  _globals['_ACCESSREVIEW']._serialized_start=446
+  _globals['_ACCESSREVIEW']._serialized_end=522
+  _globals['_RULEGROUP']._serialized_start=524
+  _globals['_RULEGROUP']._serialized_end=633
+  _globals['_GETRULESREQUEST']._serialized_start=635
+  _globals['_GETRULESREQUEST']._serialized_end=675
+  _globals['_GETRULESRESPONSE']._serialized_start=678
+  _globals['_GETRULESRESPONSE']._serialized_end=871
+  _globals['_PUTRULESPARTREQUEST']._serialized_start=873
+  _globals['_PUTRULESPARTREQUEST']._serialized_end=933
+  _globals['_PUTRULESPARTRESPONSE']._serialized_start=935
+  _globals['_PUTRULESPARTRESPONSE']._serialized_end=957
+  _globals['_REPLACERULESREQUEST']._serialized_start=960
+  _globals['_REPLACERULESREQUEST']._serialized_end=1277
+  _globals['_REPLACERULESREQUEST_PERMITTEDGROUPSENTRY']._serialized_start=1192
+  _globals['_REPLACERULESREQUEST_PERMITTEDGROUPSENTRY']._serialized_end=1277
+  _globals['_REPLACERULESRESPONSE']._serialized_start=1280
+  _globals['_REPLACERULESRESPONSE']._serialized_end=1494
+  _globals['_EXPLAINRULESREQUEST']._serialized_start=1496
+  _globals['_EXPLAINRULESREQUEST']._serialized_end=1577
+  _globals['_EXPLAINRULESRESPONSE']._serialized_start=1580
+  _globals['_EXPLAINRULESRESPONSE']._serialized_end=1925
+  _globals['_RULEMATCH']._serialized_start=1927
+  _globals['_RULEMATCH']._serialized_end=2041
+  _globals['_LISTFORWARDEDREQUEST']._serialized_start=2043
+  _globals['_LISTFORWARDEDREQUEST']._serialized_end=2085
+  _globals['_LISTFORWARDEDRESPONSE']._serialized_start=2087
+  _globals['_LISTFORWARDEDRESPONSE']._serialized_end=2179
+  _globals['_FORWARDEDUSER']._serialized_start=2181
+  _globals['_FORWARDEDUSER']._serialized_end=2270
+  _globals['_GETWANTEDGROUPSREQUEST']._serialized_start=2272
+  _globals['_GETWANTEDGROUPSREQUEST']._serialized_end=2333
+  _globals['_GETWANTEDGROUPSRESPONSE']._serialized_start=2336
+  _globals['_GETWANTEDGROUPSRESPONSE']._serialized_end=2689
+  _globals['_GETWANTEDGROUPSRESPONSE_NAMEDIGESTSENTRY']._serialized_start=2639
+  _globals['_GETWANTEDGROUPSRESPONSE_NAMEDIGESTSENTRY']._serialized_end=2689
+  _globals['_MEMBERSHIP']._serialized_start=2691
+  _globals['_MEMBERSHIP']._serialized_end=2741
+  _globals['_LISTMEMBERSHIPSREQUEST']._serialized_start=2743
+  _globals['_LISTMEMBERSHIPSREQUEST']._serialized_end=2802
+  _globals['_LISTMEMBERSHIPSRESPONSE']._serialized_start=2804
+  _globals['_LISTMEMBERSHIPSRESPONSE']._serialized_end=2898
+  _globals['_PUTMEMBERSHIPSREQUEST']._serialized_start=2900
+  _globals['_PUTMEMBERSHIPSREQUEST']._serialized_end=3017
+  _globals['_PUTMEMBERSHIPSRESPONSE']._serialized_start=3019
+  _globals['_PUTMEMBERSHIPSRESPONSE']._serialized_end=3043
+  _globals['_REPORTGROUPSREQUEST']._serialized_start=3045
+  _globals['_REPORTGROUPSREQUEST']._serialized_end=3157
+  _globals['_REPORTGROUPSRESPONSE']._serialized_start=3159
+  _globals['_REPORTGROUPSRESPONSE']._serialized_end=3181
+  _globals['_RULES']._serialized_start=3296
+  _globals['_RULES']._serialized_end=4440
 # @@protoc_insertion_point(module_scope)

@@ -13,6 +13,7 @@ from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from watchword.v1 import challenges_pb2 as _challenges_pb2
 from watchword.v1 import groups_pb2 as _groups_pb2
+from watchword.v1 import site_pb2 as _site_pb2
 import builtins as _builtins
 import sys
 import typing as _typing
@@ -55,10 +56,13 @@ class RuleWarning(_message.Message):
     SUBJECT_FIELD_NUMBER: _builtins.int
     USERS_FIELD_NUMBER: _builtins.int
     FROM_MS_FIELD_NUMBER: _builtins.int
+    VARIANT_FIELD_NUMBER: _builtins.int
+    DETAIL_FIELD_NUMBER: _builtins.int
     kind: _builtins.str
     """One of: never_matches, unknown_group, unknown_application, unknown_user, no_effect, escapes, no_usable_method, waits,
     ends_soon, group_unreadable, shuts_out, deleted_user, renamed_user, unknown_address, ipv6_missing, time_zone_changed,
-    ambiguous_group.
+    overruled, ends_without_method, permitted_groups_wait, ambiguous_group.
+    no_usable_method is a total for programs, which includes users whom the change doesn't affect.
     """
     rule: _builtins.str
     """The rule's name, if the warning is about one."""
@@ -67,8 +71,13 @@ class RuleWarning(_message.Message):
     subject: _builtins.str
     """The application or group that the warning is about."""
     users: _builtins.int
-    """For no_usable_method: the number of users, and from when on (Unix time in milliseconds; 0 means now)."""
+    """The number of users that it is about, and from when on (Unix time in milliseconds; 0 means now)."""
     from_ms: _builtins.int
+    variant: _builtins.str
+    """For programs that word warnings themselves: which of the kind's sentences this is, and that sentence's further
+    value, such as another rule's name. Later releases may have others, so fall back on `text`.
+    """
+    detail: _builtins.str
     def __init__(
         self,
         *,
@@ -78,14 +87,103 @@ class RuleWarning(_message.Message):
         subject: _builtins.str = ...,
         users: _builtins.int = ...,
         from_ms: _builtins.int = ...,
+        variant: _builtins.str = ...,
+        detail: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["from_ms", b"from_ms", "kind", b"kind", "rule", b"rule", "subject", b"subject", "text", b"text", "users", b"users"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["detail", b"detail", "from_ms", b"from_ms", "kind", b"kind", "rule", b"rule", "subject", b"subject", "text", b"text", "users", b"users", "variant", b"variant"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___RuleWarning: _TypeAlias = RuleWarning  # noqa: Y015
+
+@_typing.final
+class AccessChange(_message.Message):
+    """The users who gain or lose one thing at one application, compared with what is in effect. Disabled users don't count."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    APPLICATION_FIELD_NUMBER: _builtins.int
+    DISPLAY_NAME_FIELD_NUMBER: _builtins.int
+    KIND_FIELD_NUMBER: _builtins.int
+    GAIN_FIELD_NUMBER: _builtins.int
+    USERS_FIELD_NUMBER: _builtins.int
+    EXAMPLES_FIELD_NUMBER: _builtins.int
+    FROM_MS_FIELD_NUMBER: _builtins.int
+    PARTIAL_FIELD_NUMBER: _builtins.int
+    UNCONFIRMED_FIELD_NUMBER: _builtins.int
+    application: _builtins.str
+    """The application's key; empty for all that neither the site file nor a rule names."""
+    display_name: _builtins.str
+    kind: _builtins.str
+    """One of:
+    - access: the user is not denied.
+    - method: the user has a usable method, or needs none.
+    - exemption: the user needs no second factor, or is forwarded to the previous RADIUS server.
+    - enroll: the password is enough to set up a first method.
+    - remember: a browser can be remembered.
+    """
+    gain: _builtins.bool
+    users: _builtins.int
+    from_ms: _builtins.int
+    """The change begins when a rule ends at this moment (Unix time in milliseconds); 0 means now."""
+    partial: _builtins.bool
+    """It applies only from some IP addresses, or at some times of the week."""
+    unconfirmed: _builtins.bool
+    """It depends on the members of a group that has not been read yet, so `users` is an upper limit."""
+    @_builtins.property
+    def examples(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Up to three of them. There are none if the change is unconfirmed."""
+
+    def __init__(
+        self,
+        *,
+        application: _builtins.str = ...,
+        display_name: _builtins.str = ...,
+        kind: _builtins.str = ...,
+        gain: _builtins.bool = ...,
+        users: _builtins.int = ...,
+        examples: _abc.Iterable[_builtins.str] | None = ...,
+        from_ms: _builtins.int = ...,
+        partial: _builtins.bool = ...,
+        unconfirmed: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "display_name", b"display_name", "examples", b"examples", "from_ms", b"from_ms", "gain", b"gain", "kind", b"kind", "partial", b"partial", "unconfirmed", b"unconfirmed", "users", b"users"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AccessChange: _TypeAlias = AccessChange  # noqa: Y015
+
+@_typing.final
+class AccessReview(_message.Message):
+    """Who gains and who loses through a change."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CHANGES_FIELD_NUMBER: _builtins.int
+    OMITTED_FIELD_NUMBER: _builtins.int
+    omitted: _builtins.int
+    """The number of further changes."""
+    @_builtins.property
+    def changes(self) -> _containers.RepeatedCompositeFieldContainer[Global___AccessChange]:
+        """At most 500, by application."""
+
+    def __init__(
+        self,
+        *,
+        changes: _abc.Iterable[Global___AccessChange] | None = ...,
+        omitted: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["changes", b"changes", "omitted", b"omitted"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AccessReview: _TypeAlias = AccessReview  # noqa: Y015
 
 @_typing.final
 class RuleGroup(_message.Message):
@@ -233,12 +331,35 @@ Global___PutRulesPartResponse: _TypeAlias = PutRulesPartResponse  # noqa: Y015
 class ReplaceRulesRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    @_typing.final
+    class PermittedGroupsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        @_builtins.property
+        def value(self) -> _site_pb2.PermittedGroups: ...
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _site_pb2.PermittedGroups | None = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _typing.Literal["value", b"value"]  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     PARTS_FIELD_NUMBER: _builtins.int
     FILE_FIELD_NUMBER: _builtins.int
     REPLACES_FIELD_NUMBER: _builtins.int
     DRY_RUN_FIELD_NUMBER: _builtins.int
     AT_ONCE_FIELD_NUMBER: _builtins.int
+    PERMITTED_GROUPS_FIELD_NUMBER: _builtins.int
+    KEEPS_RULES_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     """Up to 56 visible ASCII characters; otherwise as in VerifyRequest."""
     file: _builtins.bytes
@@ -247,9 +368,15 @@ class ReplaceRulesRequest(_message.Message):
     """Only check the file, and return the warnings. `replaces` is not checked."""
     at_once: _builtins.bool
     """Don't wait for directory groups to be synchronized. Until they are, it is unknown who their members are."""
+    keeps_rules: _builtins.bool
+    """For a dry run of permitted groups alone: the rules stay as they are, and the request has no file."""
     @_builtins.property
     def parts(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """The rule file has up to 1 MiB. It consists of the stored parts with these SHA-256 digests, followed by `file`."""
+
+    @_builtins.property
+    def permitted_groups(self) -> _containers.MessageMap[_builtins.str, _site_pb2.PermittedGroups]:
+        """For a dry run: the permitted groups that change with the rules, by application."""
 
     def __init__(
         self,
@@ -260,10 +387,12 @@ class ReplaceRulesRequest(_message.Message):
         replaces: _builtins.int = ...,
         dry_run: _builtins.bool = ...,
         at_once: _builtins.bool = ...,
+        permitted_groups: _abc.Mapping[_builtins.str, _site_pb2.PermittedGroups] | None = ...,
+        keeps_rules: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_once", b"at_once", "dry_run", b"dry_run", "file", b"file", "parts", b"parts", "replaces", b"replaces", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_once", b"at_once", "dry_run", b"dry_run", "file", b"file", "keeps_rules", b"keeps_rules", "parts", b"parts", "permitted_groups", b"permitted_groups", "replaces", b"replaces", "request_id", b"request_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -278,6 +407,7 @@ class ReplaceRulesResponse(_message.Message):
     AWAITED_GROUPS_FIELD_NUMBER: _builtins.int
     WARNINGS_FIELD_NUMBER: _builtins.int
     TIGHTENED_FIELD_NUMBER: _builtins.int
+    REVIEW_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     """The new revision; 0 after a dry run."""
     rules: _builtins.int
@@ -294,6 +424,10 @@ class ReplaceRulesResponse(_message.Message):
     def tightened(self) -> _containers.RepeatedCompositeFieldContainer[Global___RuleWarning]:
         """After a dry run, while the setting lenient_unknown_address is on: what turning it off changes, by application."""
 
+    @_builtins.property
+    def review(self) -> Global___AccessReview:
+        """After a dry run only. Nodes before release 0.5.0 don't set it."""
+
     def __init__(
         self,
         *,
@@ -302,10 +436,11 @@ class ReplaceRulesResponse(_message.Message):
         awaited_groups: _abc.Iterable[_builtins.str] | None = ...,
         warnings: _abc.Iterable[Global___RuleWarning] | None = ...,
         tightened: _abc.Iterable[Global___RuleWarning] | None = ...,
+        review: Global___AccessReview | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["review", b"review"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["awaited_groups", b"awaited_groups", "revision", b"revision", "rules", b"rules", "tightened", b"tightened", "warnings", b"warnings"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["awaited_groups", b"awaited_groups", "review", b"review", "revision", b"revision", "rules", b"rules", "tightened", b"tightened", "warnings", b"warnings"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -351,6 +486,9 @@ class ExplainRulesResponse(_message.Message):
     USER_EXISTS_FIELD_NUMBER: _builtins.int
     USER_BARRED_FIELD_NUMBER: _builtins.int
     USER_AMBIGUOUS_FIELD_NUMBER: _builtins.int
+    PERMITTED_GROUPS_FIELD_NUMBER: _builtins.int
+    NOT_PERMITTED_FIELD_NUMBER: _builtins.int
+    MEMBERSHIP_UNKNOWN_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     """The revision in effect."""
     rule: _builtins.str
@@ -362,6 +500,10 @@ class ExplainRulesResponse(_message.Message):
     """The user is disabled or blocked, and so is rejected whatever the rules say."""
     user_ambiguous: _builtins.bool
     """No user has this name, but it may be another spelling or a former name of one. It is rejected."""
+    not_permitted: _builtins.bool
+    """The user is not known to be in one of them, and so is denied before any rule is looked at."""
+    membership_unknown: _builtins.bool
+    """With not_permitted: the user may be a member, but a group has not been read, or is gone."""
     @_builtins.property
     def requirement(self) -> _challenges_pb2.Requirement:
         """What Challenges.Assess would answer."""
@@ -373,6 +515,10 @@ class ExplainRulesResponse(_message.Message):
     @_builtins.property
     def groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The user's labels, and directory groups that rules name."""
+
+    @_builtins.property
+    def permitted_groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The application's permitted groups in effect. Empty if everyone may use it."""
 
     def __init__(
         self,
@@ -386,10 +532,13 @@ class ExplainRulesResponse(_message.Message):
         user_exists: _builtins.bool = ...,
         user_barred: _builtins.bool = ...,
         user_ambiguous: _builtins.bool = ...,
+        permitted_groups: _abc.Iterable[_builtins.str] | None = ...,
+        not_permitted: _builtins.bool = ...,
+        membership_unknown: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["requirement", b"requirement"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["action", b"action", "groups", b"groups", "matches", b"matches", "requirement", b"requirement", "revision", b"revision", "rule", b"rule", "user_ambiguous", b"user_ambiguous", "user_barred", b"user_barred", "user_exists", b"user_exists"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["action", b"action", "groups", b"groups", "matches", b"matches", "membership_unknown", b"membership_unknown", "not_permitted", b"not_permitted", "permitted_groups", b"permitted_groups", "requirement", b"requirement", "revision", b"revision", "rule", b"rule", "user_ambiguous", b"user_ambiguous", "user_barred", b"user_barred", "user_exists", b"user_exists"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

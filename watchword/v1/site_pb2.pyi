@@ -170,6 +170,27 @@ Global___SiteRevision: _TypeAlias = SiteRevision  # noqa: Y015
 class GetSiteResponse(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    @_typing.final
+    class PermittedGroupsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        @_builtins.property
+        def value(self) -> Global___PermittedGroups: ...
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: Global___PermittedGroups | None = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _typing.Literal["value", b"value"]  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     REVISION_FIELD_NUMBER: _builtins.int
     FILE_FIELD_NUMBER: _builtins.int
     HISTORY_FIELD_NUMBER: _builtins.int
@@ -179,6 +200,7 @@ class GetSiteResponse(_message.Message):
     KEPT_FIELD_NUMBER: _builtins.int
     SAML_CERTIFICATES_FIELD_NUMBER: _builtins.int
     BRANDING_EDITABLE_FIELD_NUMBER: _builtins.int
+    PERMITTED_GROUPS_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     """0 if there is no site file yet."""
     file: _builtins.bytes
@@ -204,6 +226,10 @@ class GetSiteResponse(_message.Message):
     def saml_certificates(self) -> _containers.RepeatedCompositeFieldContainer[Global___SamlCertificate]:
         """The certificate of the key that signs, and then that of a prepared key."""
 
+    @_builtins.property
+    def permitted_groups(self) -> _containers.MessageMap[_builtins.str, Global___PermittedGroups]:
+        """The groups in effect, by application. They differ from those in the present file while a change waits."""
+
     def __init__(
         self,
         *,
@@ -216,14 +242,93 @@ class GetSiteResponse(_message.Message):
         kept: Global___KeptWithRevision | None = ...,
         saml_certificates: _abc.Iterable[Global___SamlCertificate] | None = ...,
         branding_editable: _builtins.bool = ...,
+        permitted_groups: _abc.Mapping[_builtins.str, Global___PermittedGroups] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["kept", b"kept"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["addable", b"addable", "branding_editable", b"branding_editable", "editable", b"editable", "file", b"file", "has_directory", b"has_directory", "history", b"history", "kept", b"kept", "revision", b"revision", "saml_certificates", b"saml_certificates"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["addable", b"addable", "branding_editable", b"branding_editable", "editable", b"editable", "file", b"file", "has_directory", b"has_directory", "history", b"history", "kept", b"kept", "permitted_groups", b"permitted_groups", "revision", b"revision", "saml_certificates", b"saml_certificates"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___GetSiteResponse: _TypeAlias = GetSiteResponse  # noqa: Y015
+
+@_typing.final
+class PermittedGroups(_message.Message):
+    """The groups whose members may use an application, each as NAME or SOURCE:NAME. Without any, everyone may."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAMES_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def names(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    def __init__(
+        self,
+        *,
+        names: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["names", b"names"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___PermittedGroups: _TypeAlias = PermittedGroups  # noqa: Y015
+
+@_typing.final
+class PermitGroupsRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    REPLACES_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    GROUPS_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    replaces: _builtins.int
+    """The present revision."""
+    name: _builtins.str
+    """The application."""
+    @_builtins.property
+    def groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """As in PermittedGroups."""
+
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        replaces: _builtins.int = ...,
+        name: _builtins.str = ...,
+        groups: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["groups", b"groups", "name", b"name", "replaces", b"replaces", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___PermitGroupsRequest: _TypeAlias = PermitGroupsRequest  # noqa: Y015
+
+@_typing.final
+class PermitGroupsResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REVISION_FIELD_NUMBER: _builtins.int
+    WAITS_FIELD_NUMBER: _builtins.int
+    revision: _builtins.int
+    waits: _builtins.bool
+    """The previous groups stay in effect until the new ones have been read from the directory."""
+    def __init__(
+        self,
+        *,
+        revision: _builtins.int = ...,
+        waits: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["revision", b"revision", "waits", b"waits"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___PermitGroupsResponse: _TypeAlias = PermitGroupsResponse  # noqa: Y015
 
 @_typing.final
 class ChangeBrandingRequest(_message.Message):

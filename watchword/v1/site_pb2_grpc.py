@@ -59,6 +59,11 @@ class SiteStub:
                 request_serializer=watchword_dot_v1_dot_site__pb2.ChangeApplicationRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_site__pb2.ChangeApplicationResponse.FromString,
                 _registered_method=True)
+        self.PermitGroups = channel.unary_unary(
+                '/watchword.v1.Site/PermitGroups',
+                request_serializer=watchword_dot_v1_dot_site__pb2.PermitGroupsRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_site__pb2.PermitGroupsResponse.FromString,
+                _registered_method=True)
         self.ChangeBranding = channel.unary_unary(
                 '/watchword.v1.Site/ChangeBranding',
                 request_serializer=watchword_dot_v1_dot_site__pb2.ChangeBrandingRequest.SerializeToString,
@@ -210,6 +215,14 @@ class SiteServicer:
         10 minutes of a sign-in with a passkey. FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, APPLICATION_FIXED,
         APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE, SERVICE_ACCOUNT_IS_USER. Only a certificate changes
         return URLs or a tenant, or removes a SAML or Entra ID application (PERMISSION_DENIED: CERTIFICATE_NEEDED).
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def PermitGroups(self, request, context):
+        """Sets the permitted groups of any application of the site, as a new revision. It refuses a group that exists nowhere,
+        and needs what ChangeApplication needs. Rules.ReplaceRules shows beforehand whom that affects.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -402,6 +415,11 @@ def add_SiteServicer_to_server(servicer, server):
                     servicer.ChangeApplication,
                     request_deserializer=watchword_dot_v1_dot_site__pb2.ChangeApplicationRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_site__pb2.ChangeApplicationResponse.SerializeToString,
+            ),
+            'PermitGroups': grpc.unary_unary_rpc_method_handler(
+                    servicer.PermitGroups,
+                    request_deserializer=watchword_dot_v1_dot_site__pb2.PermitGroupsRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_site__pb2.PermitGroupsResponse.SerializeToString,
             ),
             'ChangeBranding': grpc.unary_unary_rpc_method_handler(
                     servicer.ChangeBranding,
@@ -631,6 +649,33 @@ class Site:
             '/watchword.v1.Site/ChangeApplication',
             watchword_dot_v1_dot_site__pb2.ChangeApplicationRequest.SerializeToString,
             watchword_dot_v1_dot_site__pb2.ChangeApplicationResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def PermitGroups(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Site/PermitGroups',
+            watchword_dot_v1_dot_site__pb2.PermitGroupsRequest.SerializeToString,
+            watchword_dot_v1_dot_site__pb2.PermitGroupsResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -52,6 +52,10 @@ class SiteStub:
     APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE, SERVICE_ACCOUNT_IS_USER. Only a certificate changes
     return URLs or a tenant, or removes a SAML or Entra ID application (PERMISSION_DENIED: CERTIFICATE_NEEDED).
     """
+    PermitGroups: _grpc.UnaryUnaryMultiCallable[_site_pb2.PermitGroupsRequest, _site_pb2.PermitGroupsResponse]
+    """Sets the permitted groups of any application of the site, as a new revision. It refuses a group that exists nowhere,
+    and needs what ChangeApplication needs. Rules.ReplaceRules shows beforehand whom that affects.
+    """
     ChangeBranding: _grpc.UnaryUnaryMultiCallable[_site_pb2.ChangeBrandingRequest, _site_pb2.ChangeBrandingResponse]
     """Writes the table [organization] and the setting `issuer`, as a new revision. Role: as for ChangeApplication.
     FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, BRANDING_FIXED.
@@ -129,6 +133,10 @@ class SiteAsyncStub(SiteStub):
     10 minutes of a sign-in with a passkey. FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, APPLICATION_FIXED,
     APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE, SERVICE_ACCOUNT_IS_USER. Only a certificate changes
     return URLs or a tenant, or removes a SAML or Entra ID application (PERMISSION_DENIED: CERTIFICATE_NEEDED).
+    """
+    PermitGroups: _aio.UnaryUnaryMultiCallable[_site_pb2.PermitGroupsRequest, _site_pb2.PermitGroupsResponse]  # type: ignore[assignment]
+    """Sets the permitted groups of any application of the site, as a new revision. It refuses a group that exists nowhere,
+    and needs what ChangeApplication needs. Rules.ReplaceRules shows beforehand whom that affects.
     """
     ChangeBranding: _aio.UnaryUnaryMultiCallable[_site_pb2.ChangeBrandingRequest, _site_pb2.ChangeBrandingResponse]  # type: ignore[assignment]
     """Writes the table [organization] and the setting `issuer`, as a new revision. Role: as for ChangeApplication.
@@ -228,6 +236,16 @@ class SiteServicer(metaclass=_abc_1.ABCMeta):
         10 minutes of a sign-in with a passkey. FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, APPLICATION_FIXED,
         APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE, SERVICE_ACCOUNT_IS_USER. Only a certificate changes
         return URLs or a tenant, or removes a SAML or Entra ID application (PERMISSION_DENIED: CERTIFICATE_NEEDED).
+        """
+
+    @_abc_1.abstractmethod
+    def PermitGroups(
+        self,
+        request: _site_pb2.PermitGroupsRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_site_pb2.PermitGroupsResponse, _abc.Awaitable[_site_pb2.PermitGroupsResponse]]:
+        """Sets the permitted groups of any application of the site, as a new revision. It refuses a group that exists nowhere,
+        and needs what ChangeApplication needs. Rules.ReplaceRules shows beforehand whom that affects.
         """
 
     @_abc_1.abstractmethod

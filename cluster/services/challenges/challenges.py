@@ -162,8 +162,6 @@ class ChallengesService(BrowserCalls):
     def _rule(self, user_id: str, place: AccessContext) -> Rule | None:
         """The access rule that matches, to list only the methods that it allows."""
         state = self._gateway.state
-        if not state.access_rules.rules:
-            return None
         return enforcement.verdict_at(state, state.access_rules, place, user_id, state.position.stamp_ms).rule
 
     async def _begin_at_portal(

@@ -1,15 +1,15 @@
-"""The warnings about a rule list: for the dry run, and for `watchword status`."""
+"""The warnings about a rule list: for the dry run, and for `watchword status`. The console has its own wording."""
 
-from collections import Counter
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
-from typing import Any, Final, NamedTuple
+from typing import Final
 
-from cluster.services.rules import group_checks, traits
+from cluster.services.rules import group_checks
+from cluster.services.rules.applications import Options, checks_password, has_address
 from cluster.services.rules.rule_file import DAY_MS, last_day
 from cluster.state.apply import State
-from cluster.state.rules import enforcement, known_groups, named_users, requirements, revisions
-from cluster.state.rules.deciding import RuleIndex, UserFacts, decide, folded
+from cluster.state.rules import enforcement, named_users, permitted, revisions
+from cluster.state.rules.deciding import RuleIndex, decide, folded
 from cluster.state.rules.records import (
     CONSOLE,
     DELETED,
@@ -21,37 +21,16 @@ from cluster.state.rules.records import (
     Rule,
     Unenrolled,
 )
-from cluster.state.rules.worst_case import results_of
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import tallies
-from cluster.state.staff.records import STAFF
 from cluster.state.users.records import USERS
 from watchword.v1.rules_pb2 import RuleWarning
 
 ENDS_SOON_MS: Final = 14 * DAY_MS
 WARNINGS_MAX: Final = 200
-_FOR_PASSKEYS: Final = Rule("", methods=(Proof.PASSKEY,))
 _UNKNOWN: Final = b""  # as an address
 # The options with which a RADIUS client admits users on its own, with their harmless values.
 _WHERE_NO_RULE: Final = {"exempt_networks": [], "require_token": True, "require_user_match": True, "remember_call_s": 0}
-
-
-class _Kind(NamedTuple):
-    """What the rules can tell apart about a user. Users of one kind are decided alike."""
-
-    rules: int  # those whose `users` and `groups` match
-    methods: frozenset[Proof]
-    has_counting_passkey: bool
-    is_unenrolled: bool
-    is_staff: bool
-    is_held_up: bool
-
-
-class Review(NamedTuple):
-    """The result of a dry run. ReplaceRulesResponse describes the fields."""
-
-    warnings: list[RuleWarning]
-    tightened: list[RuleWarning]
 
 
 def problems(state: State, now_ms: int) -> Iterator[RuleWarning]:
@@ -69,7 +48,15 @@ def problems(state: State, now_ms: int) -> Iterator[RuleWarning]:
         for group in report.groups:
             if group.problem:
                 text = f'{lease} can\'t read all members of the group "{group.name}": {group.problem}'
-                yield RuleWarning(kind="group_unreadable", subject=group.name, text=text)
+                yield RuleWarning(kind="group_unreadable", subject=group.name, text=text, detail=group.problem)
+    for name, each in permitted.by_application(state).items():
+        if each.written != each.active:
+            admitted = "the previous ones still apply" if each.active else "everyone may still sign in"
+            text = (
+                f"the new permitted groups of {name} are not in effect until they have been read, so {admitted}; "
+                "check that the directory connector runs"
+            )
+            yield RuleWarning(kind="permitted_groups_wait", subject=name, text=text)
     if (waiting := state.read(RULE_LISTS, WAITING)) is not None:
         index, begin = revisions.index_of(state, waiting), f"revision {waiting.revision} of the rules is not in effect"
         if awaited := revisions.awaited_groups(state, index, now_ms):
@@ -80,12 +67,10 @@ def problems(state: State, now_ms: int) -> Iterator[RuleWarning]:
             yield RuleWarning(kind="shuts_out", text=text)
 
 
-def reviewed(
-    state: State, index: RuleIndex, applications: Mapping[str, Mapping[str, Any]], samples: traits.Samples, now_ms: int
-) -> Generator[None, None, Review]:
-    """Work for `in_slices` that returns the warnings of a dry run. `applications` are the tables of the site file."""
-    kinds, examples = yield from _users(state, index, samples, now_ms)
-    awaited = revisions.awaited_groups(state, index, now_ms)
+def of_list(
+    state: State, index: RuleIndex, applications: Mapping[str, Options], now_ms: int
+) -> Generator[None, None, list[RuleWarning]]:
+    """The warnings about a new list. `applications` are the tables of the site file."""
     of_groups = list(islice(group_checks.rule_warnings(state, index), WARNINGS_MAX))
     known = {*OWN_APPLICATIONS, *applications}
     for hour_ms in tallies.hours_kept(now_ms, tallies.RECENT_HOURS):
@@ -103,127 +88,28 @@ def reviewed(
         found += _without_ipv6(rule)
         yield
     found += _escapes(index, applications)
-    if awaited:
-        text = (
-            f"the rules take effect once the directory connector has looked up {_listed(awaited)}; "
-            "until then, the numbers of users leave out the members"
-        )
-        found.append(RuleWarning(kind="waits", subject=awaited[0], text=text))
-    lenient, tightened = enforcement.is_lenient(state), list[RuleWarning]()
-    for application in (*sorted({*index.applications.named, *applications}), *[""] * bool(index.applications.free)):
-        has_address = _has_address(applications.get(application, {}))
-        # Where addresses are known, users are counted as if they were in none of the networks.
-        found += yield from _without_method(
-            state, index, application, kinds, examples, now_ms, lenient=lenient or has_address
-        )
-        if not has_address:
-            found += _without_address(index, application, now_ms, lenient=lenient)
-        if lenient:
-            tightened += yield from _tightened(index, application, kinds, now_ms, has_address=has_address)
-    return Review(found[:WARNINGS_MAX], tightened[:WARNINGS_MAX])
-
-
-def _users(
-    state: State, index: RuleIndex, samples: traits.Samples, now_ms: int
-) -> Generator[None, None, tuple[Counter[_Kind], dict[_Kind, str]]]:
-    """Count the enabled users by kind. Also returns one user of each kind."""
-    kinds: Counter[_Kind] = Counter()
-    examples: dict[_Kind, str] = {}
-    for key, count in samples:
-        user, account = state.read(USERS, key), known_groups.account_of(state, key)
-        if user is not None and user.enabled:
-            kind = _Kind(
-                named_users.rules_for(state, index, key.decode())
-                & known_groups.of(state, now_ms).rules_of(index, account)[0],
-                methods := requirements.usable_methods(state, None, key, now_ms),
-                Proof.PASSKEY in methods and bool(requirements.usable_methods(state, _FOR_PASSKEYS, key, now_ms)),
-                not methods and requirements.is_unenrolled(state, key, now_ms),
-                state.packed(STAFF, key) is not None,
-                traits.is_held_up(state, key, now_ms),
-            )
-            kinds[kind] += count
-            examples.setdefault(kind, key.decode())
-        yield
-    return kinds, examples
-
-
-def _without_method(
-    state: State,
-    index: RuleIndex,
-    application: str,
-    kinds: Counter[_Kind],
-    examples: Mapping[_Kind, str],
-    now_ms: int,
-    *,
-    lenient: bool,
-) -> Generator[None, None, list[RuleWarning]]:
-    """Count the users who need a second factor and have none that is allowed: now, and when the number changes."""
-    if not index.for_application(application):
-        return []
-    asks = requirements.assumed_front_end(state, application)
-    found, before, hours = [], 0, index.for_hours(now_ms)
-    lacks: dict[tuple[object, ...], bool] = {}  # many kinds differ only in groups that don't matter here
-    for at_ms in (now_ms, *index.ends_after(now_ms)):
-        users = 0
-        for kind, user_id in examples.items():
-            if application != CONSOLE or kind.is_staff:
-                rule = decide(
-                    index, application, UserFacts(kind.rules, kind.rules), _UNKNOWN, at_ms, lenient=lenient, hours=hours
-                ).rule
-                if (case := (results_of(rule), *kind[1:])) not in lacks:
-                    outcome = requirements.requirement_of(state, rule, user_id, asks, now_ms).outcome
-                    lacks[case] = outcome in requirements.WITHOUT_METHOD
-                users += kinds[kind] * lacks[case]
-            yield
-        if users != before and users:
-            when = "now" if at_ms == now_ms else f"after {last_day(at_ms)}"
-            text = f"{_counted(users)} would have no usable method for {application or 'other applications'} {when}"
-            from_ms = 0 if at_ms == now_ms else at_ms
-            found.append(
-                RuleWarning(kind="no_usable_method", subject=application, users=users, from_ms=from_ms, text=text)
-            )
-        before = users
     return found
 
 
-def _has_address(options: Mapping[str, Any]) -> bool:
-    """Whether an application can tell the user's IP address. One that the site lacks is assumed to."""
-    kind = options.get("kind")
-    return kind != "ldap" and bool(options.get("trust_address", kind != "plugin"))
+def of_waiting(awaited: Sequence[str]) -> Iterator[RuleWarning]:
+    if awaited:
+        text = f"the change takes effect once the directory connector has read {listed(awaited)}"
+        detail = ", ".join(awaited[:3]) + ", …" * bool(awaited[3:])
+        yield RuleWarning(kind="waits", subject=awaited[0], text=text, variant="dry_run", detail=detail)
 
 
-def _without_address(index: RuleIndex, application: str, now_ms: int, *, lenient: bool) -> Iterator[RuleWarning]:
-    for rule in index.rules_of(index.with_networks & index.for_application(application) & index.for_time(now_ms)):
+def of_application(state: State, index: RuleIndex, name: str, options: Options, now_ms: int) -> Iterator[RuleWarning]:
+    """Warn of the rules with networks in an application that doesn't know IP addresses."""
+    rules = index.with_networks & index.for_application(name) & index.for_time(now_ms)
+    for rule in () if has_address(options) else index.rules_of(rules):
         if rule.action is Action.DENY:
-            effect = "denies sign-ins from all networks"
-        elif rule.action is Action.SKIP:
-            effect = "exempts no one"
+            variant, effect = "deny", "denies sign-ins from all networks"
+        elif rule.action is Action.SKIP or enforcement.is_lenient(state):
+            variant, effect = "never", "exempts no one" if rule.action is Action.SKIP else "never matches"
         else:
-            effect = "never matches" if lenient else "and the rules after it must be satisfied from all networks"
-        text = f'{effect} in "{application}", where IP addresses are unknown; list the others in `applications`'
-        yield _about(rule, "unknown_address", text, application)
-
-
-def _tightened(
-    index: RuleIndex, application: str, kinds: Counter[_Kind], now_ms: int, *, has_address: bool
-) -> Generator[None, None, list[RuleWarning]]:
-    """Say which rules would begin to apply at unknown addresses without `lenient_unknown_address`, and to how many."""
-    users = rules = 0
-    # Rules with networks are taken to be within their hours, and rules that could hide them to be outside of theirs.
-    hours = sum(bool(rule.networks or not rule.schedule) << place for place, rule in enumerate(index.rules))
-    for kind, count in kinds.items() if index.with_networks & index.for_application(application) else ():
-        before, after = (
-            decide(index, application, UserFacts(kind.rules, kind.rules), _UNKNOWN, now_ms, lenient=each, hours=hours)
-            for each in (True, False)
-        )
-        is_same = results_of(before.rule) == results_of(after.rule) and (before.rule is None) == (after.rule is None)
-        if not is_same and (application != CONSOLE or kind.is_staff):
-            users, rules = users + count, rules | (after.applied & ~before.applied)
-        yield
-    when = "whenever their IP address is unknown" if has_address else "at every sign-in"
-    names = _listed([rule.name for rule in index.rules_of((rules & ~index.skipping) or rules)])
-    text = f"{application or 'other applications'}: {_counted(users)} must also satisfy {names} {when}"
-    return [RuleWarning(kind="unknown_address", subject=application, users=users, text=text)] if users else []
+            variant, effect = "all", "and the rules after it must be satisfied from all networks"
+        text = f'{effect} in "{name}", where IP addresses are unknown; list the others in `applications`'
+        yield about(rule, "unknown_address", text, name, variant)
 
 
 def _without_ipv6(rule: Rule) -> Iterator[RuleWarning]:
@@ -233,14 +119,16 @@ def _without_ipv6(rule: Rule) -> Iterator[RuleWarning]:
             return
         covered = max(covered, start + (1 << 32 - length))
     if covered == 1 << 32:
-        yield _about(rule, "ipv6_missing", "covers all of IPv4 and none of IPv6; remove `networks` to cover everyone")
+        yield about(rule, "ipv6_missing", "covers all of IPv4 and none of IPv6; remove `networks` to cover everyone")
 
 
 def _deleted_users(rule: Rule, current: Mapping[str, str]) -> Iterator[RuleWarning]:
     if deleted := _positions(current.get(each, each).startswith(DELETED) for each in rule.users):
-        effect = "denies" if rule.action is Action.DENY else "doesn't apply to"
+        variant, effect = ("deny", "denies") if rule.action is Action.DENY else ("", "doesn't apply to")
         text = f"names deleted users, at position {deleted}, and {effect} new users with their names"
-        yield _about(rule, "deleted_user", f"{text}; remove these entries with `watchword rules edit`")
+        yield about(
+            rule, "deleted_user", f"{text}; remove these entries with `watchword rules edit`", "", variant, deleted
+        )
 
 
 def _changed_users(rule: Rule, current: Mapping[str, str]) -> Iterator[RuleWarning]:
@@ -248,8 +136,11 @@ def _changed_users(rule: Rule, current: Mapping[str, str]) -> Iterator[RuleWarni
     outdated = current.keys() - current.values() if rule.users else set()
     if changed := _positions(each in outdated for each in rule.users):
         text = f"has the former names of renamed or deleted users, at position {changed}, and would apply to the next"
-        yield _about(
-            rule, "renamed_user", f"{text} users with these names; `watchword rules show` has the current ones"
+        yield about(
+            rule,
+            "renamed_user",
+            f"{text} users with these names; `watchword rules show` has the current ones",
+            detail=changed,
         )
 
 
@@ -258,14 +149,14 @@ def _positions(flags: Iterable[bool]) -> str:
     return ", ".join([str(number) for number, flag in enumerate(flags, 1) if flag][:10])
 
 
-def _counted(users: int) -> str:
+def counted(users: int) -> str:
     return "1 user" if users == 1 else f"{users:,} users"
 
 
 def _never_matches(index: RuleIndex, place: int, now_ms: int) -> Iterator[RuleWarning]:
     rule = index.rules[place]
     if 0 < rule.until_ms <= now_ms:
-        yield _about(rule, "never_matches", f"never matches: it ended after {last_day(rule.until_ms)}")
+        yield about(rule, "never_matches", f"never matches: it ended after {last_day(rule.until_ms)}", variant="ended")
         return
     # The earlier rules that match each application, group and user that this one matches.
     earlier = ((1 << place) - 1) & ~index.reporting
@@ -278,9 +169,8 @@ def _never_matches(index: RuleIndex, place: int, now_ms: int) -> Iterator[RuleWa
     for other in index.rules_of(earlier):
         lasts = not other.until_ms or 0 < rule.until_ms <= other.until_ms
         if lasts and other.schedule in (None, rule.schedule) and _covers_networks(other, rule):
-            yield _about(
-                rule, "never_matches", f'never matches: the earlier rule "{other.name}" covers all its sign-ins'
-            )
+            text = f'never matches: the earlier rule "{other.name}" covers all its sign-ins'
+            yield about(rule, "never_matches", text, variant="covered", detail=other.name)
             return
 
 
@@ -307,50 +197,54 @@ def _unknown_names(state: State, rule: Rule, applications: set[str]) -> Iterator
     for name in rule.applications:
         if name not in applications:
             text = f'names the application "{name}", which is not in the site file and has had no sign-in for two days'
-            yield _about(rule, "unknown_application", text, name)
+            yield about(rule, "unknown_application", text, name)
     is_new = (not each.startswith(DELETED) and state.packed(USERS, each.encode()) is None for each in rule.users)
     if unknown := _positions(is_new):
         text = f"names users who don't exist, at position {unknown}; it will apply to the first who get these names"
-        yield _about(rule, "unknown_user", text)
+        yield about(rule, "unknown_user", text, detail=unknown)
 
 
-def _without_effect(rule: Rule, applications: Mapping[str, Mapping[str, Any]]) -> Iterator[RuleWarning]:
+def _without_effect(rule: Rule, applications: Mapping[str, Options]) -> Iterator[RuleWarning]:
     exempts = rule.action is Action.SKIP or rule.unenrolled is Unenrolled.ALLOW
     for name in rule.applications:
         options = applications.get(name, {})
         kind = options.get("kind")
-        has_no_password = (kind == "radius" and options.get("password", "passcode") == "passcode") or (
-            kind == "plugin" and not options.get("password_checked")
-        )
         if name in OWN_APPLICATIONS and (exempts or rule.remember_ms or rule.unenrolled is Unenrolled.ENROLL):
-            yield _about(rule, "no_effect", f"exempts no one in the {name}, which always needs a second factor", name)
+            yield about(
+                rule, "no_effect", f"exempts no one in the {name}, which always needs a second factor", name, "own"
+            )
         elif exempts and kind == "entra":
-            yield _about(rule, "no_effect", f'exempts no one in "{name}"; use Conditional Access for that', name)
-        elif exempts and has_no_password:
-            yield _about(rule, "no_effect", f'exempts no one in "{name}", where no password is checked', name)
+            yield about(
+                rule, "no_effect", f'exempts no one in "{name}"; use Conditional Access for that', name, "entra"
+            )
+        elif exempts and not checks_password(options):
+            yield about(
+                rule, "no_effect", f'exempts no one in "{name}", where no password is checked', name, "password"
+            )
         elif rule.unenrolled is Unenrolled.FORWARD and kind not in {None, "radius"}:
-            yield _about(rule, "no_effect", f'forwards no one from "{name}", which does not use RADIUS', name)
+            yield about(rule, "no_effect", f'forwards no one from "{name}", which does not use RADIUS', name, "forward")
 
 
-def _escapes(index: RuleIndex, applications: Mapping[str, Mapping[str, Any]]) -> Iterator[RuleWarning]:
+def _escapes(index: RuleIndex, applications: Mapping[str, Options]) -> Iterator[RuleWarning]:
     """Yield the options with which applications of the site admit users whom the rules don't see."""
     for name, options in applications.items():
         if not index.for_application(name):
             continue
         if options.get("on_unavailable") == "accept":
             text = f'"{name}" has on_unavailable = "accept": during an outage it admits users whom a rule denies'
-            yield RuleWarning(kind="escapes", subject=name, text=text)
+            yield RuleWarning(kind="escapes", subject=name, text=text, variant="outage")
         for option, harmless in _WHERE_NO_RULE.items():
             if options.get(option, harmless) != harmless:
                 text = f'"{name}" has the option {option}, which exempts users where no rule matches, and only there'
-                yield RuleWarning(kind="escapes", subject=name, text=text)
+                yield RuleWarning(kind="escapes", subject=name, text=text, detail=option)
 
 
-def _about(rule: Rule, kind: str, text: str, subject: str = "") -> RuleWarning:
-    return RuleWarning(kind=kind, rule=rule.name, subject=subject, text=f'the rule "{rule.name}" {text}')
+def about(rule: Rule, kind: str, text: str, subject: str = "", variant: str = "", detail: str = "") -> RuleWarning:
+    text = f'the rule "{rule.name}" {text}'
+    return RuleWarning(kind=kind, rule=rule.name, subject=subject, text=text, variant=variant, detail=detail)
 
 
-def _listed(names: Sequence[str]) -> str:
+def listed(names: Sequence[str]) -> str:
     more = f" and {len(names) - 3} more" if len(names) > 3 else ""
     return ", ".join(f'"{each}"' for each in names[:3]) + more
 

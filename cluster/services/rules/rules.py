@@ -14,15 +14,26 @@ from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
-from cluster.services.rules import group_calls, group_checks, review, rule_file, time_zones, traits
+from cluster.services.rules import dry_run, group_calls, group_checks, population, review, rule_file, time_zones, traits
 from cluster.services.rules.assessing import requirement_message
 from cluster.services.rules.current_file import with_names
 from cluster.services.sign_in.hashing import HashPool
+from cluster.services.site import permitted_groups
+from cluster.services.site.file_facts import applications_in
 from cluster.state.apply import State
 from cluster.state.core import features
 from cluster.state.core.records import AccessContext
 from cluster.state.core.results import Refused
-from cluster.state.rules import enforcement, group_uses, known_groups, memberships, named_users, requirements, revisions
+from cluster.state.rules import (
+    enforcement,
+    group_uses,
+    known_groups,
+    memberships,
+    named_users,
+    permitted,
+    requirements,
+    revisions,
+)
 from cluster.state.rules.commands import PutMemberships, PutRulesPart, ReplaceRules, ReportGroups
 from cluster.state.rules.deciding import RuleIndex, folded, packed_address
 from cluster.state.rules.records import (
@@ -36,12 +47,17 @@ from cluster.state.rules.records import (
 from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.site import revisions as site_revisions
 from cluster.state.site.contents import content_of
-from cluster.state.site.records import CONTENT_BYTES_MAX, PART_BYTES_MAX, REVISIONS, Parts
+from cluster.state.site.records import (
+    APPLICATIONS_MAX,
+    CONTENT_BYTES_MAX,
+    PART_BYTES_MAX,
+    REVISIONS,
+    SECRET_NAME,
+    Parts,
+)
 from cluster.state.users import blocks, resolver
 from cluster.state.users.fields import FOREIGN
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS
-from watchword.text_files import UnusableFile
-from watchword.toml_files import bounded_toml_of
 from watchword.v1 import rules_pb2 as messages
 
 # ruff: noqa: ARG002, N802 - methods have names and arguments as in the contract
@@ -107,6 +123,10 @@ class RulesService(group_calls.GroupCalls):
         replaces = fields.within("replaces", request.replaces, 0, _REVISION_MAX)
         state = await self._gateway.fresh(context)
         refuse_newer(state, features.ACCESS_RULES)
+        if not request.dry_run and (request.keeps_rules or request.permitted_groups):
+            raise invalid("dry_run", "must be set with permitted_groups and keeps_rules")
+        if request.keeps_rules:
+            return await self._tried(request, state.access_rules, messages.ReplaceRulesResponse())
         file = _content(state, tuple(request.parts)) + request.file
         if len(file) > CONTENT_BYTES_MAX:
             raise invalid("file", "must be at most 1 MiB")
@@ -125,21 +145,37 @@ class RulesService(group_calls.GroupCalls):
         if request.dry_run:
             if not awaited and revisions.shuts_out_operators(state, index, state.position.stamp_ms):
                 raise CallError(ErrorKind.RULES_SHUT_OUT)
-            site = site_file(state)
-            applications = await self._pool.run(lambda: _applications_in(site), 1)
-            now_ms = state.position.stamp_ms
-            samples = await self._samples(await in_slices(traits.apart(self._gateway.state, index, now_ms)))
-            work = review.reviewed(self._gateway.state, index, applications, samples, now_ms)
-            found = await in_slices(work)
-            answer.warnings.extend(found.warnings)
-            answer.tightened.extend(found.tightened)
-            return answer
+            return await self._tried(request, index, answer)
         stored = (
             await self._stored(file, f"{request_id}/f", context),
             await self._stored(packed, f"{request_id}/r", context),
         )
         result = await self._gateway.change(ReplaceRules(replaces, *stored, request.at_once), request_id, context)
         answer.revision = ReplaceRules.ANSWER.of(result)
+        return answer
+
+    async def _tried(
+        self, request: messages.ReplaceRulesRequest, index: RuleIndex, answer: messages.ReplaceRulesResponse
+    ) -> messages.ReplaceRulesResponse:
+        """Add the results of a dry run to the answer."""
+        state = self._gateway.state
+        if len(request.permitted_groups) > 2 * APPLICATIONS_MAX or not all(
+            map(SECRET_NAME.fullmatch, request.permitted_groups)
+        ):
+            raise invalid("permitted_groups", "must have the names of applications")
+        groups = {name: tuple(each.names) for name, each in request.permitted_groups.items()}
+        permitted_groups.changed({}, groups)
+        permitted_groups.checked(state, groups)
+        site, now_ms = site_file(state), state.position.stamp_ms
+        compared = *dry_run.policies(state, index, groups), known_groups.of(state, now_ms)
+        proposal = await self._pool.run(
+            lambda: dry_run.Proposal(population.sides_of(*compared), groups, applications_in(site), request.at_once), 1
+        )
+        samples = await self._samples(await in_slices(traits.apart(self._gateway.state, index, now_ms)))
+        found = await in_slices(dry_run.tried(self._gateway.state, proposal, samples, now_ms))
+        answer.warnings.extend(found.warnings)
+        answer.tightened.extend(found.tightened)
+        answer.review.CopyFrom(found.review)
         return answer
 
     async def _stored(self, content: bytes, request_id: str, context: Context) -> Parts:
@@ -230,14 +266,17 @@ def explained(state: State, user_id: str, place: AccessContext) -> messages.Expl
     asks, is_own = requirements.assumed_front_end(state, place.key), place.key in OWN_APPLICATIONS
     required = requirements.requirement_of(state, verdict.rule, user_id, asks, now_ms)
     action = verdict.rule.action if verdict.rule else Action.REQUIRE
-    user = state.read(USERS, key)
+    user, is_excluded = state.read(USERS, key), isinstance(verdict.rule, permitted.Exclusion)
     unknown = {
         "groups": enforcement.facts_of(state, index, user_id, now_ms).unknown_groups,
         "networks": 0 if place.user_address else index.with_networks,
     }
     return messages.ExplainRulesResponse(
         revision=index.revision,
-        rule=verdict.rule.name if verdict.rule else "",
+        rule=verdict.rule.name if verdict.rule and not is_excluded else "",
+        permitted_groups=permitted.of(state, place.key).active,
+        not_permitted=is_excluded,
+        membership_unknown=verdict.rule is permitted.POSSIBLE_MEMBER,
         action=messages.RuleAction.ValueType(
             Action.REQUIRE if action is Action.SKIP and (is_own or asks.needs_factor) else action
         ),
@@ -279,15 +318,6 @@ def _content(state: State, parts: Parts) -> bytes:
 def site_file(state: State) -> bytes:
     revision = state.read(REVISIONS, site_revisions.key_of(site_revisions.head_of(state).revision))
     return content_of(state, revision.parts) if revision else b""
-
-
-def _applications_in(site: bytes) -> dict[str, dict[str, Any]]:
-    """The options of the site's applications. The cluster does not validate a site file, so it may be anything."""
-    try:
-        found = bounded_toml_of(site).get("applications")
-    except UnusableFile:
-        return {}
-    return {name: each for name, each in found.items() if isinstance(each, dict)} if isinstance(found, dict) else {}
 
 
 def _group(group: GroupReport, lease: str) -> messages.RuleGroup:

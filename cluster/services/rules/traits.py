@@ -1,17 +1,19 @@
 """Tells which users the access rules treat alike, so that a dry run examines one of them instead of all.
 
 The console's index of users stores each user's traits, and updates them as records change. So traits come only from
-the user's own records, never from settings or the time. They must cover all that `requirements.usable_methods`,
-`requirements.is_unenrolled`, `working_factors.has_any` and `known_groups.account_of` read from these records.
+the user's own records and the methods of groups, never from settings or the time. They must cover all that
+`requirements.usable_methods`, `requirements.is_unenrolled`, `working_factors.has_any` and `known_groups.account_of`
+read from these records.
 """
 
 from collections.abc import Generator, Hashable, Iterable, Iterator
 from itertools import islice
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import State
 from cluster.state.core.results import PHONE_CALL, RECOVERY_CODE
+from cluster.state.rules import named_users
 from cluster.state.rules.deciding import RuleIndex
 from cluster.state.rules.records import DELETED, MEMBERSHIPS
 from cluster.state.sign_in import attempts
@@ -20,12 +22,24 @@ from cluster.state.staff.records import STAFF
 from cluster.state.tokens import provenance
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users import blocks
-from cluster.state.users.records import BLOCKS, USERS, User, UserDetails
+from cluster.state.users.group_methods import methods_of
+from cluster.state.users.records import BLOCKS, NOBODY, USER_DETAILS, USERS, User, UserDetails
+from cluster.state.users.resolver import is_local
 
-Traits: TypeAlias = Hashable
-Samples: TypeAlias = Iterable[tuple[bytes, int]]  # users' keys, each with the number of users that it stands for
 _KEYS_AT_ONCE: Final = 100
 _NEVER_MS: Final = 1 << 62
+
+
+class Traits(NamedTuple):
+    """Each part has far fewer values than the three together, so a dry run examines them apart."""
+
+    devices: Hashable
+    local_groups: Hashable
+    directory_groups: Hashable
+
+
+# Batches of users' keys, each with the user's traits. None stands for those of a user who is like no other.
+Samples: TypeAlias = Iterable[Iterable[tuple[bytes, Traits | None]]]
 
 
 def of_user(state: State, key: bytes, user: User, details: UserDetails) -> Traits:
@@ -35,15 +49,16 @@ def of_user(state: State, key: bytes, user: User, details: UserDetails) -> Trait
         if (record := state.packed(TOKENS, each)) is not None
     )
     before, after = bool(details.phones_at(0)), bool(details.phones_at(_NEVER_MS))
-    return (
+    devices = (
         *(user.enabled, user.had_token, tokens, state.packed(RECOVERY_CODES, key) is not None),
-        *(details.method, details.allowed, bool(details.phones), after, before != after and details.phones_changed_ms),
-        *(details.group, details.other_groups, details.source, state.packed(MEMBERSHIPS, key)),
+        *(methods_of(state, details), bool(details.phones), after, before != after and details.phones_changed_ms),
         *(provenance.of(state, key, each) for each in (PHONE_CALL, RECOVERY_CODE)),
     )
+    stored = state.packed(MEMBERSHIPS, key)
+    return Traits(devices, (details.group, details.other_groups), (details.source, stored, is_local(state, key)))
 
 
-def of_token(record: bytes) -> Traits:
+def of_token(record: bytes) -> Hashable:
     token = TOKENS.decode(record)
     return token.type, token.status, not token.approved and (token.unvouched, token.added_with)
 
@@ -55,7 +70,9 @@ def is_held_up(state: State, key: bytes, now_ms: int) -> bool:
 
 def apart(state: State, index: RuleIndex, now_ms: int) -> Generator[None, None, set[bytes]]:
     """Find the few users who differ by more than their traits: by name, role, bypass code, block or lockout."""
-    found = {name.encode() for each in index.users.named for name in (each, each.removeprefix(DELETED))}
+    present = state.access_rules
+    named = (*index.users.named, *present.users.named, *named_users.current_names(state, present.revision).values())
+    found = {name.encode() for each in named for name in (each, each.removeprefix(DELETED))}
     for table in (STAFF, BYPASSES, BLOCKS, FAILURES):
         for piece in filter(None, state.pieces(table)):
             found.update([key for key in piece if table is not FAILURES or is_held_up(state, key, now_ms)])
@@ -63,8 +80,11 @@ def apart(state: State, index: RuleIndex, now_ms: int) -> Generator[None, None, 
     return found
 
 
-def everyone(state: State) -> Samples:
-    return ((key, 1) for key in users_after(state, b""))
+def everyone(state: State, apart: set[bytes]) -> Samples:
+    """Samples without an index, which take longer."""
+    for key in users_after(state, b""):
+        if (user := state.read(USERS, key)) is not None:
+            yield [(key, None if key in apart else of_user(state, key, user, state.read(USER_DETAILS, key) or NOBODY))]
 
 
 def users_after(state: State, after: bytes) -> Iterator[bytes]:

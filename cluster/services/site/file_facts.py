@@ -5,7 +5,7 @@ reads them itself, so the audit trail does not depend on what a client says abou
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
@@ -25,8 +25,8 @@ _PRIVATE: Final = re.compile(r"(?<=//)[^/?#]*@|\?.*")  # the parts of a URL that
 
 def facts_of(before: bytes, after: bytes) -> FileFacts:
     """The facts of the file `after`, which replaces the file `before`."""
-    tables = _tables(after)
-    old, new = set(_destinations(_tables(before))), set(_destinations(tables))
+    tables = tables_in(after)
+    old, new = set(_destinations(tables_in(before))), set(_destinations(tables))
     url = web.get("console_url", "") if isinstance(web := tables.get("web"), dict) else ""
     added, removed = (tuple(_shown(*each) for each in sorted(changed)) for changed in (new - old, old - new))
     return FileFacts(str(url).removesuffix(":443"), added, removed, tuple(sorted(set(_groups(tables)))))
@@ -34,12 +34,12 @@ def facts_of(before: bytes, after: bytes) -> FileFacts:
 
 def adds_new_options(before: bytes, after: bytes, release: str) -> bool:
     """Whether `after` adds something that this earlier release doesn't know."""
-    return not set(new_options(_tables(after), release)) <= set(new_options(_tables(before), release))
+    return not set(new_options(tables_in(after), release)) <= set(new_options(tables_in(before), release))
 
 
 def portal_url_in(file: bytes) -> str:
     """The portal's URL, or an empty string if the file has no portal."""
-    tables = _tables(file)
+    tables = tables_in(file)
     return str(web.get("address", "")) if "portal" in tables and isinstance(web := tables.get("web"), dict) else ""
 
 
@@ -52,7 +52,7 @@ class WebFacts(NamedTuple):
 
 
 def web_facts_in(file: bytes) -> WebFacts:
-    tables = _tables(file)
+    tables = tables_in(file)
     web = found if isinstance(found := tables.get("web"), dict) else {}
     listed = found[:FLOATING_ADDRESSES_MAX] if isinstance(found := web.get("floating_addresses"), list) else ()
     return WebFacts(
@@ -63,17 +63,18 @@ def web_facts_in(file: bytes) -> WebFacts:
 
 
 def applications_in(file: bytes) -> dict[str, dict[str, Any]]:
-    return _applications(_tables(file))
+    return _applications(tables_in(file))
 
 
 @lru_cache(maxsize=1)
 def display_names_in(file: bytes) -> dict[str, str]:
     """The name under which each application's sign-ins are recorded. Callers must not change the result."""
-    return {
-        name: str(each.get(display_option(kind)) or (ENTRA_NAME if kind == "entra" else name))
-        for name, each in applications_in(file).items()
-        for kind in [each.get("kind", "")]
-    }
+    return {name: display_name_of(name, each) for name, each in applications_in(file).items()}
+
+
+def display_name_of(name: str, options: Mapping[str, Any]) -> str:
+    kind = options.get("kind", "")
+    return str(options.get(display_option(kind)) or (ENTRA_NAME if kind == "entra" else name))
 
 
 def _applications(tables: dict[str, Any]) -> dict[str, dict[str, Any]]:
@@ -89,7 +90,7 @@ def _groups(tables: dict[str, Any]) -> Iterator[str]:
                 yield str(SourcedGroup.of(text))
 
 
-def _tables(file: bytes) -> dict[str, Any]:
+def tables_in(file: bytes) -> dict[str, Any]:
     try:
         return bounded_toml_of(file)
     except UnusableFile:

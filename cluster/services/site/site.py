@@ -17,9 +17,10 @@ from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.rules import group_checks
 from cluster.services.rules.current_file import with_names
+from cluster.services.site import permitted_groups
 from cluster.services.site.agents import AgentCalls, report_message, services_in
 from cluster.services.site.console_changes import branding_in, details_in
-from cluster.services.site.file_facts import adds_new_options, display_names_in, facts_of
+from cluster.services.site.file_facts import adds_new_options, display_names_in, facts_of, tables_in
 from cluster.services.site.saml_certificates import certificates_of
 from cluster.services.site.secret_values import generated_value
 from cluster.state.apply import State
@@ -29,8 +30,9 @@ from cluster.state.core.results import Refused
 from cluster.state.core.store import SINGLE
 from cluster.state.members import locations
 from cluster.state.members.commands import SetLocation
-from cluster.state.rules import named_users
+from cluster.state.rules import named_users, permitted
 from cluster.state.rules.group_uses import Use
+from cluster.state.rules.known_groups import GroupState
 from cluster.state.rules.records import RULE_LISTS
 from cluster.state.rules.requirements import OTHER_NAMES_MAX
 from cluster.state.site import applications, console_origin, kept, machines, revisions, upgrades
@@ -40,6 +42,7 @@ from cluster.state.site.commands import (
     ChangeBranding,
     ChangeDetailedApplication,
     ChangeSamlKey,
+    PermitGroups,
     PutPart,
     RecordDrill,
     RecordKit,
@@ -69,6 +72,7 @@ from cluster.state.site.records import (
     SECRETS,
     Application,
     Kit,
+    LaterFileFacts,
     MachineReport,
     Parts,
     saml_key_of,
@@ -126,6 +130,10 @@ class SiteService(AgentCalls):
             saml_certificates=certificates_of(state, request.certificates_of),
             branding_editable=index.extended.organization is not None,
             kept=await _kept_with(state, number),
+            permitted_groups={
+                name: messages.PermittedGroups(names=each.active)
+                for name, each in permitted.by_application(state).items()
+            },
         )
 
     async def ChangeApplication(
@@ -152,6 +160,24 @@ class SiteService(AgentCalls):
         revision, version = command.ANSWER.of(result)
         secret = _secret_set_with(self._gateway.state, name, revision, version)
         return messages.ChangeApplicationResponse(revision=revision, secret=secret)
+
+    async def PermitGroups(
+        self, request: messages.PermitGroupsRequest, context: Context
+    ) -> messages.PermitGroupsResponse:
+        replaces = fields.within("replaces", request.replaces, 0, _VERSION_MAX)
+        command = PermitGroups(replaces, _secret_name(request.name), tuple(request.groups))
+        state = await self._gateway.fresh(context)
+        refuse_newer(state, command.SINCE)
+        if (revision := state.read(REVISIONS, revisions.key_of(replaces))) is None:
+            raise CallError(ErrorKind.SITE_CHANGED)
+        file = content_of(state, revision.parts)
+        place = await asyncio.to_thread(permitted_groups.place_in, file, command.name, command.groups)
+        for each in permitted_groups.checked(self._gateway.state, {command.name: command.groups}):
+            if each.state is GroupState.MISSING:
+                raise invalid("groups", f"must exist, but {each.text}")
+        result = await self._gateway.change(command, request.request_id, context, msgspec.msgpack.encode(place))
+        stored = permitted.of(self._gateway.state, command.name)
+        return messages.PermitGroupsResponse(revision=command.ANSWER.of(result), waits=stored.active != stored.written)
 
     async def ChangeBranding(
         self, request: messages.ChangeBrandingRequest, context: Context
@@ -329,11 +355,13 @@ async def _packed_facts(state: State, command: ActivateSite) -> bytes:
         refuse_newer(state, features.GUARDED_SITE)
     if len("".join(facts.groups).encode()) > (most := APPLICATION_GROUPS_BYTES_MAX):
         raise invalid("file", f"must list groups of at most {most:,} bytes in all applications together")
+    listed = await asyncio.to_thread(lambda: permitted_groups.groups_in(tables_in(after)))
     if not isinstance(command, RevertSite):
         group_checks.checked(state, Use.CLAIMS, facts.groups)
-    if len(packed := msgspec.msgpack.encode(facts)) > _FACTS_BYTES_MAX:
+        permitted_groups.checked(state, listed)
+    if len(msgspec.msgpack.encode(facts)) > _FACTS_BYTES_MAX:
         raise invalid("file", "must change fewer servers and backup recipients at once")
-    return packed
+    return msgspec.msgpack.encode(LaterFileFacts(**asdict(facts), permitted=dict(listed)) if listed else facts)
 
 
 async def _kept_with(state: State, revision: int) -> messages.KeptWithRevision | None:

@@ -95,9 +95,9 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
     async def samples(self, apart: set[bytes]) -> traits.Samples:
         """Return users who stand for all users in a dry run of access rules."""
         if not has_console(self._gateway.state):  # then the index is not kept up, and building it would take longer
-            return traits.everyone(self._gateway.state)
+            return traits.everyone(self._gateway.state, apart)
         await self._refresh()
-        return await in_slices(self._index.samples(apart))
+        return self._index.samples(apart)
 
     async def FindPeople(self, request: messages.FindPeopleRequest, context: Context) -> messages.FindPeopleResponse:
         if not set(request.states) <= set(STATES):

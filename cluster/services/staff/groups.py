@@ -62,6 +62,7 @@ def page_of(
         summary.is_protected = Use.PROTECTION in uses.get(group, ())
         summary.in_scope = Use.SCOPES in uses.get(group, ())
         summary.in_claims = Use.CLAIMS in uses.get(group, ())
+        summary.is_permitted = Use.PERMITTED in uses.get(group, ())
         page.append(summary)
         yield
     return page

@@ -46,7 +46,7 @@ Pages = Generator[None, None, Page]
 class OfUsers(NamedTuple):
     """A report on the current state, with one row for each matching user.
 
-    `selects` tells which users have a row, if not all do. It may depend only on a user's traits: see `rules.traits`.
+    `selects` tells which users have a row, if not all do. It may depend only on a user's devices: see `rules.traits`.
     """
 
     columns: Cells

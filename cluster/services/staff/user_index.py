@@ -8,7 +8,7 @@ piece that is still the same object has not changed. All work is done by generat
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import cache, reduce
 from itertools import compress, islice, zip_longest
 from operator import and_, or_
@@ -18,6 +18,7 @@ from unicodedata import combining, normalize
 import msgspec
 
 from cluster.services.rules import traits
+from cluster.services.rules.traits import Traits
 from cluster.state.apply import State
 from cluster.state.challenges.records import LEASE_OF
 from cluster.state.clients.records import LEASES
@@ -136,7 +137,7 @@ class _User(NamedTuple):
     text: str
     groups: str
     known: int
-    traits: int  # the same for users whom the access rules can't tell apart
+    traits: Traits  # the same for users whom the access rules can't tell apart
 
 
 class _Part(NamedTuple):
@@ -146,7 +147,7 @@ class _Part(NamedTuple):
     texts: str = ""
     groups: str = ""
     known: bytearray = bytearray()
-    traits: tuple[int, ...] = ()
+    traits: tuple[Traits, ...] = ()
 
     def users(self) -> dict[bytes, _User]:
         lines = self.texts.split("\n"), self.groups.split("\n")
@@ -244,7 +245,7 @@ class UserIndex:
         self._seen: dict[Table[Any], Frozen] = {}
         self._directories: tuple[object, ...] = ()  # they and a setting decide whose memberships count
         self._kinds: dict[tuple[object, ...], tuple[int, str]] = {}  # see _kind_of
-        self._traits: dict[traits.Traits, int] = {}  # numbered as they appear
+        self._traits: dict[Hashable, int] = {}  # the parts of traits, numbered as they appear
         self._names: dict[bytes, bytes] = {}  # ids of present and former users, by pseudonym
 
     # Changes
@@ -330,7 +331,8 @@ class UserIndex:
         if link is not None and not link.holder and not link.for_pin:
             known |= _INVITED
         texts = key.decode(), fold(details.mail), details.phone, details.backup_phone, _spellings(details.display_name)
-        alike = self._traits.setdefault(traits.of_user(state, key, user, details), len(self._traits))
+        own = traits.of_user(state, key, user, details)
+        alike = Traits(*[self._traits.setdefault(each, len(self._traits)) for each in own])
         return _User("\t".join(texts), groups, known, alike)
 
     def _kind_of(self, state: State, key: bytes, details: UserDetails) -> tuple[int, str]:
@@ -425,28 +427,22 @@ class UserIndex:
             yield
         return counts
 
-    def samples(self, apart: set[bytes]) -> Generator[None, None, traits.Samples]:
-        """Return one user for each set of traits, with the number of users who have them. Those `apart` count alone."""
-        counts, examples = Counter[int](), dict[int, bytes]()
-        for part in self._parts:
-            keys, alike = part.keys, part.traits
-            if not apart.isdisjoint(keys):
-                others = [key not in apart for key in keys]
-                keys, alike = tuple(compress(keys, others)), tuple(compress(alike, others))
-            counts.update(alike)
-            examples.update(zip(alike, keys, strict=True))
-            yield
-        return [*((examples[each], count) for each, count in counts.items()), *((key, 1) for key in apart)]
+    def samples(self, apart: set[bytes]) -> traits.Samples:
+        """Yield the users of each part with their traits, except for those `apart`."""
+        for part in list(self._parts):
+            users: Iterable[tuple[bytes, Traits | None]] = zip(part.keys, part.traits, strict=True)
+            yield users if apart.isdisjoint(part.keys) else [(key, None if key in apart else e) for key, e in users]
 
     def first_with(
         self, holds: Callable[[bytes], bool], after: bytes, limit: int
     ) -> Generator[None, None, list[bytes]]:
-        """Return the first keys after `after` for which a condition holds. It is tested once for equal traits."""
-        verdicts, found = dict[int, bool](), list[bytes]()
+        """Return the first keys after `after` for which a condition holds. It is tested once for equal devices."""
+        verdicts, found = dict[Hashable, bool](), list[bytes]()
         for part in self._parts:
-            for each in set(part.traits).difference(verdicts):
-                verdicts[each] = holds(part.keys[part.traits.index(each)])
-            found += filter(after.__lt__, compress(part.keys, map(verdicts.__getitem__, part.traits)))
+            alike = [each.devices for each in part.traits]
+            for each in set(alike).difference(verdicts):
+                verdicts[each] = holds(part.keys[alike.index(each)])
+            found += filter(after.__lt__, compress(part.keys, map(verdicts.__getitem__, alike)))
             if len(found) > 2 * limit:
                 found = sorted(found)[:limit]
             yield

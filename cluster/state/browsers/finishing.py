@@ -31,6 +31,7 @@ from cluster.state.users.records import USERS, email_term
 
 ENDED: Final = "no_longer_valid"
 GROUPS_UNKNOWN: Final = "groups_unknown"
+NOT_PERMITTED: Final = "not_permitted"
 UNSUITABLE: Final = "request_not_met"
 ASK_DIRECTORY: Final = "ask_directory"  # no outcome yet: the front end asks, and repeats the command
 _TYPED_WITH_PIN: Final = frozenset({Proof.CODE, Proof.RECOVERY_CODE, Proof.BYPASS})
@@ -70,6 +71,8 @@ def _check_second_factor(
         return ENDED
     if not user.enabled or blocks.is_blocked(reads, key, context.now_ms):
         return "blocked" if user.enabled else "disabled"
+    if enforcement.refusal(rule) is Reason.NOT_PERMITTED:
+        return NOT_PERMITTED
     if command.method is Proof.NONE:
         return "" if required.outcome is Outcome.ACCEPT else ENDED
     if command.remembered:

@@ -22,7 +22,7 @@ from cluster.state.core import features, shares
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ChangeEvent, Event, Reason
 from cluster.state.core.store import Store, Transaction
-from cluster.state.rules import enforcement
+from cluster.state.rules import enforcement, permitted
 from cluster.state.rules.deciding import NO_VERDICT, Verdict
 from cluster.state.sign_in import tallies
 from cluster.state.users.records import Method
@@ -54,7 +54,8 @@ def end(transaction: Transaction, challenge_id: bytes, challenge: Challenge, rea
 def verdict_of(reads: Reads, challenge: Challenge, context: Context) -> Verdict:
     """Decide a challenge by the access rules that are in effect now. The helpdesk's challenges sign no one in."""
     is_of_helpdesk = challenge.application == HELPDESK_APPLICATION and challenge.apart
-    if not context.access_rules.rules or not challenge.user_id or is_of_helpdesk:
+    is_limited = bool(context.access_rules.rules) or permitted.were_used(reads)
+    if not is_limited or not challenge.user_id or is_of_helpdesk:
         return NO_VERDICT
     return enforcement.verdict_at(reads, context.access_rules, challenge.place, challenge.user_id, context.now_ms)
 
@@ -65,7 +66,8 @@ def decision_event(reads: Reads, challenge: Challenge, context: Context, challen
         event_of(challenge, "challenge_ended", context, challenge_id),
         verdict_of(reads, challenge, context),
     )
-    event = event if verdict.rule is None else enforcement.with_rule(event, verdict.rule, verdict.revision)
+    if rule := enforcement.as_written(verdict.rule):
+        event = enforcement.with_rule(event, rule, verdict.revision)
     return tallies.as_step(event) if challenge.on_page else event
 
 

@@ -76,6 +76,7 @@ LATE_CODES: Final = 9  # a correct code that has just expired or was just accept
 LINKED_PASSKEYS: Final = 9  # a passkey records the account with whose password it was used; adoptions are recorded
 MAINTENANCE_LEASE: Final = 9  # only agents hold the lease of `watchword drain`
 PAGE_ACCESS: Final = 9  # the envelope of a sign-in on a page has the application's methods
+PERMITTED_GROUPS: Final = 9  # an application admits only the members of some groups
 PHISHABLE_PASSKEYS: Final = 9  # a passkey records whether a proof that can be phished has added it
 RESUMABLE_PAGES: Final = 9  # sign-in pages redirect after each form, and offer to verify a code before the password
 SESSION_IN_ENVELOPE: Final = 9  # a command that may need a passkey names its console session

@@ -68,6 +68,7 @@ class Reason(IntEnum):
     # An access rule refuses the sign-in, or its method.
     RULE_DENIED = 40
     RULE_METHOD = 41
+    NOT_PERMITTED = 42  # the user is in none of the application's permitted groups
     # Refusals for something other than a second factor: see `sign_in.refusals`.
     WRONG_PASSWORD = 50
     NO_TRIES_LEFT = 51
@@ -265,6 +266,8 @@ EVENT_KINDS: Final = (
     "kit_verified",
     "rules_changed",
     "rules_waiting",
+    "permitted_groups_changed",
+    "permitted_groups_waiting",
     "rule_added",
     "rule_changed",
     "rule_removed",

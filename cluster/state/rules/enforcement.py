@@ -14,15 +14,16 @@ from cluster.state.core.names import SERVICE
 from cluster.state.core.records import AccessContext, PageAccess, Role
 from cluster.state.core.results import Code, Event, Reason, Refused, RuleEvent
 from cluster.state.core.store import SINGLE
-from cluster.state.rules import known_groups, named_users
+from cluster.state.rules import known_groups, named_users, permitted
 from cluster.state.rules.deciding import NO_VERDICT, RuleIndex, UserFacts, Verdict, decide, folded, packed_address
+from cluster.state.rules.permitted import Exclusion
 from cluster.state.rules.records import CONSOLE, METHODS, OWN_APPLICATIONS, PORTAL, Action, NarrowedRule, Rule
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import SETTINGS
 from cluster.state.site.records import NEEDS
 from cluster.state.tokens.records import Token
 
-REFUSALS: Final = frozenset({Reason.RULE_DENIED, Reason.RULE_METHOD})
+REFUSALS: Final = frozenset({Reason.NOT_PERMITTED, Reason.RULE_DENIED, Reason.RULE_METHOD})
 REPORTED_MAX: Final = 5  # events of report-only rules for one command
 _BY_ROLE: Final = {frozenset({Role.PORTAL}): PORTAL, frozenset({Role.CONSOLE}): CONSOLE}
 
@@ -49,13 +50,13 @@ def service_of(reads: Reads, application: str) -> str:
 
 
 def verdict_for(reads: Reads, command: Command, user_id: str, context: Context, *, at_portal: bool = False) -> Verdict:
-    """Decide a command by the rules.
+    """Decide a command by the permitted groups and the rules.
 
     Raises Refused (PERMISSION_DENIED: `application`) if a managed service names an application that is not its own.
     """
     index = context.access_rules
-    if not index.rules:
-        return _narrowed(NO_VERDICT, context.access)
+    if not index.rules and not permitted.were_used(reads):
+        return narrowed(NO_VERDICT, context.access)
     place = place_of(command, context.access, at_portal=at_portal)
     if context.client_short.startswith(SERVICE) and place.key not in OWN_APPLICATIONS:
         services = context.client_short.removeprefix(SERVICE).split("+")
@@ -65,14 +66,16 @@ def verdict_for(reads: Reads, command: Command, user_id: str, context: Context, 
 
 
 def verdict_at(reads: Reads, index: RuleIndex, place: AccessContext, user_id: str, now_ms: int) -> Verdict:
-    """Decide a sign-in at a place that `place_of` has returned."""
+    """Decide a sign-in at a place that `place_of` has returned. No rule counts for a user who is not permitted."""
     address = packed_address(place.user_address) if place.user_address else b""
     lenient = bool(index.with_networks) and not address and is_lenient(reads)
     verdict = decide(index, place.key, facts_of(reads, index, user_id, now_ms), address, now_ms, lenient=lenient)
-    return _narrowed(verdict, place)
+    if exclusion := permitted.exclusion_of(reads, place.key, user_id, now_ms):
+        return verdict._replace(rule=exclusion, reported=(), applied=0)
+    return narrowed(verdict, place)
 
 
-def _narrowed(verdict: Verdict, access: AccessContext) -> Verdict:
+def narrowed(verdict: Verdict, access: AccessContext) -> Verdict:
     """Combine the application's methods with the rule. If no rule matches, the result has no name."""
     if not isinstance(access, PageAccess):
         return verdict
@@ -87,7 +90,9 @@ def _narrowed(verdict: Verdict, access: AccessContext) -> Verdict:
 
 
 def as_written(rule: Rule | None) -> Rule | None:
-    """The rule without the application's methods."""
+    """The rule of the list, without the application's methods. None if there is no such rule."""
+    if isinstance(rule, Exclusion):
+        return None
     return rule.written if isinstance(rule, NarrowedRule) else rule
 
 
@@ -112,7 +117,7 @@ def refusal(rule: Rule | None, *methods: Proof) -> Reason:
     if rule is None:
         return Reason.NONE
     if rule.action is Action.DENY:
-        return Reason.RULE_DENIED
+        return Reason.NOT_PERMITTED if isinstance(rule, Exclusion) else Reason.RULE_DENIED
     return Reason.RULE_METHOD if rule.methods and methods and not any(map(rule.allows, methods)) else Reason.NONE
 
 
@@ -135,6 +140,8 @@ def rules_for(reads: Reads, index: RuleIndex, user_id: str, now_ms: int) -> list
 
 def note_of(verdict: Verdict) -> str:
     """The text by which a user's recent attempts name the rule."""
+    if isinstance(verdict.rule, Exclusion):
+        return verdict.rule.note
     rule = as_written(verdict.rule)
     return "" if rule is None else f"{rule.name} (revision {verdict.revision})"
 

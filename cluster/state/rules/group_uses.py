@@ -15,7 +15,7 @@ from cluster.state.clients.records import ROLES
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.store import IDENTITY, SINGLE, Table, Transaction
-from cluster.state.rules import directory_groups, known_groups, revisions
+from cluster.state.rules import directory_groups, known_groups, permitted, revisions
 from cluster.state.rules.deciding import folded
 from cluster.state.rules.known_groups import KnownGroups
 from cluster.state.rules.records import (
@@ -31,7 +31,7 @@ from cluster.state.rules.records import (
 from cluster.state.rules.sourced_groups import BARE, LOCAL, SourcedGroup
 from cluster.state.settings.records import SETTINGS
 from cluster.state.site import kept
-from cluster.state.site.records import APPLICATION_GROUPS, NEEDS
+from cluster.state.site.records import APPLICATION_GROUPS, NEEDS, PERMISSIONS
 from cluster.state.staff import scopes
 from cluster.state.staff.records import STAFF
 from cluster.state.users import claims
@@ -43,6 +43,7 @@ class Use(Enum):
     PROTECTION = auto()
     SCOPES = auto()
     CLAIMS = auto()
+    PERMITTED = auto()
 
 
 class Declaration(NamedTuple):
@@ -64,6 +65,7 @@ USES: Final[Mapping[Use, Declaration]] = {
     Use.CLAIMS: Declaration(
         (APPLICATION_GROUPS,), lambda reads, _: claims.application_groups(reads), "an application's `groups`"
     ),
+    Use.PERMITTED: Declaration((PERMISSIONS,), lambda reads, _: permitted.in_use(reads), "permitted_groups"),
 }
 _WATCHED: Final = frozenset(
     {IDENTITY.name, DIRECTORY_REPORTS.name, NEEDS.name} | {table.name for use in USES.values() for table in use.tables}

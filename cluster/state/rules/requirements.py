@@ -317,7 +317,7 @@ def _recorded_as(reads: Reads, outcome: Outcome, rule: Rule | None, key: bytes, 
     fixed = {
         Outcome.ACCEPT: ("exempted", Reason.ACCEPTED),
         Outcome.FORWARD: ("forwarded", Reason.NONE),
-        Outcome.DENY: ("verify", Reason.RULE_DENIED),
+        Outcome.DENY: ("verify", enforcement.refusal(rule)),
         Outcome.LOCKED: ("verify", Reason.LOCKED),
     }
     if outcome in fixed:

@@ -19,7 +19,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.rules import differences, enforcement, known_groups, memberships, named_users
+from cluster.state.rules import differences, enforcement, known_groups, memberships, named_users, permitted
 from cluster.state.rules.commands import PutRulesPart, ReplaceRules, ReportGroups
 from cluster.state.rules.deciding import NO_RULES, RuleIndex, decide
 from cluster.state.rules.records import (
@@ -176,17 +176,18 @@ def report_groups(transaction: Transaction, command: ReportGroups, context: Cont
     ):
         raise Refused(Code.INVALID_ARGUMENT, "groups")
     transaction.write(DIRECTORY_REPORTS, command.lease.encode(), DirectoryReport(context.now_ms, command.groups))
+    events = tuple(permitted.follow_report(transaction, context))
     waiting = transaction.read(RULE_LISTS, WAITING)
     if waiting is None:
-        return Result(Code.OK)
+        return Result(Code.OK, events=events)
     index = index_of(transaction, waiting)
     if awaited_groups(transaction, index, context.now_ms) or shuts_out_operators(transaction, index, context.now_ms):
-        return Result(Code.OK)
+        return Result(Code.OK, events=events)
     transaction.delete(RULE_LISTS, WAITING)
     transaction.write(RULE_LISTS, ACTIVE, waiting)
     named_users.tidy(transaction)
     contents.tidy(transaction, (), context)
-    return context.changed("rules_changed", str(waiting.revision))
+    return Result(Code.OK, events=(*events, context.change("rules_changed", str(waiting.revision))))
 
 
 def shuts_out_operators(reads: Reads, index: RuleIndex, now_ms: int) -> bool:

@@ -89,6 +89,7 @@ class Kind(IntEnum):
     REPORTED = 49
     RULE_DENIED = 60
     RULE_METHOD = 61
+    NOT_PERMITTED = 62
     NO_PASSWORD_TRIES = 70
     REFUSED = 71
 
@@ -419,6 +420,7 @@ _SHOWN: Final = {
     Reason.NOT_REACHED: (Kind.CALL_NOT_REACHED, (Remedy.CHANGE_PERSON, Remedy.TRY_AGAIN, Remedy.BYPASS)),
     Reason.RULE_DENIED: (Kind.RULE_DENIED, ()),
     Reason.RULE_METHOD: (Kind.RULE_METHOD, ()),
+    Reason.NOT_PERMITTED: (Kind.NOT_PERMITTED, ()),
     Reason.CONTESTED: (Kind.CONTESTED, (Remedy.TRY_AGAIN,)),
     Reason.METHOD_NOT_ALLOWED: (Kind.METHOD_NOT_ALLOWED, (Remedy.CHANGE_PERSON,)),
 }

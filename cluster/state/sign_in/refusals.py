@@ -56,6 +56,7 @@ _CAUSES: Final = {
     Reason.METHOD_NOT_POSSIBLE: ("method_not_possible", "no_code", "pin_needs_pap"),
     Reason.NO_LONGER_VALID: ("no_longer_valid", "phone_too_late"),
     Reason.GROUPS_UNKNOWN: ("groups_unknown",),
+    Reason.NOT_PERMITTED: ("not_permitted",),
     Reason.USER_UNMATCHED: ("user_unmatched",),
     Reason.REQUEST_NOT_MET: ("request_not_met", "no_email_address"),
     Reason.NO_TOKEN: ("no_factor",),

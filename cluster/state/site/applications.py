@@ -20,6 +20,7 @@ from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.rules import permitted
 from cluster.state.rules.deciding import folded
 from cluster.state.rules.sourced_groups import SourcedGroup, is_spelling
 from cluster.state.site import contents, kept, revisions, upgrades, writing
@@ -123,10 +124,13 @@ def change_application(transaction: Transaction, command: ChangeApplication, con
     elif secret:
         transaction.delete(SECRETS, secret.encode())
     table = _table(name, wanted, details) + _method_line(transaction, wanted, former) if command.application else b""
+    table += writing.permitted_line(table, permitted.of(transaction, name).written) if command.application else b""
     file, index = _edited(file, index, name, command.application, table)
     if command.application is not None and len(file) > FILE_BYTES_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
     _write_need(transaction, wanted.kind, name, index, context)
+    if command.application is None:
+        permitted.store(transaction, permitted.written(transaction) | {name: ()}, context)
     revision = revisions.add_revision(transaction, contents.store(transaction, file), index, context)
     contents.tidy(transaction, (), context)
     kind = "application_changed" if command.application else "application_removed"

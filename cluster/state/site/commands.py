@@ -66,6 +66,22 @@ class ChangeDetailedApplication(ChangeApplication, frozen=True):
     details: Details = Details()
 
 
+class PermitGroups(Command, frozen=True):
+    """Sets the permitted groups of an application in revision `replaces`. Without any, everyone may enter.
+
+    `generated` has the start and the end of the bytes that the option's line replaces in the file, in MessagePack.
+    """
+
+    KIND = 990
+    SINCE = 9
+    ACCESS = ChangeApplication.ACCESS
+    ANSWER = answers.NUMBER  # the revision
+    COST = 200
+    replaces: int
+    name: str
+    groups: tuple[str, ...]
+
+
 class ChangeBranding(Command, frozen=True):
     """Writes `[organization]` of revision `replaces`, and the setting `issuer`.
 

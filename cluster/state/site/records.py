@@ -96,6 +96,19 @@ class FileFacts(Record, frozen=True):
     groups: tuple[str, ...] = ()  # that applications list
 
 
+class LaterFileFacts(FileFacts, frozen=True):
+    """The facts of a file with permitted groups, by application. Nodes before command version 9 can't decode them."""
+
+    permitted: dict[str, tuple[str, ...]] = {}  # noqa: RUF012 - msgspec copies it
+
+
+class Permission(Record, frozen=True):
+    """An application's permitted groups: in the site file, and in effect. Without any in effect, everyone may enter."""
+
+    written: tuple[str, ...] = ()
+    active: tuple[str, ...] = ()
+
+
 class Need(Record, frozen=True):
     """What a service of the present revision needs. The table's key is the service's name."""
 
@@ -341,6 +354,7 @@ SECRETS: Final = Table("site_secrets", Secret)
 KEPT_SECRETS: Final = Table("site_kept_secrets", Secret)  # see the module `kept`
 CONSOLE_URL: Final = Table("console_url", str)  # at most one record, under the key SINGLE
 APPLICATION_GROUPS: Final = Table("application_groups", tuple[str, ...])  # at most one record, under the key SINGLE
+PERMISSIONS: Final = Table("permitted_groups", dict[str, Permission])  # at most one record, under the key SINGLE
 APPLICATION_INDEX: Final = Table("application_index", ApplicationIndex, later_fields=1)  # at most one, under SINGLE
 LAST_DRILL: Final = Table("last_drill", Drill)  # at most one record, under the key SINGLE
 LAST_OFFSITE_DRILL: Final = Table("last_offsite_drill", OffsiteDrill)  # at most one record, under the key SINGLE

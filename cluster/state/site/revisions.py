@@ -16,6 +16,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.rules import permitted
 from cluster.state.site import console_origin, contents, kept, older_needs
 from cluster.state.site.commands import (
     ActivateSite,
@@ -50,6 +51,7 @@ from cluster.state.site.records import (
     Drill,
     FileFacts,
     Head,
+    LaterFileFacts,
     Need,
     OffsiteDrill,
     Parts,
@@ -70,7 +72,6 @@ class Wanted(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 _wanted: Final = msgspec.json.Decoder(Wanted)
-_facts: Final = msgspec.msgpack.Decoder(FileFacts)
 
 
 def head_of(reads: Reads) -> Head:
@@ -116,11 +117,14 @@ def activate_site(transaction: Transaction, command: ActivateSite, context: Cont
     wanted = _wanted_in(contents.content_of(transaction, command.needs), context)
     was_shared = console_origin.is_shared(transaction)
     _write_needs(transaction, wanted, context)
-    events = _take_facts(transaction, context)
+    facts = _facts_in(context)
+    events = _take_facts(transaction, facts, context) if facts else []
     if not was_shared:
         console_origin.check_machines(transaction)
     if wanted.directories is not msgspec.UNSET:
         retire_others(transaction, wanted.directories, context)
+    if isinstance(facts, LaterFileFacts):
+        events += permitted.store(transaction, facts.permitted, context)
     bind_secrets(transaction, wanted.uses, context)
     add_revision(transaction, command.file, wanted.applications, context)
     contents.tidy(transaction, command.file + command.needs, context)
@@ -139,14 +143,18 @@ def _wanted_in(needs: bytes, context: Context) -> Wanted:
     return wanted
 
 
-def _take_facts(transaction: Transaction, context: Context) -> list[Event]:
-    """Store the console's URL and the applications' groups, and return an event for each changed destination."""
+def _facts_in(context: Context) -> FileFacts | None:
     if context.command_version < features.GUARDED_SITE or not context.generated:
-        return []
+        return None
+    kind = LaterFileFacts if context.command_version >= features.PERMITTED_GROUPS else FileFacts
     try:
-        facts = _facts.decode(context.generated)
+        return msgspec.msgpack.decode(context.generated, type=kind)
     except (msgspec.DecodeError, UnicodeDecodeError):
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None
+
+
+def _take_facts(transaction: Transaction, facts: FileFacts, context: Context) -> list[Event]:
+    """Store the console's URL and the applications' groups, and return an event for each changed destination."""
     if facts.console_url:
         transaction.write(CONSOLE_URL, SINGLE, facts.console_url)
     else:

@@ -10,6 +10,7 @@ from cluster.state.core.context import Reads
 from cluster.state.core.results import Code, Refused
 from cluster.state.site import contents, revisions
 from cluster.state.site.peers import URI_PERIODS_MAX
+from cluster.state.site.permitted_option import OPTION
 from cluster.state.site.records import REVISIONS, ApplicationIndex, Editable, Options
 
 # Other characters are escaped, so that neither TOML nor the repair of pasted text can take them for anything else.
@@ -26,13 +27,20 @@ def present_file(reads: Reads, replaces: int) -> bytes:
 
 def table_of(header: str, options: Options, checked: Collection[str] = ()) -> bytes:
     """Many periods are escaped, since they may look like a long dotted key. The `checked` options never do."""
-    lines = [f"[{header}]"]
-    for option, value in options.items():
-        text = _toml(value)
-        if option not in checked and text.count(".") > URI_PERIODS_MAX:
-            text = text.replace(".", _escape("."))
-        lines.append(f"{option} = {text}")
-    return "".join(f"{line}\n" for line in lines).encode()
+    lines = (_line(option, value, is_checked=option in checked) for option, value in options.items())
+    return f"[{header}]\n{''.join(lines)}".encode()
+
+
+def permitted_line(before: bytes, groups: tuple[str, ...]) -> bytes:
+    """The line with an application's permitted groups, to follow the text `before`. It is empty without any."""
+    return b"\n" * (not before.endswith(b"\n")) + _line(OPTION, [*groups]).encode() if groups else b""
+
+
+def _line(option: str, value: str | bool | list[str], *, is_checked: bool = False) -> str:
+    text = _toml(value)
+    if not is_checked and text.count(".") > URI_PERIODS_MAX:
+        text = text.replace(".", _escape("."))
+    return f"{option} = {text}\n"
 
 
 def _toml(value: str | bool | list[str]) -> str:

@@ -1,0 +1,74 @@
+"""What a review needs to know about an application. Its table in the site file is unchecked, and may hold anything."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from ipaddress import ip_network
+from typing import Any, NamedTuple
+
+from cluster.services.rules.rule_file import METHODS
+from cluster.state.core.context import Reads
+from cluster.state.core.records import NO_ACCESS, AccessContext, PageAccess
+from cluster.state.rules import requirements
+from cluster.state.rules.records import OWN_APPLICATIONS, Network
+from cluster.state.rules.requirements import FrontEnd
+from cluster.state.site.declarations import WITH_SIGN_IN_PAGE
+from watchword.methods import standard_name
+
+Options = Mapping[str, Any]
+
+
+class Application(NamedTuple):
+    """It has no name, so that applications which are alike are equal. The last two apply where no rule matches."""
+
+    asks: FrontEnd
+    access: AccessContext  # for its own `methods`
+    has_address: bool
+    remembers: bool
+    exempt_networks: tuple[Network, ...]
+    exempts_unenrolled: bool
+
+
+def application_of(reads: Reads, name: str, options: Options) -> Application:
+    """An application that the site lacks has no options, and may be of any kind."""
+    asks, has_password = requirements.assumed_front_end(reads, name), checks_password(options)
+    methods = tuple(METHODS[each] for each in map(standard_name, _texts(options, "methods")) if each in METHODS)
+    return Application(
+        asks._replace(
+            application=name if name in OWN_APPLICATIONS else "",
+            needs_factor=asks.needs_factor or not has_password,
+            can_enroll=asks.can_enroll and has_password,
+        ),
+        PageAccess(methods=methods) if methods else NO_ACCESS,
+        has_address(options),
+        has_password and options.get("kind") in (None, *WITH_SIGN_IN_PAGE),
+        tuple(_networks(options)) if has_password else (),
+        has_password and options.get("require_token") is False,
+    )
+
+
+def has_address(options: Options) -> bool:
+    """Whether an application can tell the user's IP address."""
+    kind = options.get("kind")
+    return kind != "ldap" and bool(options.get("trust_address", kind != "plugin"))
+
+
+def checks_password(options: Options) -> bool:
+    """Whether a password counts as checked at an application, which every exemption needs."""
+    match options.get("kind"):
+        case "radius":
+            return bool(options.get("password", "passcode") != "passcode")
+        case "plugin" | "oidc":
+            return bool(options.get("password_checked")) or options.get("first_factor") == "directory"
+    return True
+
+
+def _networks(options: Options) -> Iterator[Network]:
+    for text in _texts(options, "exempt_networks"):
+        with suppress(ValueError):
+            network = ip_network(text)
+            yield network.network_address.packed, network.prefixlen
+
+
+def _texts(options: Options, option: str) -> list[str]:
+    found = options.get(option)
+    return [each for each in found if isinstance(each, str)] if isinstance(found, list) else []

@@ -1,0 +1,228 @@
+"""Sorts the enabled users into kinds, which two policies can't tell apart. A review decides once for each kind.
+
+A kind is an integer. Its lowest bits number the user's devices. The others say, for each policy, which rules and which
+lists of permitted groups match the user. So a mask drops what an application doesn't depend on, and few kinds remain.
+"""
+
+from collections import defaultdict
+from collections.abc import Generator, Hashable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import islice
+from typing import Final, NamedTuple
+
+from cluster.services.rules import traits
+from cluster.state.apply import State
+from cluster.state.rules import known_groups, named_users
+from cluster.state.rules.deciding import RuleIndex, UserFacts, folded
+from cluster.state.rules.known_groups import Account, KnownGroups
+from cluster.state.rules.permitted import groups_in
+from cluster.state.rules.records import CONSOLE, PORTAL, Rule
+from cluster.state.staff import protection
+from cluster.state.staff.records import STAFF
+from cluster.state.users import resolver
+from cluster.state.users.records import USERS
+
+_DEVICE_BITS: Final = 32
+_DEVICES: Final = (1 << _DEVICE_BITS) - 1
+_KINDS_A_STEP: Final = 500
+_NO_GROUP: Final = "\0"
+_NO_NAMES: Final = frozenset[str]()
+
+Users = list[Sequence[bytes]]  # the keys of users, in lists that are shared and never changed
+
+
+@dataclass(frozen=True, slots=True)
+class Policy:
+    """A list of rules, and the permitted groups by application."""
+
+    index: RuleIndex
+    permitted: Mapping[str, tuple[str, ...]]
+
+
+class Side:
+    """One policy, and the place of its bits in a kind: those of the rules, then one for each list of permitted groups.
+
+    `watched` are rules that matter even to the users for whom an earlier rule decides.
+    """
+
+    def __init__(self, policy: Policy, shift: int, watched: int = 0) -> None:
+        self.index = index = policy.index
+        self.permitted, self.watched = policy.permitted, watched
+        self.lists = list(dict.fromkeys(filter(None, policy.permitted.values())))
+        self._limits = {each: 1 << place for place, each in enumerate(self.lists, len(index.rules))}
+        self._shift, self.width = shift, len(index.rules) + len(self.lists)
+        self._all, self._of_lists = (1 << self.width) - 1, sum(self._limits.values())
+        self.end = shift + 2 * self.width
+        self._always = watched | self._of_lists | index.for_application(PORTAL) | index.for_application(CONSOLE)
+        self._final = index.for_application("") & sum(
+            (not (rule.networks or rule.schedule or rule.until_ms or rule.report_only)) << place
+            for place, rule in enumerate(index.rules)
+        )
+
+    def bits(self, state: State, user_id: str, groups: int, unknown_groups: int) -> int:
+        """Rules are left out if an earlier one decides all sign-ins of this user."""
+        users = named_users.rules_for(state, self.index, user_id) | self._of_lists
+        if final := users & groups & self._final:
+            users &= (final ^ (final - 1)) | self._always
+        return (users & groups | (users & unknown_groups) << self.width) << self._shift
+
+    def limit(self, application: str) -> int:
+        """The bit of the application's permitted groups; 0 if everyone may enter."""
+        return self._limits.get(self.permitted.get(application, ()), 0)
+
+    def mask(self, application: str) -> int:
+        own = self.index.for_application(application) | self.limit(application)
+        return (own | own << self.width) << self._shift
+
+    def facts(self, kind: int) -> UserFacts:
+        certain, unknown = kind >> self._shift & self._all, kind >> self._shift + self.width & self._all
+        return UserFacts(certain | unknown, certain, unknown)
+
+
+class Sides(NamedTuple):
+    """`conditions` has only the groups of both sides, one after the other, so that a user's are looked up once."""
+
+    before: Side
+    after: Side
+    conditions: RuleIndex
+
+
+def sides_of(before: Policy, after: Policy, known: KnownGroups) -> Sides:
+    """Prepare a comparison. It reads no state, and may take long for large lists."""
+    present, index = set(before.index.rules), after.index
+    new = sum((rule not in present) << place for place, rule in enumerate(index.rules))
+    old = Side(before, _DEVICE_BITS)
+    sides = old, Side(after, old.end, watched=new & index.denying & ~index.reporting)
+    lists = (
+        each
+        for side in sides
+        for each in (*(rule.groups for rule in side.index.rules), *(_as_in_rule(known, one) for one in side.lists))
+    )
+    return Sides(*sides, RuleIndex([Rule("", groups=each) for each in lists]))
+
+
+def _as_in_rule(known: KnownGroups, texts: tuple[str, ...]) -> tuple[str, ...]:
+    """A group that no rule can name has a source that doesn't exist, and so has no members."""
+    return tuple(text if known.in_rule(text := folded(str(each))) == each else _NO_GROUP for each in groups_in(texts))
+
+
+class Population(NamedTuple):
+    """`typical` has a user for each number of devices, and `staff` are the numbers of staff."""
+
+    before: Side
+    after: Side
+    kinds: dict[int, list[bytes]]
+    typical: list[str]
+    staff: set[int]
+
+    def mask(self, application: str) -> int:
+        return _DEVICES | self.before.mask(application) | self.after.mask(application)
+
+    def at(self, application: str) -> Generator[None, None, dict[int, Users]]:
+        """The kinds that differ at one application, with their users. Only staff use the console."""
+        mask, found = self.mask(application), defaultdict[int, Users](list)
+        kinds = iter(self.kinds.items())
+        for _ in range(0, len(self.kinds), _KINDS_A_STEP):
+            for kind, keys in islice(kinds, _KINDS_A_STEP):
+                found[kind & mask].append(keys)
+            yield
+        if application == CONSOLE:
+            return {kind: each for kind, each in found.items() if devices_of(kind) in self.staff}
+        return found
+
+
+def devices_of(kind: int) -> int:
+    return kind & _DEVICES
+
+
+def without_devices(kind: int) -> int:
+    return kind & ~_DEVICES
+
+
+def count(users: Iterable[Sequence[bytes]]) -> int:
+    return sum(map(len, users))
+
+
+class _Groups:
+    """Finds the conditions that hold for a user's groups, and after them the bits of those that may hold.
+
+    A further group can only add to both. So the cluster's function is asked once for each group, not for each user.
+    """
+
+    def __init__(self, state: State, conditions: RuleIndex, now_ms: int) -> None:
+        self._state, self._conditions, self._known = state, conditions, known_groups.of(state, now_ms)
+        self._local: dict[Hashable, int] = {}
+        self._stored: dict[Hashable, int] = {}
+        self._single: dict[Hashable, int] = {}
+
+    def of(self, alike: traits.Traits, key: bytes) -> int:
+        local, stored = self._local.get(alike.local_groups), self._stored.get(alike.directory_groups)
+        if local is not None and stored is not None:
+            return local | stored
+        account = known_groups.account_of(self._state, key)
+        if local is None:
+            local = 0
+            for name in account.local_groups:
+                local |= self._asked((frozenset({name}), "", (), True))
+        if stored is None:
+            stored = self._asked((_NO_NAMES, account.directory, (), account.is_local))
+            for lease, names in account.stored:
+                for name in names:
+                    stored |= self._asked((_NO_NAMES, account.directory, ((lease, (name,)),), False))
+        self._local[alike.local_groups], self._stored[alike.directory_groups] = local, stored
+        return local | stored
+
+    def _asked(self, fields: tuple[frozenset[str], str, tuple[tuple[str, tuple[str, ...]], ...], bool]) -> int:
+        """`fields` are those of an Account, which would take longer to make than to look up."""
+        if (found := self._single.get(fields)) is None:
+            certain, possible = self._known.rules_of(self._conditions, Account(*fields))
+            found = self._single[fields] = certain | possible << len(self._conditions.rules)
+        return found
+
+
+def sorted_into_kinds(
+    state: State, sides: Sides, samples: traits.Samples, now_ms: int
+) -> Generator[None, None, Population]:
+    found = Population(sides.before, sides.after, defaultdict(list), [], set())
+    groups, kinds = _Groups(state, sides.conditions, now_ms), found.kinds
+    numbers: dict[Hashable, int | None] = {}
+    known: dict[int, int] = {}  # the bits of the users whom no rule names, by their groups
+    for batch in samples:
+        for key, alike in batch:
+            if alike is None or (devices := numbers.get(alike.devices, -1)) == -1:
+                devices, is_typical = _numbered(state, found, key)
+                if alike is not None and is_typical:
+                    numbers[alike.devices] = devices
+                yield
+            if devices is None:
+                continue
+            holding = groups.of(alike or traits.Traits(key, key, key), key)
+            if alike is None or (bits := known.get(holding)) is None:
+                bits = _bits(state, sides, key.decode(), holding)
+                if alike is not None:
+                    known[holding] = bits
+                yield
+            kinds[bits | devices].append(key)
+        yield
+    return found
+
+
+def _bits(state: State, sides: Sides, user_id: str, holding: int) -> int:
+    before, after, _ = sides
+    unknown = holding >> before.width + after.width & ~holding
+    own = after.bits(state, user_id, holding >> before.width, unknown >> before.width)
+    return before.bits(state, user_id, holding, unknown) | own
+
+
+def _numbered(state: State, population: Population, key: bytes) -> tuple[int | None, bool]:
+    """A new number for the user's devices, or None if the user is disabled; and whether it can stand for others.
+
+    A user with a namesake, or with an operator's name, gets less while unenrolled.
+    """
+    user, name, number = state.read(USERS, key), key.decode(), len(population.typical)
+    if user is None or not user.enabled:
+        return None, user is not None
+    population.typical.append(name)
+    if state.packed(STAFF, key) is not None:
+        population.staff.add(number)
+    return number, not resolver.namesakes(state, name) and not protection.is_protected(state, name)

@@ -1,0 +1,56 @@
+"""The dry run's totals for one list, which don't compare it with another: for programs, and for `rules tighten`."""
+
+from collections.abc import Generator
+
+from cluster.services.rules import population
+from cluster.services.rules.comparing import UNKNOWN
+from cluster.services.rules.population import Population, Users
+from cluster.state.apply import State
+from cluster.state.rules import requirements
+from cluster.state.rules.deciding import UserFacts, decide
+from cluster.state.rules.worst_case import results_of
+
+
+def without_method(
+    state: State, users: Population, application: str, kinds: dict[int, Users], now_ms: int, *, lenient: bool
+) -> Generator[None, None, dict[int, int]]:
+    """Count the users who need a second factor and have none that is allowed: now, and after each `until`."""
+    index, asks = users.after.index, requirements.assumed_front_end(state, application)
+    own, hours = index.for_application(application), index.for_hours(now_ms)
+    ends = {rule.until_ms for rule in index.rules_of(own) if rule.until_ms > now_ms}
+    found = dict.fromkeys((now_ms, *sorted(ends)) if own else (), 0)
+    lacks: dict[tuple[object, int], bool] = {}
+    for at_ms in found:
+        for kind, keys in kinds.items():
+            user, devices = _certain(users, kind), population.devices_of(kind)
+            if users.after.limit(application) & ~user.groups:
+                continue
+            rule = decide(index, application, user, UNKNOWN, at_ms, lenient=lenient, hours=hours).rule
+            if (case := (results_of(rule), devices)) not in lacks:
+                outcome = requirements.requirement_of(state, rule, users.typical[devices], asks, now_ms).outcome
+                lacks[case] = outcome in requirements.WITHOUT_METHOD
+            found[at_ms] += population.count(keys) if lacks[case] else 0
+            yield
+    return found
+
+
+def tightened(
+    users: Population, application: str, kinds: dict[int, Users], now_ms: int
+) -> Generator[None, None, tuple[int, int]]:
+    """Count the users who must satisfy further rules without `lenient_unknown_address`. Also returns these rules."""
+    index, count, rules = users.after.index, 0, 0
+    # Rules with networks are taken to be within their hours, and rules that could hide them to be outside of theirs.
+    hours = sum(bool(rule.networks or not rule.schedule) << place for place, rule in enumerate(index.rules))
+    for kind, keys in kinds.items() if index.with_networks & index.for_application(application) else ():
+        before, after = (
+            decide(index, application, _certain(users, kind), UNKNOWN, now_ms, lenient=each, hours=hours)
+            for each in (True, False)
+        )
+        if results_of(before.rule) != results_of(after.rule) or (before.rule is None) != (after.rule is None):
+            count, rules = count + population.count(keys), rules | (after.applied & ~before.applied)
+        yield
+    return count, rules
+
+
+def _certain(users: Population, kind: int) -> UserFacts:
+    return users.after.facts(kind)._replace(unknown_groups=0)

@@ -1,0 +1,140 @@
+"""The pages that change an application's permitted groups. Each change is reviewed before it is saved.
+
+Earlier releases limited an application with a pair of rules. These pages can replace such a pair.
+"""
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+import msgspec
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route
+
+from frontends.console import reviews, rule_texts
+from frontends.console.application_names import labels_of, names_of
+from frontends.console.applications import APPLICATION, APPLICATIONS, site_of
+from frontends.console.group_checks import unusable
+from frontends.console.pages import Console, Staff, address, signed_in, with_passkey
+from frontends.console.rules import VALID_S
+from frontends.web.forms import form_of
+from frontends.web.languages import said
+from watchword import errors
+
+GROUPS: Final = f"{APPLICATION}/groups"
+SEALED: Final = "console permitted groups"
+NO_GROUP: Final = said("Choose at least one group.")
+WRONG_GROUPS: Final = said("Choose up to 100 groups from the list.")
+ESCAPES: Final = said(
+    "This application admits users during an outage, or users whom Watchword doesn’t know. First remove "
+    "on_unavailable and require_user_match with “watchword site edit”."
+)
+
+
+class Change(msgspec.Struct, frozen=True, array_like=True):
+    """What a review has shown. `pair` are the indexes of the rules that the groups replace, if there are any."""
+
+    name: str
+    groups: tuple[str, ...]
+    site_revision: int
+    rules_revision: int
+    pair: tuple[int, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class PermittedGroupPages:
+    console: Console
+
+    def routes(self) -> tuple[Route, ...]:
+        return (
+            *self.console.route(GROUPS, self.console_permitted_form, self.console_permitted_previewed),
+            self.console.form(f"{GROUPS}/save", self.console_permitted_saved),
+        )
+
+    @signed_in
+    @with_passkey
+    async def console_permitted_form(self, request: Request, staff: Staff) -> Response:
+        name, (_, tables) = request.query_params.get("name", ""), await site_of(staff)
+        if (options := tables.get("applications", {}).get(name)) is None:
+            return self._gone(staff)
+        rules = await asyncio.to_thread(rule_texts.rules_in, (await staff.client.get_rules()).file)
+        pair = rule_texts.pair_for(rules, name)
+        groups = options.get("permitted_groups") or (rules[pair[0]]["groups"] if pair else ())
+        return await self._form(staff, name, groups, [rules[each]["name"] for each in pair], is_limited=bool(groups))
+
+    async def _form(
+        self, staff: Staff, name: str, groups: Sequence[str], pair: Sequence[str], *, is_limited: bool, wrong: str = ""
+    ) -> Response:
+        return self.console.page(
+            "permitted-form",
+            staff.noting("check_input") if wrong else staff,
+            name=name,
+            display_name=(await names_of(staff)).get(name, name),
+            groups=groups,
+            pair=pair,
+            is_limited=is_limited,
+            objections={"groups": wrong} if wrong else {},
+        )
+
+    @signed_in
+    async def console_permitted_previewed(self, request: Request, staff: Staff) -> Response:
+        form, (site, tables) = await form_of(request), await site_of(staff)
+        name, found = form.get("name", ""), await staff.client.get_rules()
+        if (options := tables.get("applications", {}).get(name)) is None:
+            return self._gone(staff)
+        rules = await asyncio.to_thread(rule_texts.rules_in, found.file)
+        pair, is_limited = rule_texts.pair_for(rules, name), form.get("who") != "everyone"
+        typed = tuple(dict.fromkeys(filter(None, map(str.strip, form.get("groups", "").splitlines()))))
+        change = Change(name, typed * is_limited, site.revision, found.revision, pair)
+        pair_names = [rules[each]["name"] for each in pair]
+
+        async def refused(wrong: str) -> Response:
+            return await self._form(staff, name, typed, pair_names, is_limited=is_limited, wrong=wrong)
+
+        if is_limited and not typed:
+            return await refused(NO_GROUP)
+        if is_limited and (options.get("on_unavailable") == "accept" or options.get("require_user_match") is False):
+            return await refused(ESCAPES)
+        if wrong := await unusable(staff, change.groups):
+            return await refused(wrong)
+        try:
+            if pair:
+                file = await asyncio.to_thread(rule_texts.without, found.file, pair)
+                checked = await staff.client.replace_rules(file, dry_run=True, permitted_groups={name: change.groups})
+            else:
+                checked = await staff.client.review_permitted_groups({name: change.groups})
+        except errors.InvalidArgument:
+            return await refused(WRONG_GROUPS)
+        return self.console.page(
+            "permitted-preview",
+            staff,
+            name=name,
+            display_name=(await names_of(staff)).get(name, name),
+            before=options.get("permitted_groups", ()),
+            after=change.groups,
+            pair=pair_names,
+            review=reviews.review_of(checked, await labels_of(staff), staff.clock),
+            sealed=self.console.site.forms.seal(SEALED, change, VALID_S),
+        )
+
+    @signed_in
+    async def console_permitted_saved(self, request: Request, staff: Staff) -> Response:
+        """Save exactly what the review has shown. A pair of rules stays until the groups are in effect."""
+        change = self.console.site.forms.open(SEALED, (await form_of(request)).get("change", ""), Change)
+        if change is None:
+            return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="changed_meanwhile"))
+        page, found = address(APPLICATION, name=change.name), await staff.client.get_rules()
+        if (found.revision, (await staff.client.get_site()).revision) != (change.rules_revision, change.site_revision):
+            return self.console.go(page, staff.visit.but(next="", notice="changed_meanwhile"))
+        saved = await staff.client.permit_groups(change.name, change.groups, change.site_revision)
+        if change.pair and not saved.waits:
+            file = await asyncio.to_thread(rule_texts.without, found.file, change.pair)
+            await staff.client.replace_rules(file, found.revision)
+        return self.console.go(
+            page, staff.visit.but(next="", notice="permitted_wait" if saved.waits else "permitted_saved")
+        )
+
+    def _gone(self, staff: Staff) -> Response:
+        return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="no_application"))

@@ -1,0 +1,173 @@
+"""Words a dry run in the reader's language: who gains and who loses at each application, and the warnings."""
+
+from collections.abc import Iterable, Mapping
+from datetime import UTC, datetime
+from itertools import groupby
+from typing import Final, NamedTuple
+
+from frontends.console.clock import Clock
+from frontends.web.languages import said, translated
+from watchword.v1.rules_pb2 import AccessChange, ReplaceRulesResponse, RuleWarning
+
+OTHERS: Final = said("Other applications")
+# By the kind of change, and whether it is a gain.
+EFFECTS: Final = {
+    ("access", True): said("Gain access"),
+    ("access", False): said("Lose access"),
+    ("method", True): said("Get a usable method"),
+    ("method", False): said("Are left without a usable method"),
+    ("exemption", True): said("No longer need a second factor"),
+    ("exemption", False): said("Now need a second factor"),
+    ("enroll", True): said("Can enroll with their password alone"),
+    ("enroll", False): said("Can no longer enroll with their password alone"),
+    ("remember", True): said("Can have a browser remembered"),
+    ("remember", False): said("Can no longer have a browser remembered"),
+}
+# By the kind of warning, and its variant.
+WARNINGS: Final = {
+    ("overruled", ""): said(
+        "The rule “%(rule)s” doesn’t deny all of its users, because the rule “%(detail)s” matches first. Users who "
+        "keep their access: %(users)s. To deny them, move the rule up."
+    ),
+    ("overruled", "unconfirmed"): said(
+        "The rule “%(rule)s” may not deny all members of its groups, because the rule “%(detail)s” is checked first. "
+        "To deny them all, move the rule up."
+    ),
+    ("ends_without_method", ""): said(
+        "%(application)s: a rule ends after %(day)s. Users who will then have no usable method: %(users)s."
+    ),
+    ("never_matches", "ended"): said("The rule “%(rule)s” never matches, because its last day has passed."),
+    ("never_matches", "covered"): said(
+        "The rule “%(rule)s” never matches, because the earlier rule “%(detail)s” covers all of its sign-ins."
+    ),
+    ("unknown_application", ""): said(
+        "The rule “%(rule)s” names the application “%(subject)s”, which isn’t set up, and has had no sign-in for two "
+        "days."
+    ),
+    ("unknown_group", ""): said("The rule “%(rule)s” names the group “%(subject)s”, which doesn’t exist."),
+    ("ambiguous_group", ""): said(
+        "The rule “%(rule)s” names the group “%(subject)s”, but several groups have this name. Choose one from the "
+        "list."
+    ),
+    ("unknown_user", ""): said(
+        "The rule “%(rule)s” names users who don’t exist, at position %(detail)s. It will apply to the first users "
+        "who get these names."
+    ),
+    ("deleted_user", "deny"): said(
+        "The rule “%(rule)s” names deleted users, at position %(detail)s, and denies new users with their names. "
+        "Remove these entries."
+    ),
+    ("deleted_user", ""): said(
+        "The rule “%(rule)s” names deleted users, at position %(detail)s. Remove these entries."
+    ),
+    ("renamed_user", ""): said(
+        "The rule “%(rule)s” has the former names of renamed or deleted users, at position %(detail)s. It would apply "
+        "to the next users with these names."
+    ),
+    ("no_effect", "own"): said(
+        "The rule “%(rule)s” exempts no one in the portal or the console, which always need a second factor."
+    ),
+    ("no_effect", "entra"): said("The rule “%(rule)s” exempts no one in %(application)s. Use Conditional Access."),
+    ("no_effect", "password"): said(
+        "The rule “%(rule)s” exempts no one in %(application)s, where Watchword checks no password."
+    ),
+    ("no_effect", "forward"): said(
+        "The rule “%(rule)s” forwards no one from %(application)s, which doesn’t use RADIUS."
+    ),
+    ("escapes", "outage"): said("During an outage, %(application)s admits users whom a rule denies (on_unavailable)."),
+    ("escapes", ""): said("%(application)s has the option %(detail)s, which exempts users only where no rule matches."),
+    ("unknown_address", "deny"): said(
+        "%(application)s doesn’t know its users’ IP addresses, so the rule “%(rule)s” denies them in all networks."
+    ),
+    ("unknown_address", "never"): said(
+        "%(application)s doesn’t know its users’ IP addresses, so the rule “%(rule)s” never applies there."
+    ),
+    ("unknown_address", "all"): said(
+        "%(application)s doesn’t know its users’ IP addresses, so they must satisfy both the rule “%(rule)s” and the "
+        "rules after it."
+    ),
+    ("ipv6_missing", ""): said(
+        "The rule “%(rule)s” covers all of IPv4 and none of IPv6. To cover everyone, remove its networks."
+    ),
+    ("waits", "dry_run"): said(
+        "The change takes effect when these groups have been read from the directory: %(detail)s. Until then, their "
+        "members are unknown."
+    ),
+    ("waits", ""): said(
+        "The latest rules take effect when the group “%(subject)s” has been synchronized. Check that the directory "
+        "connector is running."
+    ),
+    ("permitted_groups_wait", ""): said(
+        "The new permitted groups of %(application)s take effect when they have been read. Check that the directory "
+        "connector is running."
+    ),
+    ("shuts_out", ""): said(
+        "The latest rules aren’t in effect, because no operator could sign in to the console with them, or because "
+        "their directory was removed."
+    ),
+    ("ends_soon", ""): said("The rule “%(rule)s” ends after %(day)s."),
+    ("group_unreadable", ""): said("Some members of the group “%(subject)s” can’t be read: %(detail)s"),
+    ("time_zone_changed", ""): said(
+        "The data for the time zone %(subject)s has changed. Update tzdata on all servers, restart them, and save the "
+        "rules again."
+    ),
+}
+
+
+class Sentence(NamedTuple):
+    """`is_english`: the cluster has given a warning that this release has no wording for."""
+
+    text: str
+    is_english: bool = False
+
+
+class Row(NamedTuple):
+    change: AccessChange
+    effect: str
+    day: str  # after which it begins; empty if it begins at once
+
+
+class Review(NamedTuple):
+    """`applications` has the rows by display name. `is_compared` is false with a node of an earlier release."""
+
+    is_compared: bool
+    applications: list[tuple[str, list[Row]]]
+    omitted: int
+    warnings: list[Sentence]
+
+
+def review_of(checked: ReplaceRulesResponse, labels: Mapping[str, str], clock: Clock) -> Review:
+    applications = [
+        (_label(key, labels), [_row(each, clock) for each in changes])
+        for key, changes in groupby(checked.review.changes, lambda each: each.application)
+    ]
+    is_compared = checked.HasField("review")
+    shown = (each for each in checked.warnings if each.kind != "no_usable_method" or not is_compared)
+    return Review(is_compared, applications, checked.review.omitted, sentences_of(shown, labels, clock))
+
+
+def sentences_of(warnings: Iterable[RuleWarning], labels: Mapping[str, str], clock: Clock) -> list[Sentence]:
+    found = []
+    for each in warnings:
+        wording = WARNINGS.get((each.kind, each.variant))
+        if wording is None or ("%(detail)s" in wording and not each.detail):
+            found.append(Sentence(each.text[:1].upper() + each.text[1:], is_english=True))
+            continue
+        values = {name: getattr(each, name) for name in ("rule", "subject", "detail", "users")}
+        values |= {"application": _label(each.subject, labels), "day": _last_day(each.from_ms, clock)}
+        found.append(Sentence(translated(wording) % values))
+    return list(dict.fromkeys(found))
+
+
+def _row(change: AccessChange, clock: Clock) -> Row:
+    effect = translated(EFFECTS.get((change.kind, change.gain), change.kind))
+    return Row(change, effect, _last_day(change.from_ms, clock))
+
+
+def _label(key: str, labels: Mapping[str, str]) -> str:
+    return labels.get(key, key) or translated(OTHERS)
+
+
+def _last_day(until_ms: int, clock: Clock) -> str:
+    """A rule's last day is one in UTC."""
+    return clock.day(datetime.fromtimestamp(until_ms // 1000 - 1, UTC)) if until_ms else ""

@@ -1,0 +1,57 @@
+"""Mutants for permitted groups, and for the review of a change."""
+
+from cluster.services.rules import comparing, population
+from cluster.services.site import permitted_groups
+from cluster.state.browsers import finishing
+from cluster.state.challenges import challenge_ends
+from cluster.state.rules import enforcement, permitted
+from cluster.state.site import applications, permitted_option
+from frontends.console.permitted_groups import PermittedGroupPages
+from tests.mutants.directory import _of
+
+ONLY = "only members of the permitted groups enter"
+WAITS = "a change of permitted groups locks nobody out"
+REVIEW = "a review shows the real differences"
+_RULES, _REVIEW = "rules/test_permitted_groups.py::test_", "rules/test_review.py::test_"
+_CONSOLE = "console/test_permitted_groups.py::test_"
+_OUTSIDER, _WRONG = "an outsider got in", "the review differs"
+
+# fmt: off
+MUTANTS = (
+    *_of(ONLY, f"{_RULES}no_list_of_rules_admits_a_user_outside_the_groups",
+         ("permitted-after-rules", enforcement.verdict_at, "exclusion := ", "exclusion := not verdict.rule and ",
+          _OUTSIDER),
+         ("permitted-possibly", permitted.exclusion_of, "best is Membership.YES", "best", _OUTSIDER)),
+    *_of(ONLY, f"{_RULES}a_refusal_counts_no_failure_uses_up_no_code_and_is_in_the_history",
+         ("permitted-needs-rules", enforcement.verdict_for, " and not permitted.were_used(reads)", "", _OUTSIDER)),
+    *_of(ONLY, f"{_RULES}a_phone_that_rings_admits_nobody_who_was_excluded_meanwhile",
+         ("permitted-ringing", challenge_ends.verdict_of, " or permitted.were_used(reads)", "", _OUTSIDER)),
+    *_of(ONLY, f"{_RULES}a_server_that_still_runs_a_renamed_or_removed_application_admits_nobody",
+         ("permitted-forgotten", permitted.were_used, "reads.packed(PERMISSIONS, SINGLE) is not None",
+          "bool(by_application(reads))", "DID NOT RAISE.*NotAllowed")),
+    *_of(ONLY, f"{_RULES}the_command_and_the_cluster_both_refuse",
+         ("permitted-fails-open", permitted_option._checked, "options.get(option) == value", "False",
+          "DID NOT RAISE.*SiteError")),
+    *_of(ONLY, f"{_RULES}the_end_of_a_sign_in_on_a_page_is_decided_again",
+         ("permitted-unexplained", finishing._check_second_factor, "enforcement.refusal(rule) is Reason.NOT_PERMITTED",
+          "False", "no_longer_valid")),
+    *_of(WAITS, f"{_RULES}a_change_waits_until_its_groups_are_read_and_an_outage_changes_nothing",
+         ("permitted-at-once", permitted.store, "if is_new or", "if True or", "only an existing application waits"),
+         ("permitted-new-waits", permitted.store, "if is_new or", "if", "only an existing application waits"),
+         ("permitted-all-awaited", permitted.awaited, " if each not in present", "", "needs no connector")),
+    *_of(ONLY, f"{_CONSOLE}groups_are_reviewed_saved_kept_by_other_changes_and_reverted",
+         ("permitted-dropped", applications.change_application, "permitted.of(transaction, name).written", "()",
+          "KeyError: 'permitted_groups'")),
+    *_of(ONLY, f"{_CONSOLE}the_option_is_found_in_the_file_or_the_change_is_refused",
+         ("permitted-misplaced", permitted_groups.place_in, "== wanted", "", "DID NOT RAISE.*CallError")),
+    *_of(WAITS, f"{_CONSOLE}a_pair_of_rules_stays_while_the_groups_wait",
+         ("permitted-gap", PermittedGroupPages.console_permitted_saved.__wrapped__, " and not saved.waits", "",
+          _OUTSIDER)),
+    *_of(REVIEW, f"{_REVIEW}the_gains_and_losses_equal_the_real_differences",
+         ("review-no-networks", comparing.Comparison._situations, "if application.has_address", "if False", _WRONG),
+         ("review-no-groups", comparing.Comparison._verdict, "side.limit(self._name) & ~user.groups", "False", _WRONG),
+         ("review-first-only", population.Side.bits, "users & groups & self._final", "users & groups", _WRONG),
+         ("review-disabled", population._numbered, " or not user.enabled", "", _WRONG)),
+    *_of(REVIEW, f"{_REVIEW}a_denial_that_an_earlier_rule_overrules_is_noticed",
+         ("review-overruled", population.sides_of, "watched=new & ", "watched=0 & ", "not enough values")),
+)

@@ -1,0 +1,17 @@
+"""Sets permitted groups in an `Organization`, whose services and applications stay as they are."""
+
+from collections.abc import Mapping, Sequence
+
+import tomli_w
+
+from cluster.state.site.records import NEEDS
+from tests.support.rules.organization import Organization
+
+
+async def permit(org: Organization, groups: Mapping[str, Sequence[str]], **services: list[str]) -> None:
+    """Store a site file that has nothing but these groups, by application. `services` are added or replaced."""
+    state = org.node.state
+    present = {key.decode(): list(state.read(NEEDS, key).applications) for key in state.keys(NEEDS)}
+    tables = {name: {"permitted_groups": list(each)} for name, each in groups.items() if each}
+    portal = {"portal": tables.pop("portal")} if "portal" in tables else {}
+    await org.manage(tomli_w.dumps({"applications": tables, **portal}), **(present | services))
