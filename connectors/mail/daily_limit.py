@@ -22,7 +22,7 @@ class Memory(Struct, frozen=True, omit_defaults=True):
 
 
 def counted(sent: dict[int, int], more: int, now_ms: int) -> dict[int, int]:
-    """Add emails to the present hour, and drop the hours that have ended a day ago. The present hour is always there."""
+    """Add emails to the present hour, which is always listed, and drop the hours that have ended a day ago."""
     hour = now_ms - now_ms % HOUR_MS
     recent = {each: count for each, count in sent.items() if abs(hour - each) <= 24 * HOUR_MS}
     return recent | {hour: recent.get(hour, 0) + more}

@@ -7,6 +7,8 @@ import pytest
 from tests.support.end_to_end.running import wait_for
 from tests.support.site.machines import Site
 
+VPN = '[applications.vpn]\nkind = "radius"\naddresses = ["127.0.0.1"]\nsecret = "secret:vpn"\npassword = "ignored"'
+
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
@@ -15,8 +17,7 @@ def test_a_failed_change_is_tried_again_and_the_other_machine_follows(tmp_path):
         return [each["revision"] for each in site.listed().values()]
 
     def applied(more):
-        vpn = '[applications.vpn]\nkind = "radius"\naddresses = ["127.0.0.1"]\nsecret = "secret:vpn"\npassword = "ignored"'
-        return site.apply(f'[organization]\nname = "Example"\n{vpn * more}')
+        return site.apply(f'[organization]\nname = "Example"\n{VPN * more}')
 
     with Site(tmp_path, 2) as site, socket.socket(type=socket.SOCK_DGRAM) as other_program:
         site.run("secret", "set", "vpn", stdin="a shared secret of enough length")
