@@ -46,7 +46,7 @@ def test_the_manual_is_installed_with_the_program() -> None:
 def test_pages_link_to_the_manual_which_serves_only_its_own_files(site: Web) -> None:
     assert site.client.get(manual.url("index.md")).headers["location"] == "/console/sign-in"
     visitor = signed_in(site)
-    link, _ = re.findall(r'class="help" href="([^"]+)"', visitor.get(f"/console{PAGES['bypass']}").text)
+    link, _ = re.findall(r'href="([^"]+)"[^>]*>Help<', visitor.get(f"/console{PAGES['bypass']}").text)
     assert '<h2 id="issue-a-bypass-code">' in visitor.get(link).text
     assert link.endswith("#issue-a-bypass-code")
     assert visitor.get(manual.url("overview.svg")).headers["content-type"] == "image/svg+xml"
