@@ -131,6 +131,9 @@ def test_stored_rules_decide_as_in_their_release(stored: StoredCluster, version:
         for number in (1, 2, 3):
             stored.serve(number, program)
         stored.until_serving()
+        if not found:  # the only rule of some archives names this group, which has no member there
+            stored.answer("user", "add", "contractor")
+            stored.answer("user", "set", "contractor", "--group", "Contractors")
         found.append(asyncio.run(decisions(stored, known)))
     assert any(rule for rule, _ in found[0].values())
     assert found[1] == found[0]

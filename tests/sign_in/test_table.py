@@ -17,7 +17,7 @@ from tests.support.long import long_except
 from tests.support.rules.permitting import permit
 from tests.support.sign_in.attempts import Attempt
 from tests.support.sign_in.company import NO_PIN, PIN, PIN_MODE, PIN_REQUIRED, PINS, Company, Person, company
-from tests.support.sign_in.directory import NETBIOS
+from tests.support.sign_in.directory import DOMAIN, NETBIOS
 from tests.support.sign_in.paths import PATHS, SHORTCUTS, sign_in
 from tests.support.sign_in.servers import APPLICATIONS
 from watchword.methods import CODE, METHODS, TEXT
@@ -127,10 +127,11 @@ async def test_a_sign_in_that_begins_with_the_factor_needs_the_group_too(tmp_pat
     async with company(tmp_path, PIN_REQUIRED) as firm:
         person = await firm.hire(method)
         if path.endswith("pin"):  # a PIN replaces only a local user's password
-            await firm.org.add("local", token=False)
-            await firm.org.operator.set_local("local")
-            await firm.enroll(person := Person("local", pin=PIN), method)
-            await firm.org.operator.set_pin("local", PIN)
+            person = Person(f"local@{DOMAIN}", pin=PIN)  # OpenID Connect is set to add this domain
+            await firm.org.add(person.user, token=False)
+            await firm.org.operator.set_local(person.user)
+            await firm.enroll(person, method)
+            await firm.org.operator.set_pin(person.user, PIN)
         assert await sign_in(path, Attempt(firm, person, method, person.user))
         await limit_all(firm)
         assert not await sign_in(path, Attempt(firm, person, method, person.user))
