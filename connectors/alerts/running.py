@@ -163,7 +163,7 @@ class Alerter:
         return await self._configuration.channels[name].send(message)
 
     async def _call_heartbeat(self) -> None:
-        """A failure is only logged. The outside service notices it."""
+        """Request the heartbeat URL. A failure is only logged, since the monitoring service will report it."""
         if self._configuration.heartbeat and abs(self._wall_ms() - self._heartbeat_ms) >= HEARTBEAT_MS:
             self._heartbeat_ms = self._wall_ms()
             if problem := (await self._configuration.heartbeat.call()).problem:

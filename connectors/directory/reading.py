@@ -408,7 +408,7 @@ class Ldap(_Items):
         members = await members_of(self._connection, await self._groups(), [group], run_searches=True)
         return GroupMembers(_ldap_entries(filter(members.has, self._everyone)), _problems_of(members))
 
-    async def foreign_members(self, members: Sequence[str]) -> GroupMembers:  # noqa: ARG002
+    async def foreign_members(self, members: Sequence[str]) -> GroupMembers:  # noqa: ARG002 - a subclass uses it
         """Only Active Directory domains have members in each other's groups."""
         return GroupMembers([])
 

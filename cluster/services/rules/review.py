@@ -99,7 +99,7 @@ def of_waiting(awaited: Sequence[str]) -> Iterator[RuleWarning]:
 
 
 def of_application(state: State, index: RuleIndex, name: str, options: Options, now_ms: int) -> Iterator[RuleWarning]:
-    """Warn of the rules with networks in an application that doesn't know IP addresses."""
+    """Warn about network rules that apply to an application that doesn't report the user's IP address."""
     rules = index.with_networks & index.for_application(name) & index.for_time(now_ms)
     for rule in () if has_address(options) else index.rules_of(rules):
         if rule.action is Action.DENY:

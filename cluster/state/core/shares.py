@@ -17,7 +17,7 @@ def is_within_share(own: int, used: int, limit: int) -> bool:
 
 
 def has_room(transaction: Transaction, table: Table[Any], limit: int, context: Context) -> bool:
-    """Whether the command's client may add a record to a table whose terms are the clients of its records."""
+    """Whether the command's client may add a record to this table, which must be indexed by client."""
     if context.command_version < features.SHARED_TABLES:
         return transaction.count(table) < limit
     own = transaction.count_before(table, context.client_short.encode())

@@ -93,7 +93,7 @@ def wanted_from(known: KnownGroups, groups: Iterable[SourcedGroup], lease: str) 
 
 
 def follow(transaction: Transaction, context: Context) -> None:
-    """Update the bindings after a command, if it has changed what names groups or which groups exist."""
+    """Bind group names again if the command has changed a reference to a group, or the set of existing groups."""
     written = [place for place in transaction.writes if place[0] in _WATCHED_OR_USERS]
     if not written or (version := command_version_of(transaction)) < features.GROUP_IDENTITIES:
         return

@@ -356,7 +356,8 @@ def of(reads: Reads, now_ms: int, index: RuleIndex = NO_RULES) -> KnownGroups:
         for key, packed in reports.items()
     )
     identity, settings = reads.packed(IDENTITY, SINGLE), reads.packed(SETTINGS, SINGLE)
-    assert identity is not None and settings is not None, "every state has both"  # noqa: PT018
+    assert identity is not None, "every state has an identity"
+    assert settings is not None, "every state has settings"
     return _known_groups(directories, reads.packed(BOUND_NAMES, SINGLE), identity, settings, needs)
 
 
