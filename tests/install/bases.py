@@ -26,8 +26,8 @@ SUITES = {12: "bookworm", 13: "trixie", UBUNTU: "noble"}
 MINIMAL = "systemd,systemd-sysv,dbus,iproute2,procps,ca-certificates,openssl,python3"
 # What the package depends on, beyond the minimal system. Machines reach no mirror.
 DEPENDENCIES = {
-    12: "haproxy keepalived libtss2-esys-3.0.2-0 libtss2-rc0 libtss2-tcti-device0",
-    13: "haproxy keepalived libtss2-esys-3.0.2-0t64 libtss2-rc0t64 libtss2-tcti-device0t64",
+    12: "haproxy keepalived nftables libtss2-esys-3.0.2-0 libtss2-rc0 libtss2-tcti-device0",
+    13: "haproxy keepalived nftables libtss2-esys-3.0.2-0t64 libtss2-rc0t64 libtss2-tcti-device0t64",
 }
 DEPENDENCIES[UBUNTU] = DEPENDENCIES[13]
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin"
