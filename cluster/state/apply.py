@@ -52,7 +52,7 @@ from cluster.state.handlers import CURRENT
 from cluster.state.loading import load_store
 from cluster.state.members import membership
 from cluster.state.members.records import COMPARED, COMPARISON
-from cluster.state.rules import group_uses
+from cluster.state.rules import exempt_groups, group_uses
 from cluster.state.rules import revisions as rule_revisions
 from cluster.state.rules.deciding import NO_RULES
 from cluster.state.rules.records import ACTIVE, DIRECTORY_REPORTS, GROUP_LISTS, GROUP_NAMES, RULE_LISTS, RuleList
@@ -435,6 +435,7 @@ class State:
             if context.command_version >= features.REVOCATION:
                 result = revocation.follow(self, transaction, command, result, context)
             group_uses.follow(transaction, context)
+            result = exempt_groups.follow(self, transaction, result, context)
             result = event_values.add(self, transaction, command, result, context)
         except Refused as refused:
             return refused.result, None

@@ -14,6 +14,7 @@ from msgspec.structs import asdict, replace
 from cluster.state.core import features
 from cluster.state.core.commands import Command, Effect
 from cluster.state.core.context import Context, Reads
+from cluster.state.core.event_kinds import EVENT_KINDS
 from cluster.state.core.records import Role
 from cluster.state.core.results import Event, OwnEvent, Result, ValuesEvent
 from cluster.state.core.store import SINGLE
@@ -22,12 +23,6 @@ from cluster.state.settings.records import SETTINGS
 from cluster.state.site import contents, revisions
 from cluster.state.site.records import REVISIONS
 
-# What users do to their own accounts. Lockouts and emails merely follow from what they, or strangers, have done.
-_OWN: Final = frozenset(
-    {"token_added", "token_confirmed", "token_renamed", "token_deleted", "token_disabled", "token_unassigned"}
-    | {"user_changed", "pin_set", "pin_changed", "recovery_codes_issued", "activation_issued", "browser_forgotten"}
-    | {"link_used", "sign_in_reported", "console_opened"}
-)
 _FOR_USERS: Final = frozenset({Role.PORTAL, Role.RELAY, Role.CONSOLE, Role.FRONTEND})
 
 # Finds the data of an event's subject in one state. It is empty if there is no such thing.
@@ -57,7 +52,7 @@ _FINDERS: Final[Mapping[str, Callable[[Reads], Finder]]] = {
     **dict.fromkeys(("rule_added", "rule_changed", "rule_removed"), _rules),
     "site_changed": _file,
 }
-_KINDS: Final = _OWN | _FINDERS.keys()
+_KINDS: Final = {name for name, kind in EVENT_KINDS.items() if kind.own} | _FINDERS.keys()
 
 
 def add(before: Reads, after: Reads, command: Command, result: Result, context: Context) -> Result:
@@ -68,10 +63,10 @@ def add(before: Reads, after: Reads, command: Command, result: Result, context: 
     finders = cache(lambda finder: (finder(before), finder(after)))
 
     def detailed(event: Event) -> Event:
-        if event.kind in _OWN:
-            return OwnEvent(**asdict(event)) if is_by_user and event.user_id else event
-        if event.kind not in _FINDERS:
+        if event.kind not in _KINDS:
             return event
+        if EVENT_KINDS[event.kind].own:
+            return OwnEvent(**asdict(event)) if is_by_user and event.user_id else event
         old, new = finders(_FINDERS[event.kind])
         return ValuesEvent(**asdict(event), before=old(event), after=new(event))
 

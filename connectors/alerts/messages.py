@@ -1,4 +1,4 @@
-"""Which events cause an alert, and how alerts are worded. It is pure.
+"""How alerts are worded. It is pure.
 
 Names and reasons come from users. They never reach a subject line, and can't add lines or markup to a message.
 """
@@ -13,25 +13,11 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
+from cluster.state.core.event_kinds import EVENT_KINDS
 from watchword.v1.events_pb2 import AuditEvent
 
 PROBLEM, RESOLVED, LOCKOUT, GAP, TEST = "problem", "resolved", "user_locked", "events_missing", "test"
-# The kinds of audit events that cause an alert, with their headings.
-EVENTS: Final = {
-    "sign_in_reported": "Fraud reported",
-    "user_blocked": "User blocked",  # this includes fraud that was reported in a call or in the app
-    "bypass_issued": "Bypass code issued",
-    "role_set": "Console role changed",
-    "client_added": "Client certificate added",
-    "api_key_added": "API key added",
-    "rules_changed": "Access rules changed",
-    "destination_added": "Backup recipient or server added",
-    "destination_removed": "Backup recipient or server removed",
-    "change_waits": "Change waiting for approval",
-    "failure_budget_exhausted": "Too many failed sign-ins",
-    "password_spraying": "Wrong passwords for many users",
-    LOCKOUT: "User locked out",
-}
+EVENTS: Final = {name: kind.alert for name, kind in EVENT_KINDS.items() if kind.alert}
 HEADINGS: Final = {PROBLEM: "Problem", RESOLVED: "Resolved", **EVENTS, GAP: "Events missing", TEST: "Test alert"}
 LINE_CHARACTERS_MAX: Final = 700
 CHAT_CHARACTERS_MAX: Final = 1_900  # of subject and text together: Discord takes 2,000, and a block in Slack 3,000

@@ -15,10 +15,11 @@ import msgspec
 from msgspec.structs import replace
 from structlog.typing import FilteringBoundLogger
 
+from cluster.state.core.event_kinds import causes_alert
 from connectors.alerts.channels import Result
 from connectors.alerts.collecting import Collector, Delivered, Problems
 from connectors.alerts.configuration import Configuration
-from connectors.alerts.messages import EVENTS, GAP, PROBLEM, Alert, alert_of, message_of, without_details
+from connectors.alerts.messages import GAP, PROBLEM, Alert, alert_of, message_of, without_details
 from connectors.certificates import cluster_client
 from connectors.lease import always_under_lease
 from connectors.outgoing import Failover
@@ -206,7 +207,7 @@ class Alerter:
                     entries = f"log entries {event.from_index} to {event.to_index}"
                     alert = Alert(GAP, f"{entries} were not checked for alerts, because the node was offline then")
                 else:
-                    place, alert = trail.place, alert_of(event) if event.kind in EVENTS else None
+                    place, alert = trail.place, alert_of(event) if causes_alert(event.kind, event.subject) else None
                 for collector in self._collectors.values():
                     collector.see_event(place, alert, self._wall_ms())
 

@@ -27,6 +27,7 @@ KINDS: Final = {
         "user_forgotten": said("Former user’s name erased"),
         "user_left": said("User left the directory"),
         "group_joined": said("Added to a group"),
+        "exempt_group_joined": said("Added to an exempt group"),
         "group_left": said("Removed from a group"),
         "group_rebind_requested": said("Rebinding of a group requested"),
         "group_rebound": said("Group bound to another directory entry"),

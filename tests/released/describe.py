@@ -126,12 +126,13 @@ def exit_codes() -> dict[str, Any]:
 
 
 def outcomes() -> dict[str, Any]:
-    from cluster.state.core.results import EVENT_KINDS
+    from cluster.state.core import results
     from tools.generate_reference.log_meanings import MEANINGS
 
+    kinds = results if hasattr(results, "EVENT_KINDS") else importlib.import_module("cluster.state.core.event_kinds")
     return {
         "exit codes": exit_codes(),
-        "audit events": dict.fromkeys(EVENT_KINDS),
+        "audit events": dict.fromkeys(kinds.EVENT_KINDS),
         "log events": {f"{program}: {name}": None for program, names in MEANINGS.items() for name in names},
     }
 

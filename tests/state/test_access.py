@@ -12,8 +12,9 @@ from cluster.state import handlers
 from cluster.state.clients.commands import AcquireLease, RenewLease, RevokeClient
 from cluster.state.core import vocabulary
 from cluster.state.core.commands import USER_FIELDS, Command, Effect, allow
+from cluster.state.core.event_kinds import EVENT_KINDS
 from cluster.state.core.records import Role
-from cluster.state.core.results import EVENT_KINDS, Code
+from cluster.state.core.results import Code
 from cluster.state.handlers import CURRENT
 from cluster.state.rules.records import GroupReport
 from cluster.state.settings.commands import SetSettings

@@ -160,6 +160,11 @@ def a_rule_names_a_group_with_its_source(site):
     site.entry([pack(Assess("anna", "vpn"), request_id="deny", client=FRONTEND, access=access)])
 
 
+def a_user_joins_an_exempt_group(site):
+    site.set_rule(Rule("rule", groups=("kiosks",), action=Action.SKIP))
+    site.user("anna", group="Kiosks")
+
+
 def a_site_file_has_permitted_groups(site):
     facts = msgspec.msgpack.encode(LaterFileFacts(permitted={"vpn": ("local:vpn",)}))
     site.run(ActivateSite(0, site.upload(b"# site"), site.upload(needs_of())), generated=facts)
@@ -207,6 +212,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_client_has_all_continuations_of_version_8,
         ended_challenges_fill_the_table,
         a_site_file_has_permitted_groups,
+        a_user_joins_an_exempt_group,
         a_machine_is_drained,
         a_code_is_typed_again,
         a_passkey_is_added,

@@ -23,9 +23,9 @@ from cluster.services.audit.event_source import (
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.state.core.event_kinds import EVENT_KINDS
 from cluster.state.core.names import STAFF_USER
 from cluster.state.core.pseudonyms import PSEUDONYM_BYTES
-from cluster.state.core.results import EVENT_KINDS
 from watchword.v1 import authentication_pb2, events_pb2, events_pb2_grpc
 
 Context: TypeAlias = aio.ServicerContext[Any, Any]

@@ -12,7 +12,8 @@ from cluster.services.core import fields
 from cluster.services.errors import CallError, invalid
 from cluster.services.staff.own_users import IsOwn
 from cluster.state.apply import State
-from cluster.state.core.results import EVENT_KINDS, Decision, Reason
+from cluster.state.core.event_kinds import EVENT_KINDS
+from cluster.state.core.results import Decision, Reason
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import refusals, tallies
 from cluster.state.users.reads import get_details
@@ -21,13 +22,7 @@ from watchword.v1 import console_pb2 as messages
 from watchword.v1.events_pb2 import AuditEvent
 
 SIGN_INS: Final = tallies.KINDS | {refusals.KIND}
-# The steps of sign-ins and routine background work. Any other kind, including a new one, is listed as a change.
-_ROUTINE: Final = frozenset(
-    {"forwarded", "challenge_begun", "phone_tried", "rule_reported", "app_refused", "reach_limited", "refusals_limited"}
-    | {"session_opened", "session_confirmed", "browser_remembered", "lease_acquired", "lease_released"}
-    | {"mail_sent", "mail_repeated", "mail_failed", "mail_withheld", "secrets_delivered", "site_check_requested"}
-)
-CHANGES: Final = frozenset(EVENT_KINDS) - SIGN_INS - _ROUTINE
+CHANGES: Final = frozenset(name for name, kind in EVENT_KINDS.items() if not kind.routine) - SIGN_INS
 APPLICATIONS_MAX: Final = 16
 KINDS_MAX: Final = 200
 GAPS_MAX: Final = 20

@@ -9,7 +9,6 @@ import structlog
 
 from cluster.state.clients.leases import ALERTS
 from cluster.state.clients.records import CONNECTOR_MEMORY_BYTES_MAX
-from cluster.state.core.results import EVENT_KINDS
 from connectors.alerts.channels import Result
 from connectors.alerts.collecting import HOUR_MS
 from connectors.alerts.configuration import Configuration
@@ -118,7 +117,17 @@ async def site():
 
 def test_the_connector_and_the_cluster_use_the_same_names():
     assert LEASE == ALERTS
-    assert EVENTS.keys() <= {*EVENT_KINDS}
+
+
+async def test_changes_that_weaken_the_site_cause_alerts_and_harmless_settings_do_not(site):
+    for subject in ("protected_groups=", "lockout_failures=100", "preferred_location=berlin"):
+        site.happens("settings_changed")
+        site.events[-1].subject = subject
+    kinds = ("exempt_group_joined", "problem_acknowledged", "group_joined", "of_a_later_release")
+    for kind in kinds:
+        site.happens(kind)
+    await site.run(100)
+    assert [site.email.count(kind) for kind in ("settings_changed", *kinds)] == [2, 1, 1, 0, 0]
 
 
 async def test_a_problem_is_announced_once_and_another_machine_sends_its_end(site):

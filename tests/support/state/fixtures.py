@@ -6,8 +6,9 @@ from cluster.state.apply import State
 from cluster.state.clients.records import IssuingKey
 from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.commands import VERSION, Command
+from cluster.state.core.event_kinds import EVENT_KINDS
 from cluster.state.core.records import ClusterIdentity, Role
-from cluster.state.core.results import EVENT_KINDS, Code, Reason, Result
+from cluster.state.core.results import Code, Reason, Result
 from cluster.state.genesis import genesis
 from cluster.state.handlers import CURRENT
 from cluster.state.members.records import Member
