@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from connectors.directory import active_directory
-from connectors.directory.reading import GROUP_NAMES, LDAP_ID, Reader, name_filter
+from connectors.directory.reading import GROUP_NAMES, LDAP_ID, Reader, groups_named
 from connectors.ldap_entries import LdapEntry, canonical_name, escaped
 from watchword.names import normalised_name
 from watchword.v1.groups_pb2 import BoundGroup
@@ -20,7 +20,7 @@ async def entry_of(reader: Reader, bound: BoundGroup, *, by_names: bool) -> Ldap
     """`by_names`: the directory was migrated, so a group whose ID is gone is the one with its name."""
     own = await _by_id(reader, bound) if bound.id else None
     if bound.is_released or (own is None and (by_names or not bound.id)):
-        named = await _by_name(reader, bound.name)
+        named = await groups_named(reader, bound.name, ATTRIBUTES)
         if len(named) == 1:
             return named[0]
         if named and not bound.id:
@@ -43,12 +43,6 @@ def new_name_of(entry: LdapEntry, name: str) -> str:
 def names_of(entry: LdapEntry) -> list[str]:
     texts = entry.texts()
     return [name for attribute in GROUP_NAMES for name in texts.get(attribute.lower(), ())]
-
-
-async def _by_name(reader: Reader, name: str) -> list[LdapEntry]:
-    if "=" not in name:
-        return await reader.find_groups(name_filter(name), ATTRIBUTES)
-    return [entry] if (entry := await reader.read(name, ATTRIBUTES)) else []
 
 
 async def _by_id(reader: Reader, bound: BoundGroup) -> LdapEntry | None:

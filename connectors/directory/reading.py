@@ -4,6 +4,7 @@ import hashlib
 import json
 import re
 import time
+from abc import ABC, abstractmethod
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -66,10 +67,11 @@ class Reader(Protocol):
     """Reads one kind of directory over one connection.
 
     `problems` has what was found wrong apart from individual entries. `possible` has the entries that each item may
-    select through a group whose members are hidden.
+    select through a group whose members are hidden. `missing` has the items' groups that were not found.
     """
 
     options: Options
+    missing: frozenset[str]
     problems: list[Problem]
     possible: dict[ItemOptions, list[Entry]]
 
@@ -133,14 +135,17 @@ def hides_changes(options: Options, found: Selection) -> bool:
     )
 
 
-def reader_of(connection: Connection, options: Options) -> Reader:
+def reader_of(connection: Connection, options: Options, missing: frozenset[str] = frozenset()) -> Reader:
     """A reader for items whose groups have distinguished names."""
     kind = ActiveDirectory if options.directory.kind == "active-directory" else Ldap
-    return kind(connection, options)
+    return kind(connection, options, missing)
 
 
-async def reader_of_items(connection: Connection, configuration: Configuration) -> Reader:
+async def reader_of_items(connection: Connection, configuration: Configuration, *, have_worked: bool = False) -> Reader:
     """A reader for the configuration's items. Their groups may have short names.
+
+    If the items `have_worked`, a group that is not found is no typo. It may be deleted, renamed or hidden, so it is
+    treated like one with hidden members.
 
     Raises:
         DirectoryRefused: a filter is malformed, no group has a short name, or several have it.
@@ -154,11 +159,20 @@ async def reader_of_items(connection: Connection, configuration: Configuration) 
                 f"items {item.name}: the filter is not valid ({error})", advice="write it like (department=Sales)"
             ) from None
     reader = reader_of(connection, options)
-    items = [
-        replace(item, groups=tuple([await _distinguished_name(reader, item, group) for group in item.groups]))
-        for item in options.items
-    ]
-    return reader_of(connection, replace(options, items=tuple(items)))
+    groups = {group for item in options.items for group in item.groups if have_worked}
+    missing = frozenset([each for each in groups if not await groups_named(reader, each, ["objectClass"])])
+    items = []
+    for item in options.items:
+        names = [each if each in missing else await _distinguished_name(reader, item, each) for each in item.groups]
+        items.append(replace(item, groups=tuple(names)))
+    return reader_of(connection, replace(options, items=tuple(items)), missing)
+
+
+async def groups_named(reader: Reader, name: str, attributes: Sequence[str]) -> list[LdapEntry]:
+    """The groups with this short or distinguished name."""
+    if "=" not in name:
+        return await reader.find_groups(name_filter(name), attributes)
+    return [entry] if (entry := await reader.read(name, attributes)) else []
 
 
 def name_filter(name: str) -> str:
@@ -183,16 +197,34 @@ async def _distinguished_name(reader: Reader, item: ItemOptions, group: str) -> 
     return found[0]
 
 
-class _Items:
+class _Items(ABC):
     """What both kinds of readers have in common."""
 
-    def __init__(self, connection: Connection, options: Options) -> None:
+    def __init__(self, connection: Connection, options: Options, missing: frozenset[str]) -> None:
         self._connection = connection
         self.options = options
+        self.missing = missing
         self._attributes = asked_attributes(options)
         self.problems: list[Problem] = []
         self.possible: dict[ItemOptions, list[Entry]] = {}
-        self._all_groups = sorted({group for item in options.items for group in item.groups})
+        self._all_groups = sorted({group for item in options.items for group in item.groups} - missing)
+
+    @abstractmethod
+    async def selected(self, item: ItemOptions, newer: str = "") -> list[Entry]: ...
+
+    async def all_entries(self) -> Selection:
+        return [(item, await self._certain(item)) for item in self.options.items]
+
+    async def _certain(self, item: ItemOptions) -> list[Entry]:
+        """The entries that an item selects through its remaining groups. Without any, it selects nobody."""
+        rest = replace(item, groups=tuple(each for each in item.groups if each not in self.missing))
+        if rest == item:
+            return await self.selected(item)
+        self._note(Problem(each, Trouble.MISSING_GROUP, item.name) for each in item.groups if each in self.missing)
+        found = await self.selected(rest) if rest.groups else []
+        self.possible.pop(rest, None)
+        self.possible[item] = await self.selected(replace(item, groups=()))
+        return found
 
     async def base(self) -> str:
         """The base for searches that have none of their own."""
@@ -247,8 +279,8 @@ class ActiveDirectory(_Items):
     nested in them, since most accounts can't see deletions.
     """
 
-    def __init__(self, connection: Connection, options: Options) -> None:
-        super().__init__(connection, options)
+    def __init__(self, connection: Connection, options: Options, missing: frozenset[str]) -> None:
+        super().__init__(connection, options, missing)
         self._nested: dict[tuple[str, ...], list[LdapEntry]] = {}
         self._missed: dict[tuple[str, ...], Missed] = {}
 
@@ -278,9 +310,6 @@ class ActiveDirectory(_Items):
             domain = await self.top()
             self._nested[key] = await self._connection.search(domain, Scope.SUBTREE, filter_text, attributes)
         return self._nested.get(key, [])
-
-    async def all_entries(self) -> Selection:
-        return [(item, await self.selected(item)) for item in self.options.items]
 
     async def members(self, group: str) -> GroupMembers | None:
         if await self._connection.read(group, ["objectClass"]) is None:
@@ -363,8 +392,8 @@ class ActiveDirectory(_Items):
 class Ldap(_Items):
     """Reads other LDAP directories. A mark is a digest of the groups, since deletions leave no trace, and a time."""
 
-    def __init__(self, connection: Connection, options: Options) -> None:
-        super().__init__(connection, options)
+    def __init__(self, connection: Connection, options: Options, missing: frozenset[str]) -> None:
+        super().__init__(connection, options, missing)
         self._existing: frozenset[str] | None = None
         self._everyone: list[LdapEntry] | None = None
 
@@ -380,9 +409,6 @@ class Ldap(_Items):
         if self._existing is None:
             self._existing = await all_groups(self._connection, await self.base())
         return self._existing
-
-    async def all_entries(self) -> Selection:
-        return [(item, await self.selected(item)) for item in self.options.items]
 
     async def changed(self, mark: str) -> ChangedEntries | None:
         before, _, since = mark.rpartition(":")

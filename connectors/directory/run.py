@@ -95,7 +95,7 @@ async def compare(
     if full:
         configuration.access.servers.reset()
     since = memory.mark if not full and can_read_changes(options) else None
-    read = partial(_read, configuration, since)
+    read = partial(_read, configuration, since, have_worked=memory.options == options_digest(options))
     reader, mark, found, examined, policy = await read_from_any(configuration.access, read)
     problems = [*reader.problems] if examined is None else []
     if reader.possible or hides_changes(options, found):
@@ -136,12 +136,12 @@ async def compare(
 
 
 async def _read(
-    configuration: Configuration, since: str | None, connection: Connection
+    configuration: Configuration, since: str | None, connection: Connection, *, have_worked: bool
 ) -> tuple[Reader, str, Selection, frozenset[str] | None, LockoutPolicy | None]:
     """The reader, the new mark, the selected entries, the ids of the changed ones (None: all), and the policy."""
-    reader = await reader_of_items(connection, configuration)
+    reader = await reader_of_items(connection, configuration, have_worked=have_worked)
     mark = await reader.mark()
-    if since is not None:
+    if since is not None and not reader.missing:
         # If this is refused, for example because there are too many changes, all users are read instead.
         with suppress(DirectoryRefused):
             if (changed := await reader.changed(since)) is not None:
@@ -152,7 +152,9 @@ async def _read(
 
 async def planned(client: Client, configuration: Configuration, *, by_names: bool = False) -> Comparison:
     """What a full run would do now. `waiting` is set if it would need an approval."""
-    compared = await compare(client, configuration, Memory(), full=True, by_names=by_names)
+    connector = await client.get_connector(configuration.options.lease)
+    memory = unpacked(connector.memory if connector else b"")
+    compared = await compare(client, configuration, memory, full=True, by_names=by_names)
     waiting = required_approval(compared.departures, compared.allowed, None, "", now_ms())
     put_off = _without_late(compared, waiting).put_off if waiting else 0
     return replace(compared, waiting=waiting, put_off=put_off)
@@ -210,7 +212,8 @@ class Run:
                     return compared
             refused = await self._apply(compared.changes, memory)
             await self._report_policy(compared)  # afterward, since it covers only the users who exist
-            await count_misses(self._client, self._lease, missing)
+            if compared.people:  # otherwise the account may have lost the right to read any group
+                await count_misses(self._client, self._lease, missing)
         except WatchwordError as error:
             refusals = memory.refusals + 1 if isinstance(error, DirectoryRefused) else 0
             await self._remember(msgspec.structs.replace(memory, error=str(error)[:ERROR_MAX], refusals=refusals))

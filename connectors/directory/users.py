@@ -82,6 +82,7 @@ class Trouble(StrEnum):
     NEW_ID = "new_id"
     HIDDEN_STATE = "hidden_state"
     HIDDEN_MEMBERS = "hidden_members"  # of a group
+    MISSING_GROUP = "missing_group"  # of an item
     NO_NAME = "no_name"
     NAME_TAKEN = "name_taken"
     NO_NUMBER = "no_number"

@@ -64,13 +64,19 @@ def entries_of(*, samples: bool) -> Entries:
     for unit in ("Users", "Groups"):
         entries[f"ou={unit},{BASE}"] = {"objectClass": ["organizationalUnit"], "ou": [unit]}
     for name, members in groups.items():
-        entries[_group(name)] = {"objectClass": ["groupOfNames"], "cn": [name], "member": members}
+        entries[_group(name)] = {
+            "objectClass": ["groupOfNames"],
+            "entryUUID": [f"demo-group-{name.replace(' ', '-')}"],
+            "cn": [name],
+            "member": members,
+        }
     for each in accounts:
         entries[each.distinguished_name] = {
             "objectClass": ["person", "organizationalPerson", "inetOrgPerson"],
             "entryUUID": [each.id],
             "uid": [each.name],
             "cn": [each.display_name],
+            "givenName": each.display_name.split()[:-1],
             "sn": each.display_name.split()[-1:],
             "mail": [mail] if (mail := mail_of(each.name)) else [],
             "memberOf": [_group(name) for name, members in groups.items() if each.distinguished_name in members],

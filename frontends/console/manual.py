@@ -57,6 +57,7 @@ OF_KINDS: Final = {
     "ldap": "ldap.md",
 }
 _COMMENT: Final = re.compile(r"^<!--.*-->$", re.MULTILINE)
+_GUIDE: Final = re.compile(r"\]\((gateways/[\w-]+\.md)\)")
 _SCHEME: Final = re.compile(r"[a-z]+:")
 
 
@@ -84,13 +85,16 @@ def files() -> dict[str, Path]:
 
 @cache
 def guides() -> dict[str, list[tuple[str, str]]]:
-    """The title and the URL of each gateway's guide, by the kind of application that it describes."""
-    found: dict[str, list[tuple[str, str]]] = {}
-    for name, file in files().items():
-        if name.startswith("docs/gateways/") and file.suffix == ".md":
-            title = file.read_text(encoding="utf-8").partition("\n")[0].removeprefix("# ")
-            found.setdefault("saml" if "SAML" in title else "radius", []).append((title, f"{MANUAL}/{name}"))
-    return found
+    """The title and the URL of each gateway's guide, by the kind of application whose own page links to it."""
+
+    def text_of(target: str) -> str:
+        return files()[f"docs/{target.partition('#')[0]}"].read_text(encoding="utf-8")
+
+    linked = {kind: sorted({*_GUIDE.findall(text_of(target))}) for kind, target in OF_KINDS.items()}
+    return {
+        kind: [(text_of(each).partition("\n")[0].removeprefix("# "), url(each)) for each in targets]
+        for kind, targets in linked.items()
+    }
 
 
 @cache

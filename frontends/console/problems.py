@@ -134,6 +134,10 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("The directory %(subject)s hides members of a group, so the group keeps its last ones."),
         said("Let Watchword’s account read all of them."),
     ),
+    "directory_missing_group": Plain(
+        said("The directory %(subject)s no longer has a group that selects users. New users may have to wait."),
+        said("Correct the directory’s items with watchword site edit."),
+    ),
     "directory_other_domain": Plain(
         said("Members from other domains are skipped in a group of the directory %(subject)s."),
         said("Use one group for each domain."),

@@ -6,6 +6,7 @@ from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 from starlette.routing import Route
 
+from connectors.configuration import read_secret_bytes
 from frontends.addresses import parse_network
 from frontends.console import manual
 from frontends.console.applications import ApplicationPages
@@ -36,7 +37,7 @@ from frontends.console.user_forms import UserForms
 from frontends.console.user_import import IMPORT, ImportPages
 from frontends.console.user_list import UserListPages
 from frontends.console.user_page import UserPage
-from frontends.console.visit import VISIT_S, Visit
+from frontends.console.visit import VISIT_S, CookieSealer, Visit
 from frontends.sign_in.sessions import Passwords
 from frontends.web.site import Service, Site
 from frontends.web.visits import Visits
@@ -76,7 +77,9 @@ def console_service(options: ConsoleOptions, site: Site) -> Service:
     manual.guides()  # read now, so that no page waits for the disk
     client = site.sign_ins.cluster
     passwords = None if options.ldap is None else Passwords.of(options.ldap, site.directory, site.sign_ins, APPLICATION)
-    visits = Visits(site.forms, Console.service, Visit, VISIT_S, "/" if options.own_host_name else "/console")
+    keys = [read_secret_bytes(each, site.directory, "console.cookie_keys") for each in options.cookie_keys]
+    forms = CookieSealer(keys, site) if keys else site.forms
+    visits = Visits(forms, Console.service, Visit, VISIT_S, "/" if options.own_host_name else "/console")
     console = Console(site, visits, client, passwords)
     pages = (route for part in PARTS for route in part(console).routes())
     networks = tuple(parse_network(each, "console.networks") for each in options.networks or ()) or None

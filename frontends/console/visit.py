@@ -1,6 +1,11 @@
 """The console's state for a staff member between two pages, which is stored in a cookie."""
 
+from collections.abc import Sequence
+
 import msgspec
+
+from frontends.web.forms import FormSealer, T
+from frontends.web.site import Site
 
 VISIT_S = 8 * 3600  # the cluster ends the session after this time, or after 15 minutes without use
 
@@ -31,3 +36,20 @@ class Visit(msgspec.Struct, frozen=True, array_like=True):
 
     def but(self, **changes: object) -> "Visit":
         return msgspec.structs.replace(self, **changes)
+
+
+class CookieSealer(FormSealer):
+    """Seals with the console's own keys, so that staff stay signed in when the program gets another service.
+
+    A server of release 0.4.0 knows only the program's keys.
+    """
+
+    def __init__(self, keys: Sequence[bytes], site: Site) -> None:
+        super().__init__(keys, site.now_s)
+        self._site = site
+
+    def seal(self, purpose: str, value: object, seconds: int) -> str:
+        return (super() if self._site.sign_ins.is_upgraded else self._site.forms).seal(purpose, value, seconds)
+
+    def open(self, purpose: str, sealed: str, kind: type[T]) -> T | None:
+        return super().open(purpose, sealed, kind) or self._site.forms.open(purpose, sealed, kind)

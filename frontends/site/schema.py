@@ -132,7 +132,11 @@ TABLES: Final[dict[str, type[Struct]]] = {
     ),
     "portal": _table("portal", *_of(PortalOptions, but={"ldap"}), _ASKS_PASSWORD, _PERMITTED),
     "console": _table(
-        "console", *_of(ConsoleOptions, but={"ldap", "networks", "own_host_name"}), _NETWORKS, _ASKS_PASSWORD, *_TLS
+        "console",
+        *_of(ConsoleOptions, but={"ldap", "networks", "own_host_name", "cookie_keys"}),
+        _NETWORKS,
+        _ASKS_PASSWORD,
+        *_TLS,
     ),
     "api": _table("api", *_of(ApiOptions, optional={"networks"})),
     "app": _table("app", _ADDRESS, *_TLS, *_of(AppOptions)),

@@ -358,6 +358,8 @@ def _web(tables: Tables, pages: Collection[str], machine: MachineOptions) -> Tab
         options["api"] = _only(tables.get("console", {}), ["networks"]) | tables["api"]
     if "console" in pages:
         options["console"].setdefault("networks", [*PRIVATE])
+        if (own_state := state_of(["console"])) != state_of(pages):
+            options["console"]["cookie_keys"] = _keys(own_state)
         if url := console_url(tables):
             options["base"], options["console"]["own_host_name"] = url, True
     if "plugins" in pages:

@@ -8,6 +8,7 @@ from connectors.directory import (
     groups,
     hidden_members,
     plan,
+    reading,
     rule_groups,
     run,
     run_state,
@@ -20,6 +21,7 @@ from tools.site import local
 
 UNKNOWN = "what a directory hides enables no user, empties no group, and is reported"
 HIDDEN = "connectors/directory/test_hidden.py::test_"
+ENTRIES = "connectors/directory/test_group_entries.py::test_"
 FROM_SITE = "site/test_commands_from_site.py::test_"
 
 
@@ -43,6 +45,9 @@ MUTANTS = (
          ("hidden-ldap", groups._is_empty, "not absent", "True", "lost its members"),
          ("hidden-leaves", run.compare, "each.id not in undecided", "True", "hidden member has left"),
          ("hidden-known", rule_groups._report, "last.known and not is_new", "True", "unread group is known")),
+    *_of(UNKNOWN, f"{ENTRIES}a_deleted_group_that_selects_users_is_gone_and_they_stay[Kiosks]",
+         ("missing-selects-all", reading._Items._certain, "if rest.groups", "if True", "it was a guess"),
+         ("missing-all-gone", run.Run.run, "if compared.people", "if True", "it was a guess")),
     *_of(UNKNOWN, f"{HIDDEN}rules_find_the_members_of_a_dynamic_group_that_lists_none",
          ("dynamic-members", groups._found_by, "for each in found", "for each in ()", "member was missed")),
     *_of(UNKNOWN, f"{HIDDEN}hidden_members_do_not_get_the_values_of_the_next_item",

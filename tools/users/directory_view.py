@@ -24,6 +24,7 @@ TROUBLES = {
     "new_id": "has an entry with a new id, and is treated as a different user, without the tokens and the PIN",
     "hidden_state": "is neither added nor enabled, since the account can't read userAccountControl and accountExpires",
     "hidden_members": "keeps its last members, since the account can't read all members and nested groups",
+    "missing_group": "is not found, so the users that it selected stay; correct the item",
     "no_name": "has no name",
     "name_taken": "has the same name as another entry",
     "no_number": "has no valid phone number in",

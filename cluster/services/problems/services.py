@@ -36,6 +36,10 @@ _TROUBLES: Final = {
         'userAccountControl and accountExpires ("Read all properties" on user objects)'
     ),
     "hidden_members": "hides members of a group, so it keeps its last ones: let Watchword's account read all of them",
+    "missing_group": (
+        "no longer has a group that selects users, so its users stay, and new users may have to wait: correct the "
+        "item's groups with `watchword site edit`"
+    ),
     "other_domain": "selects users by a group with members from other domains, who are skipped: use one group for each",
 }
 

@@ -9,6 +9,7 @@ import pytest
 from cluster.state.rules.group_lists import LIST_PART_BYTES_MAX
 from cluster.state.rules.records import GROUP_NAMES
 from connectors.directory import active_directory, group_names
+from connectors.directory.cluster import known_users
 from connectors.directory.configuration import load_configuration
 from connectors.directory.connection import read_from_any
 from connectors.directory.reading import reader_of
@@ -118,6 +119,29 @@ async def test_failed_runs_change_nothing_and_a_migration_binds_anew(tmp_path):
         connector.text = working
         await connector.sync(by_names=True)
         assert await actions(org, "anna", "berta") == "- skip"
+
+
+@pytest.mark.parametrize("written", ["Kiosks", pytest.param(f"cn=Kiosks,{GROUPS}", marks=pytest.mark.long)])
+async def test_a_deleted_group_that_selects_users_is_gone_and_they_stay(tmp_path, written):
+    async def after_two_runs(change):
+        slapd.change(change)
+        for _ in range(2):
+            await connector.sync(full=False)
+        return [each.user_id for each in await known_users(org.operator, "directory") if each.person.enabled]
+
+    async with with_openldap(tmp_path) as (org, slapd, connector):
+        connector.text += f'\ngroups = ["{written}"]\n[[items]]\nname = "sales"\ngroups = ["Sales"]'
+        with pytest.raises(DirectoryRefused, match="there is no group Sales"):  # this may be a typo
+            await connector.sync()
+        await after_two_runs(group("Sales", "berta") + examples.entry("carl"))
+
+        users = await after_two_runs(deleted(f"cn=Kiosks,{GROUPS}") + deleted(f"cn=Sales,{GROUPS}"))
+        assert (sorted(users), await actions(org, "anna")) == (["anna", "berta"], "skip"), "it was a guess"
+
+        users = await after_two_runs(group("Sales", "berta"))
+        assert (sorted(users), await actions(org, "anna")) == (["anna", "berta"], "deny")
+        assert sorted(problems(org)) == ["directory_missing_group", "group_gone"]
+        assert await after_two_runs(deleted(f"uid=anna,{PEOPLE}")) == ["berta"]
 
 
 async def test_all_names_are_listed_and_only_changed_parts_are_stored(tmp_path, capsys):
