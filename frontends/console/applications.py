@@ -217,6 +217,7 @@ class ApplicationPages:
             display_name=(await names_of(staff)).get(name, name),
             options=options,
             permitted=list(site.permitted_groups[name].names) if name in site.permitted_groups else [],
+            unusable_group=await unusable(staff, (*options.get("permitted_groups", ()), *options.get("groups", ()))),
             pair=[rules[each] for each in rule_texts.pair_for(rules, name)],
             is_removable=options["kind"] not in KINDS_WITHOUT_REMOVAL,
             password=options.get("password", "passcode"),

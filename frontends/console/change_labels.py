@@ -193,6 +193,9 @@ def details(event: AuditEvent) -> str:
         return translated(_REVISION) % {"number": event.subject}
     if event.kind == "rule_changed":
         return ", ".join(translated(RULE_OPTIONS.get(each, each)) for each in event.subject.split(", "))
+    if event.kind.startswith("permitted_groups_"):
+        lists = event.subject.split(" -> ")
+        return " → ".join(translated(said("All users")) if each == "*" else each for each in lists)
     if event.changed:
         return ", ".join(dict.fromkeys(translated(_USER_FIELDS.get(each, each)) for each in event.changed))
     return "" if event.subject == event.application else event.subject

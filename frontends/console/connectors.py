@@ -29,7 +29,7 @@ MAILS: Final = {
 TROUBLES: Final = {
     "no_id": said("was skipped, because it has no permanent ID"),
     "hidden_state": said("has an account state that Watchword may not read"),
-    "missing_group": said("was not found, but selects the users of"),
+    "missing_group": said("is a group that was not found. Correct the directory item"),
     "hidden_members": said("has members that Watchword may not read"),
     "other_domain": said("was skipped, because it belongs to another domain"),
     "no_name": said("has no name"),

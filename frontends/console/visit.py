@@ -49,7 +49,8 @@ class CookieSealer(FormSealer):
         self._site = site
 
     def seal(self, purpose: str, value: object, seconds: int) -> str:
-        return (super() if self._site.sign_ins.is_upgraded else self._site.forms).seal(purpose, value, seconds)
+        seal = super().seal if self._site.sign_ins.is_upgraded else self._site.forms.seal
+        return seal(purpose, value, seconds)
 
     def open(self, purpose: str, sealed: str, kind: type[T]) -> T | None:
         return super().open(purpose, sealed, kind) or self._site.forms.open(purpose, sealed, kind)
