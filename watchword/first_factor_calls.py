@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 from watchword.browser_calls import SignIn
 from watchword.calls import Calls, newer_call
 from watchword.v1 import first_factor_pb2 as messages
-from watchword.v1.authentication_pb2 import IdentifyByCodeRequest, IdentifyByPasskeyRequest, Proof
+from watchword.v1.authentication_pb2 import BeginPasskeyRequest, IdentifyByCodeRequest, IdentifyByPasskeyRequest, Proof
 from watchword.verification import describe_client, name_of, text
 
 REFUSALS_MAX: Final = 64  # in one call
@@ -34,7 +34,7 @@ class FirstFactorCalls(Calls):
         request_id: str,
         user_address: str = "",
         passkey_user_id: str = "",
-        by_code: bool = False,
+        familiar: bool = False,
     ) -> messages.ReservePasswordTryResponse:
         """Count one bind at the directory. Send it only if the response has `allowed` set."""
         request = messages.ReservePasswordTryRequest(
@@ -43,7 +43,7 @@ class FirstFactorCalls(Calls):
             directory_id=text("directory_id", directory_id),
             user_address=text("user_address", user_address),
             passkey_user_id=text("passkey_user_id", passkey_user_id),
-            by_code=by_code,
+            familiar=familiar,
         )
         with newer_call():
             return await self._call(lambda stubs: stubs.authentication.ReservePasswordTry, request)
@@ -79,6 +79,12 @@ class FirstFactorCalls(Calls):
         request = messages.RecordLogonNamesRequest(request_id=self._request_id(None), users=users)
         with newer_call():
             await self._call(lambda stubs: stubs.authentication.RecordLogonNames, request)
+
+    async def begin_users_passkey(self, sign_in: SignIn) -> str:
+        """Return the WebAuthn options for a user at a plug-in, or an empty string if no passkey works there."""
+        request = BeginPasskeyRequest(user_id=text("user_id", sign_in.user_id))
+        describe_client(request.client, sign_in.application, sign_in.address, sign_in.access)
+        return (await self._call(lambda stubs: stubs.authentication.BeginPasskey, request)).options
 
     async def identify_by_passkey(
         self, sign_in: SignIn, passkey: str, *, request_id: str | None = None

@@ -56,23 +56,28 @@ class LdapServer:
                 data += received
                 while end := frames.frame_end(data, 0, FRAME_BYTES_MAX):
                     request, data = frames.message_of(data[:end]), data[end:]
-                    found: list[bytes] = []
-                    match request.tag:
-                        case Operation.BIND:
-                            code, is_bound = self._bind(request.body)
-                        case Operation.SEARCH:
-                            code, found = self._search(request.body, is_bound)
-                        case Operation.COMPARE:
-                            code = self._compare(request.body) if is_bound else Code.INSUFFICIENT_ACCESS_RIGHTS
-                        case Operation.ABANDON:
-                            continue
-                        case tag if tag in frames.RESPONSES:
-                            code = Code.UNWILLING_TO_PERFORM
-                        case _:
-                            return
-                    results = b"".join(Message(request.identifier, ENTRY, each).encode() for each in found)
-                    writer.write(results + frames.response_frame(request, code))
+                    if request.tag == Operation.ABANDON:
+                        continue
+                    if request.tag not in frames.RESPONSES:
+                        return
+                    answer, is_bound = self._answer(request, is_bound)
+                    writer.write(answer)
                     await writer.drain()
+
+    def _answer(self, request: Message, is_bound: bool) -> tuple[bytes, bool]:
+        """The response, and whether the client has an account's rights afterward."""
+        found: list[bytes] = []
+        match request.tag:
+            case Operation.BIND:
+                code, is_bound = self._bind(request.body)
+            case Operation.SEARCH:
+                code, found = self._search(request.body, is_bound)
+            case Operation.COMPARE:
+                code = self._compare(request.body) if is_bound else Code.INSUFFICIENT_ACCESS_RIGHTS
+            case _:
+                code = Code.UNWILLING_TO_PERFORM
+        results = b"".join(Message(request.identifier, ENTRY, each).encode() for each in found)
+        return results + frames.response_frame(request, code), is_bound
 
     def _bind(self, body: bytes) -> tuple[Code, bool]:
         """The result, and whether the client now has an account's rights."""

@@ -16,6 +16,9 @@ Domain = Annotated[str, Meta(pattern=r"^[^\s@\\/]+\Z", max_length=253)]
 # directory connector takes user names by default.
 LOGIN_ATTRIBUTES = ("sAMAccountName", "userPrincipalName", "uid", "mail")
 NAME_ATTRIBUTES = ("userPrincipalName", "sAMAccountName", "uid")
+# The names with which a directory lets a user bind. Users can often edit their email address, and an application may
+# take the name of a successful bind for the user's identity.
+BIND_ATTRIBUTES = ("sAMAccountName", "userPrincipalName", "uid")
 
 
 class LdapOptions(Struct, frozen=True, forbid_unknown_fields=True):

@@ -3,10 +3,21 @@
 Fields without a value are omitted, because some plug-ins fail on `null`.
 """
 
+import json
 import time
-from typing import Any, Literal
+from typing import Any, Final, Literal, NamedTuple
 
 from starlette.responses import JSONResponse
+
+_UNKNOWN_USER: Final = 904  # the only error after which the credential provider returns to its first step
+
+
+class PasskeyOffer(NamedTuple):
+    """`options` are the WebAuthn request options, as JSON. `is_preferred`: the plug-in starts with the passkey."""
+
+    prompt: str
+    options: str
+    is_preferred: bool
 
 
 def accepted(message: str, token_id: str) -> JSONResponse:
@@ -18,21 +29,29 @@ def rejected(message: str) -> JSONResponse:
     return _answer({"status": True, "value": False, "authentication": "REJECT"}, {"message": message})
 
 
-def challenged(prompt: str, transaction_id: str, *, rings: bool = False) -> JSONResponse:
+def challenged(
+    prompt: str, transaction_id: str, *, rings: bool = False, passkey: PasskeyOffer | None = None
+) -> JSONResponse:
     """Ask for further input. The plug-in sends it as `pass`, with the transaction id.
 
     With `rings`, the user may confirm on the phone instead. The plug-in polls, and then sends an empty `pass`.
     """
     ways = [("poll", "push")] * rings + [("interactive", "totp")]
-    questions = [
+    questions: list[dict[str, Any]] = [
         {"client_mode": mode, "message": prompt, "serial": "", "transaction_id": transaction_id, "type": kind}
         for mode, kind in ways
     ]
+    preferred = ways[0][0]
+    # Without a list of passkeys, the credential provider would sign another challenge, for a user of its own choice.
+    if passkey is not None and (options := json.loads(passkey.options)).get("allowCredentials"):
+        own = {"client_mode": "webauthn", "type": "webauthn", "message": passkey.prompt}
+        questions.append(questions[0] | own | {"attributes": {"webAuthnSignRequest": options}})
+        preferred = "webauthn" if passkey.is_preferred else preferred
     detail = {
         "message": prompt,
         "messages": [prompt],
         "multi_challenge": questions,
-        "preferred_client_mode": ways[0][0],
+        "preferred_client_mode": preferred,
         "transaction_id": transaction_id,
     }
     return _answer({"status": True, "value": False, "authentication": "CHALLENGE"}, detail)
@@ -50,6 +69,22 @@ def service_token(token: str) -> JSONResponse:
 def failed(status: int, message: str) -> JSONResponse:
     """An error, which plug-ins show or write into their log."""
     return _answer({"status": False, "error": {"code": status, "message": message}}, status=status)
+
+
+def start_over(message: str) -> JSONResponse:
+    """End a Windows logon. After a rejection, the credential provider would only ask for another code."""
+    return _answer({"status": False, "error": {"code": _UNKNOWN_USER, "message": message}}, status=400)
+
+
+def unreadable_unless_accepted(answer: JSONResponse) -> JSONResponse:
+    """Remove the `result` of a refusal, so that the credential provider takes it for an error.
+
+    If a security key returns several assertions, version 3.8 logs the user on after any answer that it can read.
+    """
+    content = json.loads(bytes(answer.body))
+    if content.pop("result").get("authentication") == "ACCEPT":
+        return answer
+    return JSONResponse(content, max(answer.status_code, 400))
 
 
 def _answer(result: dict[str, Any], detail: dict[str, Any] | None = None, status: int = 200) -> JSONResponse:

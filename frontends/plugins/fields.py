@@ -1,5 +1,6 @@
 """Reads what plug-ins send: the fields of a request, and user names with realms."""
 
+import json
 import re
 from collections.abc import Mapping
 from ipaddress import ip_address
@@ -16,6 +17,10 @@ FIELDS_MAX = 64
 # What Java's URLEncoder writes.
 _ENCODED_BY_JAVA = re.compile(r"([A-Za-z0-9_.*+-]|%[0-9A-Fa-f]{2})+")
 _JAVA_PLUGIN = re.compile("keycloak|shibboleth", re.IGNORECASE)  # in the User-Agent header
+WINDOWS_PASSKEY = "credentialid"  # AD FS sends `credential_id`
+# The parts of an assertion, as WebAuthn and AD FS name them, and as the credential provider does. The user handle is
+# left out, since AD FS sends it as text, which garbles it.
+_ASSERTION = {"clientDataJSON": "clientdata", "authenticatorData": "authenticatordata", "signature": "signaturedata"}
 
 
 async def fields_of(request: Request) -> dict[str, str]:
@@ -65,6 +70,14 @@ def user_of(fields: Mapping[str, str], domains: Domains) -> str:
     if domains.is_ambiguous(name):
         raise AmbiguousDomain
     return domains.full_name(name)
+
+
+def passkey_of(fields: Mapping[str, str]) -> str:
+    """The assertion in these fields as a browser's JSON, or an empty string if there is none."""
+    if not (name := fields.get("credential_id") or fields.get(WINDOWS_PASSKEY)):
+        return ""
+    response = {part: fields.get(part) or fields.get(other, "") for part, other in _ASSERTION.items()}
+    return json.dumps({"id": name, "rawId": name, "type": "public-key", "response": response})
 
 
 def address_of_user(fields: Mapping[str, str], otherwise: str) -> str:

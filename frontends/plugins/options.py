@@ -1,11 +1,16 @@
 """The options of `[plugins]`. docs/site-reference.md explains them."""
 
-from typing import Annotated
+from typing import Annotated, Final, Literal
 
 from msgspec import Meta, Struct, field
 
 from connectors.configuration import Secret
 from frontends.options import Domain, DomainAliases, Name, PinPrompts, Text
+from frontends.password.options import LdapTables
+
+RELATED_ORIGINS: Final = "/.well-known/webauthn"  # where browsers ask which other sites may use our passkeys
+Origin = Annotated[str, Meta(pattern=r"^https://[a-z0-9.-]{1,253}(:[0-9]{1,5})?\Z")]
+Computer = Annotated[str, Meta(pattern=r"^[\w*-]{1,15}\Z")]
 
 
 class PluginPrompts(PinPrompts, frozen=True, forbid_unknown_fields=True):
@@ -19,6 +24,11 @@ class PluginPrompts(PinPrompts, frozen=True, forbid_unknown_fields=True):
     not_reached: Text = "We couldn't reach you."  # precedes the prompt for a code
     rejected: Text = "That did not work. Wait for the next code, and try again."
     expired: Text = "Your sign-in has expired. Sign in again."
+    passkey: Text = "Use your passkey or security key."
+    passkey_rejected: Text = "We couldn't verify your passkey. Try again, or use another method."
+    incorrect: Text = "Your user name or password is incorrect, or there were too many attempts."
+    unavailable: Text = "Sign-in is temporarily unavailable. Try again in a minute."
+    start_over: Text = "Press Enter to start over."  # follows the reason why a Windows logon can't continue
 
 
 class PluginClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
@@ -32,6 +42,19 @@ class PluginClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     trust_address: bool = False
     change_pin: bool = True
     decode_twice: bool | None = None
+    first_factor: Literal["directory"] | None = None
+    passkey_origins: Annotated[tuple[Origin, ...], Meta(max_length=16)] = ()
+    passkey_computers: Annotated[tuple[Computer, ...], Meta(max_length=256)] = ()
+
+    def __post_init__(self) -> None:
+        if self.password_checked and self.first_factor:
+            raise ValueError(f"{self.name} can't have both password_checked and first_factor")
+        if self.has_passkeys and not (self.password_checked or self.first_factor):
+            raise ValueError(f'passkeys at {self.name} need password_checked or first_factor = "directory"')
+
+    @property
+    def has_passkeys(self) -> bool:
+        return bool(self.passkey_origins or self.passkey_computers)
 
 
 class PluginsOptions(Struct, frozen=True, forbid_unknown_fields=True):
@@ -41,3 +64,8 @@ class PluginsOptions(Struct, frozen=True, forbid_unknown_fields=True):
     domains: Annotated[dict[str, Domain], Meta(max_length=100)] = field(default_factory=dict)
     domain_aliases: DomainAliases = field(default_factory=dict)
     prompts: PluginPrompts = field(default_factory=PluginPrompts)
+    ldap: LdapTables = None
+
+    def __post_init__(self) -> None:
+        if self.ldap is None and any(each.first_factor for each in self.clients):
+            raise ValueError('first_factor = "directory" needs the table [plugins.ldap]')

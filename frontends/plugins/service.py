@@ -13,10 +13,9 @@ from frontends.errors import AmbiguousDomain
 from frontends.names import Domains, spellings
 from frontends.plugins import answers
 from frontends.plugins.clients import PluginClient, find_client, load_clients
-from frontends.plugins.fields import address_of_user, decoded, fields_of, user_of
-from frontends.plugins.options import PluginsOptions
+from frontends.plugins.fields import WINDOWS_PASSKEY, address_of_user, decoded, fields_of, passkey_of, user_of
+from frontends.plugins.options import RELATED_ORIGINS, PluginsOptions
 from frontends.plugins.sign_in import Attempt, PluginRequests
-from frontends.plugins.transactions import Transactions
 from frontends.sign_in.sign_in import Address
 from frontends.web.site import Service, Site, address_of
 from watchword import errors
@@ -31,9 +30,15 @@ NO_ENROLLMENT = "Watchword enrolls devices itself; turn off enrollment in this p
 def plugins_service(options: PluginsOptions, site: Site) -> Service:
     """Create the service for `[plugins]`. Raises ConfigurationError."""
     calls = Calls(options, site)
-    return Service(
-        "plugins", (Route(PREFIX + "{secret}/{call:path}", calls.answer, methods=["GET", "POST"]),), (), (PREFIX,)
-    )
+    routes = [Route(PREFIX + "{secret}/{call:path}", calls.answer, methods=["GET", "POST"])]
+    origins = sorted({origin for each in options.clients for origin in each.passkey_origins})
+
+    async def related_origins(_: Request) -> Response:
+        return JSONResponse({"origins": origins})
+
+    if origins:
+        routes.append(Route(RELATED_ORIGINS, related_origins))
+    return Service("plugins", tuple(routes), (), (PREFIX,))
 
 
 class Calls:
@@ -42,7 +47,7 @@ class Calls:
     def __init__(self, options: PluginsOptions, site: Site) -> None:
         self._clients = load_clients(options.clients, site.directory)
         self._domains = Domains(options.domains, options.domain_aliases)
-        self._sign_in = PluginRequests(site.sign_ins, Transactions(site.forms, site.cluster), options.prompts)
+        self._sign_in = PluginRequests(site, options)
         self._log = site.log
         self._warned: set[str] = set()  # the clients that need the option `decode_twice`
         if self._domains.ambiguous:
@@ -56,9 +61,19 @@ class Calls:
             self._log.warning("plugin_refused", why=why, name=client.options.name if client else "", address=address)
             return JSONResponse({}, 404)  # the same for both
         try:
-            return await self._answer(client, request, address)
+            fields = await self._fields(client, request)
         except HTTPException:
-            return answers.failed(400, "the request is not a form with one value for each field")
+            malformed = answers.failed(400, "the request is not a form with one value for each field")
+            return answers.unreadable_unless_accepted(malformed) if client.options.passkey_computers else malformed
+        answer = await self._decide(client, request, fields, address)
+        is_windows_passkey = client.options.has_passkeys and WINDOWS_PASSKEY in fields
+        return answers.unreadable_unless_accepted(answer) if is_windows_passkey else answer
+
+    async def _decide(
+        self, client: PluginClient, request: Request, fields: dict[str, str], address: str
+    ) -> JSONResponse:
+        try:
+            return await self._answer(client, request, fields, address)
         except AmbiguousDomain:
             self._log.warning("plugin_refused", why="ambiguous_domain", name=client.options.name, address=address)
             return answers.rejected(self._sign_in.prompts.rejected)
@@ -73,6 +88,8 @@ class Calls:
     async def _fields(self, client: PluginClient, request: Request) -> dict[str, str]:
         """The decoded fields. Logs one warning for a client whose user names are decoded twice without the option."""
         options, sent = client.options, await fields_of(request)
+        if options.first_factor and not options.decode_twice:  # a password may look like an escape
+            return sent
         user_agent = request.headers.get("user-agent", "")
         fields = {name: decoded(value, options.decode_twice, user_agent) for name, value in sent.items()}
         if options.decode_twice is None and fields.get("user") != sent.get("user") and options.name not in self._warned:
@@ -80,8 +97,9 @@ class Calls:
             self._log.warning("decode_twice_not_set", name=options.name)
         return fields
 
-    async def _answer(self, client: PluginClient, request: Request, address: str) -> Response:
-        fields = await self._fields(client, request)
+    async def _answer(
+        self, client: PluginClient, request: Request, fields: dict[str, str], address: str
+    ) -> JSONResponse:
         match request.method, request.path_params["call"].strip("/"):
             case "POST", "validate/check" | "validate/triggerchallenge" as call:
                 user = user_of(fields, self._domains)
@@ -94,6 +112,7 @@ class Calls:
                     fields.get("transaction_id") or fields.get("state", ""),
                     tuple(sorted(spellings(user, self._domains.table))),
                     request.is_disconnected,
+                    passkey_of(fields) if client.options.has_passkeys else "",
                 )
                 if not attempt.user:
                     return answers.failed(400, "the field `user` is missing")

@@ -5,22 +5,27 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import assert_never
 
-from starlette.responses import Response
+from msgspec.structs import replace
+from starlette.responses import JSONResponse
 
+from frontends.errors import NoDecision
 from frontends.password.results import RightPassword
 from frontends.pins import may_be_passcode, without_separators
-from frontends.plugins.answers import accepted, challenged, polled, rejected
+from frontends.plugins.answers import PasskeyOffer, accepted, challenged, polled, rejected, start_over
 from frontends.plugins.clients import PluginClient
-from frontends.plugins.options import PluginPrompts
-from frontends.plugins.transactions import Progress, Transactions
+from frontends.plugins.options import PluginsOptions
+from frontends.plugins.transactions import VALID_S, Progress, Transactions
 from frontends.sign_in import steps
 from frontends.sign_in.admission import WAIT_S, Arrival, within
 from frontends.sign_in.dialog import Dialog, Phones
-from frontends.sign_in.sign_in import Address, Application, Outcome, Proved, Screen, SignIn, SignIns, Turn
+from frontends.sign_in.logons import Logons
+from frontends.sign_in.sign_in import Address, Application, Outcome, Proved, Screen, SignIn, Turn
 from frontends.sign_in.steps import Stage
+from frontends.web.site import Site
+from watchword import errors
 from watchword.challenge import Challenge
 from watchword.challenge_calls import SESSION_BYTES
-from watchword.methods import ALL, APP, PASSKEY, TEXT
+from watchword.methods import ALL, APP, FALLBACKS, PASSKEY, TEXT
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -34,46 +39,92 @@ class Attempt:
     transaction_id: str
     other_names: tuple[str, ...]
     has_left: Callable[[], Awaitable[bool]]
+    passkey: str
 
 
 class PluginRequests:
     """Answers the requests of sign-ins. All methods raise the errors of `watchword.errors`."""
 
-    def __init__(self, shared: SignIns, transactions: Transactions, prompts: PluginPrompts) -> None:
-        self._shared = shared
-        self._transactions = transactions
-        self.prompts = prompts
+    def __init__(self, site: Site, options: PluginsOptions) -> None:
+        self._shared, self._now_s = site.sign_ins, site.now_s
+        self._transactions = Transactions(site.forms, site.cluster)
+        self._logons = Logons(options.ldap, site.directory, site.sign_ins)
+        self.prompts = options.prompts
 
-    async def answer(self, attempt: Attempt, *, triggers: bool) -> Response:
+    async def answer(self, attempt: Attempt, *, triggers: bool) -> JSONResponse:
         """Start a sign-in, or continue with what the user typed. After a poll, plug-ins send an empty text."""
-        dialog, typed = self._dialog(attempt.client, attempt.user, attempt.address), attempt.typed
-        passcode = typed if may_be_passcode(typed) and not triggers else None
-        method = "" if passcode else self.prompts.words.get(typed.strip().casefold(), "")
+        options, dialog = attempt.client.options, self._dialog(attempt.client, attempt.user, attempt.address)
+        passcode = attempt.typed if may_be_passcode(attempt.typed) and not triggers else None
+        method = "" if passcode else self.prompts.words.get(attempt.typed.strip().casefold(), "")
         if triggers or not attempt.transaction_id:
-            arrival = Arrival(attempt.client.options.name, attempt.user, within(WAIT_S), has_left=attempt.has_left)
+            arrival = Arrival(options.name, attempt.user, within(WAIT_S), has_left=attempt.has_left)
+            if options.first_factor:
+                return await self._log_on(attempt, dialog, arrival)
             async with self._shared.admission.enter(arrival):
                 outcome = await dialog.start(RightPassword(others=attempt.other_names), passcode, method)
-            return self._render(attempt, outcome)
-        progress = self._transactions.open(attempt.transaction_id, attempt.client.options.name, attempt.user)
+            return await self._render(attempt, dialog, outcome, Progress(Stage.CODE))
+        progress = self._transactions.open(attempt.transaction_id, options.name, attempt.user)
+        if options.first_factor and not await self._resume(dialog, progress):
+            return start_over(self.prompts.expired)
         if progress is None:
             return rejected(self.prompts.expired)
-        stage = Stage.RINGING if progress.challenge_id else progress.stage
+        return await self._go_on(attempt, dialog, progress, method)
+
+    async def _log_on(self, attempt: Attempt, dialog: Dialog, arrival: Arrival) -> JSONResponse:
+        """Check the password, and begin the second factor.
+
+        The credential provider asks for a code after every answer but an acceptance. Without a transaction, it would
+        send that code like another password. So a refusal is a prompt too, whose transaction can only fail.
+        """
+        problem = self.prompts.incorrect
+        try:
+            async with self._shared.admission.enter(arrival):
+                if (checked := await self._logons.check(dialog, attempt.typed)) is not None:
+                    logon, account = checked
+                    outcome = await dialog.start(account, None, "")
+                    if not isinstance(outcome.step, steps.Tell):
+                        progress = Progress(Stage.CODE, logon=logon, logon_s=int(self._now_s()))
+                        return await self._render(attempt, dialog, outcome, progress)
+                    problem = self.prompts.for_obstacle(outcome.step)
+        except errors.InvalidArgument:
+            pass  # the name is too long, or has control characters
+        except NoDecision as error:
+            self._shared.log.warning("no_directory", why=str(error))
+            problem = self.prompts.unavailable
+        except errors.WatchwordError as error:
+            self._shared.log.warning("no_decision", why=error.reason)
+            problem = self.prompts.unavailable
+        failing = self._transactions.begin(attempt.client.options.name, attempt.user, Progress(Stage.CODE))
+        return challenged(f"{problem} {self.prompts.start_over}", failing)
+
+    async def _resume(self, dialog: Dialog, progress: Progress | None) -> bool:
+        """Each prompt renews the transaction, but not the password's age."""
+        if progress is None or progress.logon is None or self._now_s() >= progress.logon_s + VALID_S:
+            return False
+        return await self._logons.resume(dialog, progress.logon)
+
+    async def _go_on(self, attempt: Attempt, dialog: Dialog, progress: Progress, method: str) -> JSONResponse:
+        typed, stage = attempt.typed, Stage.RINGING if progress.challenge_id else progress.stage
         if stage is Stage.PIN and not without_separators(typed).isdigit():  # a recovery code, a bypass or a method
             stage = Stage.CODE
         asked = steps.Ask(stage, None, progress.passcode, progress.new_pin, progress.method)
         step = steps.after_answer(asked, steps.Entered(typed, typed, method, dialog.change_pin))
-        if isinstance(step, steps.Verify) and passcode is None:  # other input must not count as a failed attempt
+        if attempt.passkey:
+            step = steps.Verify("", passkey=attempt.passkey)
+        elif isinstance(step, steps.Verify) and not may_be_passcode(typed):  # this must not count as a failed attempt
             return rejected(self.prompts.rejected)
         outcome, is_poll = await dialog.go_on(step, progress.challenge_id, 0), isinstance(step, steps.Poll)
         if is_poll and outcome.challenge.is_open:
             return rejected(self.prompts.rejected)
         if isinstance(outcome.step, steps.Accept):
+            if attempt.passkey:
+                await dialog.sign_in.cancel(progress.challenge_id)
             for used in [progress.challenge_id] * is_poll + [attempt.transaction_id]:
                 if not await self._transactions.finish(used, attempt.user):
                     return rejected(self.prompts.expired)
-        return self._render(attempt, outcome)
+        return await self._render(attempt, dialog, outcome, progress)
 
-    async def poll(self, client: PluginClient, transaction_id: str) -> Response:
+    async def poll(self, client: PluginClient, transaction_id: str) -> JSONResponse:
         """Report whether the user has answered the phone or the app. Waits for about two seconds.
 
         Plug-ins abort the whole sign-in at `declined`, so an unanswered challenge stays `pending`: a code still works.
@@ -91,27 +142,38 @@ class PluginRequests:
     def _dialog(self, client: PluginClient, user: str, address: Address) -> Dialog:
         options = client.options
         name, proved = options.name, Proved.PASSWORD if options.password_checked else Proved.NOTHING
-        application = Application(name, options.application or name, ALL - {PASSKEY}, Screen.PROMPT, needs_factor=False)
+        methods = ALL if options.has_passkeys else ALL - {PASSKEY}
+        application = Application(name, options.application or name, methods, Screen.PROMPT, needs_factor=False)
         turn = Turn(session=os.urandom(SESSION_BYTES))
         return Dialog(SignIn(self._shared, user, application, address, proved, turn), Phones.START, options.change_pin)
 
-    def _render(self, attempt: Attempt, outcome: Outcome) -> Response:
+    async def _render(self, attempt: Attempt, dialog: Dialog, outcome: Outcome, before: Progress) -> JSONResponse:
         match step := outcome.step:
             case steps.Accept():
-                self._shared.admission.note_accepted(attempt.user)
+                self._shared.admission.note_accepted(dialog.sign_in.user, attempt.user)
                 return accepted("accepted", step.result.token_id)
             case steps.Reject():
-                return rejected(self.prompts.rejected)
+                return rejected(self.prompts.passkey_rejected if attempt.passkey else self.prompts.rejected)
             case steps.Tell():
                 return rejected(self.prompts.for_obstacle(step))
             case steps.Ask():
                 progress = Progress(step.stage, step.passcode, step.new_pin, method=step.method)
                 if step.challenge is not None:
                     progress = Progress(Stage.CODE, challenge_id=step.challenge.challenge_id)
+                progress = replace(progress, logon=before.logon, logon_s=before.logon_s)
+                passkey = await self._passkey_offer(dialog, step)
                 transaction_id = self._transactions.begin(attempt.client.options.name, attempt.user, progress)
-                return challenged(self._prompt(step), transaction_id, rings=step.stage is Stage.RINGING)
+                return challenged(
+                    self._prompt(step), transaction_id, rings=step.stage is Stage.RINGING, passkey=passkey
+                )
             case _:
                 assert_never(step)
+
+    async def _passkey_offer(self, dialog: Dialog, step: steps.Ask) -> PasskeyOffer | None:
+        if step.passcode or not (options := await self._logons.passkey_options(dialog.sign_in)):
+            return None
+        is_only_method = dialog.choice is not None and dialog.choice.methods - FALLBACKS == {PASSKEY}
+        return PasskeyOffer(self.prompts.passkey, options, is_only_method or step.method == PASSKEY)
 
     def _prompt(self, step: steps.Ask) -> str:
         prompts = self.prompts

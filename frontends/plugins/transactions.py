@@ -1,8 +1,8 @@
 """Transactions are sign-ins that take several requests, such as a prompt followed by a code, or a PIN change.
 
 The transaction id is the sealed progress itself, so any web server can continue. It is valid for one user of one
-client, for five minutes or until the user is accepted. It never replaces a code. It has at most 253 characters, because
-the FreeRADIUS plug-in puts it into an attribute.
+client, for five minutes or until the user is accepted. It never replaces a code. Without `first_factor`, it has at most
+253 characters, because the FreeRADIUS plug-in puts it into an attribute.
 """
 
 import hashlib
@@ -11,6 +11,7 @@ import os
 from msgspec import Struct
 
 from frontends.sign_in.cluster import Storage, claim
+from frontends.sign_in.logons import Logon
 from frontends.sign_in.steps import Stage
 from frontends.web.forms import FormSealer
 from watchword.names import normalised_name
@@ -28,6 +29,8 @@ class Progress(Struct, frozen=True, array_like=True, omit_defaults=True):
     new_pin: str = ""
     challenge_id: str = ""
     method: str = ""  # the one that waits for the PIN
+    logon: Logon | None = None  # with `first_factor`, a transaction without this can only fail
+    logon_s: int = 0  # when the password was given
 
     def __repr__(self) -> str:
         return f"Progress({self.stage.name})"  # without passcode and PIN

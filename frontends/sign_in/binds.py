@@ -23,7 +23,7 @@ from frontends.errors import AmbiguousName
 from frontends.password.access import LdapAccess
 from frontends.password.directory import Directory
 from frontends.password.domains import responsible
-from frontends.password.options import LdapOptions
+from frontends.password.options import BIND_ATTRIBUTES, LdapOptions
 from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPassword
 from frontends.sign_in import steps
 from frontends.sign_in.admission import Admission
@@ -34,9 +34,6 @@ from watchword.challenge_calls import SESSION_BYTES
 from watchword.client import Client
 from watchword.methods import TEXT
 
-# The names with which a directory lets a user bind. Users can often edit their email address, and an application may
-# take the name of a successful bind for the user's identity.
-BIND_ATTRIBUTES: Final = ("sAMAccountName", "userPrincipalName", "uid")
 OTHER_NAMES_MAX: Final = 64
 POLL_S: Final = 1.0
 _PURPOSES: Final[dict[Purpose, str]] = {"verify": "code", "exempt": "bypass"}  # other calls get random request IDs

@@ -75,12 +75,6 @@ class BrowserSignIn(SignIn):
         has_password = self.proved is Proved.PASSWORD
         return AccessContext(self.application.key, self.address.trusted, has_password, self.question.methods)
 
-    @property
-    def described(self) -> browser_calls.SignIn:
-        """The sign-in as the client library takes it."""
-        name, needs_factor = self.application.name, self.application.needs_factor
-        return browser_calls.SignIn(self.user, self.access, name, self.address.recorded, needs_factor)
-
     async def required(self, *, after_failure: bool) -> Accept | Tell | Choose:
         """Without an answer from the cluster, any method is offered. The rules are enforced when it is used."""
         required = Requirement()

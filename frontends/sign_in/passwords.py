@@ -1,4 +1,4 @@
-"""The password on the sign-in page of SAML and OpenID Connect."""
+"""The password on the sign-in page of SAML and OpenID Connect, and at plug-ins."""
 
 import asyncio
 from contextlib import suppress
@@ -6,32 +6,34 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
-from structlog.typing import FilteringBoundLogger
-
 from frontends.errors import AmbiguousName, BindUnanswered, NoDecision
 from frontends.password.access import ldap_accesses
 from frontends.password.directories import Directories
 from frontends.password.options import LdapTables, tables_of
 from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPassword
-from frontends.sign_in.browser import BrowserSignIn
+from frontends.sign_in.browser import BrowserSignIn, WebSignIns
+from frontends.sign_in.sign_in import SignIn
 from frontends.sign_in.tries import Pace, try_password
 from watchword import errors
+from watchword.client import Client
 from watchword.first_factor_calls import CodeIdentity
 
 
 class Checked(NamedTuple):
-    """The user whose password was correct."""
+    """The user whose password was correct. `expiry` is the directory's refusal if it must be changed."""
 
     user: str
     directory_id: str
     permanent_id: str
+    expiry: RefusedPassword | None = None
 
 
 class PagePasswords:
     """Checks passwords at the directories of the `[ldap]` tables. Raises ConfigurationError."""
 
-    def __init__(self, ldap: LdapTables, folder: Path, log: FilteringBoundLogger) -> None:
-        self.directories = Directories(tables_of(ldap), ldap_accesses(ldap, folder), log)
+    def __init__(self, ldap: LdapTables, folder: Path, shared: WebSignIns) -> None:
+        self.directories = Directories(tables_of(ldap), ldap_accesses(ldap, folder), shared.log)
+        self._shared = shared
         self._pace = Pace()
 
     async def identify(self, sign_in: BrowserSignIn, name: str, passcode: str) -> CodeIdentity | None:
@@ -48,16 +50,20 @@ class PagePasswords:
             return None
 
     async def check(
-        self, sign_in: BrowserSignIn, name: str, password: str, *, by_code: bool
+        self, sign_in: SignIn, name: str, password: str, typed: str, *, familiar: bool
     ) -> Checked | RefusedPassword:
-        """The sign-in has a user only after a passkey or a code. Raises NoDecision and WatchwordError."""
-        began_s, own = asyncio.get_running_loop().time(), _Allowance(sign_in, name, by_code=by_code)
+        """The sign-in has a user only after a passkey or a code. Raises NoDecision and WatchwordError.
+
+        `familiar` opens the tries that are kept for familiar addresses.
+        """
+        began_s = asyncio.get_running_loop().time()
+        own = _Allowance(self._shared.cluster, sign_in, name, familiar=familiar)
         try:
-            found = await try_password(self.directories, own, name, password, sign_in.question.shown)
+            found = await try_password(self.directories, own, name, password, typed)
         except BindUnanswered as error:
             if sign_in.user:
                 raise
-            sign_in.shared.log.warning("no_directory", why=str(error))
+            self._shared.log.warning("no_directory", why=str(error))
             found = RefusedPassword("bind_not_answered")  # another page would show that the account was found
         except (NoDecision, errors.WatchwordError):
             await self._pace.wait(began_s, sign_in.shared.admission)
@@ -65,6 +71,8 @@ class PagePasswords:
         if isinstance(found, RightPassword):
             sign_in.shared.admission.note_user(own.user)
             return Checked(own.user, found.directory_id, own.permanent_id)
+        if found.is_expired and found.account.directory_id:
+            return Checked(own.user, found.account.directory_id, own.permanent_id, found)
         await self._pace.wait(began_s, sign_in.shared.admission)
         return found
 
@@ -72,9 +80,9 @@ class PagePasswords:
 class _Allowance:
     """A front end's calls for one password. They also name the account's `user`, and that user's `permanent_id`."""
 
-    def __init__(self, sign_in: BrowserSignIn, name: str, *, by_code: bool) -> None:
-        self._cluster, self._sign_in, self._name = sign_in.shared.cluster, sign_in, name
-        self._by_code = by_code
+    def __init__(self, cluster: Client, sign_in: SignIn, name: str, *, familiar: bool) -> None:
+        self._cluster, self._sign_in, self._name = cluster, sign_in, name
+        self._familiar = familiar
         self.user = self.permanent_id = ""
 
     async def reserve(self, account: RightPassword, request_id: str) -> str:
@@ -85,7 +93,7 @@ class _Allowance:
             request_id=request_id,
             user_address=self._sign_in.address.trusted,
             passkey_user_id=self._sign_in.user,
-            by_code=self._by_code,
+            familiar=self._familiar,
         )
         self.user = answer.user_id
         return "" if answer.allowed else "no_tries_left" if self.user else "account_not_synchronized"

@@ -27,7 +27,7 @@ from frontends.sign_in.steps import (
     Verify,
     next_step,
 )
-from watchword import errors
+from watchword import browser_calls, errors
 from watchword.access import AccessContext, Requirement
 from watchword.challenge import Challenge
 from watchword.challenge_calls import SESSION_BYTES
@@ -129,6 +129,12 @@ class SignIn:
     def access(self) -> AccessContext:
         return AccessContext(self.application.key, self.address.trusted, self.proved is Proved.PASSWORD)
 
+    @property
+    def described(self) -> browser_calls.SignIn:
+        """The sign-in as the client library takes it."""
+        name, needs_factor = self.application.name, self.application.needs_factor
+        return browser_calls.SignIn(self.user, self.access, name, self.address.recorded, needs_factor)
+
     def origin(self, purpose: Purpose) -> dict[str, Any]:
         """The arguments that every call to the cluster has."""
         return {
@@ -141,6 +147,9 @@ class SignIn:
     def named(self, user: str) -> "SignIn":
         """The sign-in under the name that a directory or the cluster has given, unless that is empty."""
         return replace(self, user=user) if user and user != self.user else self
+
+    def without_exemptions(self) -> "SignIn":
+        return replace(self, application=self.application._replace(needs_factor=True))
 
     def until(self, deadline: float) -> "SignIn":
         """The sign-in with an earlier deadline."""
@@ -177,7 +186,7 @@ class SignIn:
             other_names=account.others,
             directory_id=account.directory_id,
             needs_factor=self.application.needs_factor,
-            without_passkeys=self.application.screen is not Screen.PAGE,
+            without_passkeys=self.application.screen is not Screen.PAGE and PASSKEY not in self.application.methods,
             only_by_rule=only_by_rule,
             after_failure=after_failure,
             **self.origin("assess"),

@@ -12,6 +12,7 @@ from msgspec import Meta, Struct
 from cluster.state.site.declarations import ROUTES
 from frontends.addresses import Address, parse_listen, parse_network
 from frontends.connection_limits import CONNECTIONS_MAX, CROWDED, KEPT_ALIVE, SHARE
+from frontends.plugins.options import RELATED_ORIGINS
 
 CHALLENGES: Final = "/.well-known/acme-challenge/"
 PROCESS_HEALTH: Final = "/health?process"  # a program answers this without asking the cluster
@@ -136,6 +137,8 @@ def _pages(address: Address, hosts: list[HostOptions]) -> Iterator[str]:
         yield f"use_backend {host.services[0]} if {_is_for(host)}"
     for service in first.services[1:]:
         yield f"use_backend {service} if {{ path {ROUTES[service]} }} || {{ path_beg {ROUTES[service]}/ }}"
+    if "plugins" in first.services[1:]:
+        yield f"use_backend plugins if {{ path {RELATED_ORIGINS} }}"
     yield f"default_backend {first.services[0]}"
 
 

@@ -144,7 +144,7 @@ TABLES: Final[dict[str, type[Struct]]] = {
     "ldap": _service_table("ldap"),
     "oidc": _table("oidc", *_of(OidcOptions, but={"signing_keys", "clients", "ldap"})),
     "saml": _table("saml", *_of(SamlOptions, but={"clients", "ldap"})),
-    "plugins": _table("plugins", *_of(PluginsOptions, but={"clients"})),
+    "plugins": _table("plugins", *_of(PluginsOptions, but={"clients", "ldap"})),
     **{name: _service_table(name) for name in CONNECTORS if name != "directory"},
     "backups": _table("backups", *_of(BackupOptions), ("offsite", OffsiteOptions | None, None)),
 }

@@ -128,6 +128,9 @@ def _check_applications(tables: Tables) -> None:
                 raise SiteError(f"{place}.{problem}", advice=f"change it, or remove applications.{taken[claim]}")
         if each.get("password") == "ldap" and not _password_checks(tables):
             raise SiteError(f'{place}.password: "ldap" needs a directory', advice="add the table [directory]")
+        if each["kind"] == "plugin" and _asks_first_factor(each) and not _has_synchronized_passwords(tables):
+            advice = "add the table [directory] with [[directory.items]]"
+            raise SiteError(f"{place}.first_factor: this needs a synchronized directory", advice=advice)
         if each["kind"] == "ldap" and not _password_checks(tables):
             raise SiteError(f"{place}: the LDAP proxy needs a directory", advice="add the table [directory]")
         if each.get("password") in {"radius", "relay"} and "upstream" not in tables.get("radius", {}):
@@ -365,6 +368,8 @@ def _web(tables: Tables, pages: Collection[str], machine: MachineOptions) -> Tab
     if "plugins" in pages:
         clients = [{"name": name, **each} for name, each in _applications(tables, "plugin")]
         options["plugins"] = {**tables.get("plugins", {}), "clients": clients}
+        if any(map(_asks_first_factor, clients)):
+            options["plugins"]["ldap"] = account_checks(tables)
     if "oidc" in pages:
         clients = [
             {"id": name, "name": name, **each, "application_key": name} for name, each in _applications(tables, "oidc")
@@ -437,6 +442,10 @@ def account_checks(tables: Tables) -> list[Tables]:
         for name, each in directories_in(tables).items()
     }
     return _password_checks({"directories": searching})
+
+
+def _has_synchronized_passwords(tables: Tables) -> bool:
+    return any(each.get("items") and each.get("check_passwords", True) for each in directories_in(tables).values())
 
 
 def _asks_first_factor(application: Tables) -> bool:

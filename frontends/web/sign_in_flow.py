@@ -86,7 +86,7 @@ class SignInFlow:
         self._action = action
         self._finish = finish
         self._domains = domains
-        self._passwords = PagePasswords(ldap, site.directory, site.log)
+        self._passwords = PagePasswords(ldap, site.directory, site.sign_ins)
         self._passkey_domain = PasskeyDomain(site.sign_ins.passkey_options)
         self.prompt = SignInPage(site, purpose, action, finish)
 
@@ -138,11 +138,12 @@ class SignInFlow:
 
     async def _by_password(self, page: _Page, name: str, password: str, request: Request) -> Response:
         sign_in = self._site.sign_ins.of(page.question, sign_in_address(request))
-        found = await self._passwords.check(sign_in, name, password, by_code=bool(page.code_ms))
+        found = await self._passwords.check(sign_in, name, password, page.question.shown, familiar=bool(page.code_ms))
         if isinstance(found, RefusedPassword):
             wrong = WRONG if not sign_in.user else NO_TRIES if found.because == "no_tries_left" else WRONG_PASSWORD
-            problem = PASSWORD_EXPIRED if found.is_expired else NOT_ENABLED if found.is_barred else wrong
-            return await self._refuse(page, found.because, problem)
+            return await self._refuse(page, found.because, NOT_ENABLED if found.is_barred else wrong)
+        if found.expiry:
+            return await self._refuse(page, found.expiry.because, PASSWORD_EXPIRED)
         question = await self._question(page, found.user, FirstProof.PASSWORD, found.directory_id, found.permanent_id)
         question = replace(question, without_password=False, phones=True, passkeys=True, asked_s=0)
         if page.passkey_ms or page.code_method:

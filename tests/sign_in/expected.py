@@ -6,14 +6,16 @@ Only the sets at the top name paths. A new path that is in none of them must beh
 from collections import Counter
 from typing import NamedTuple
 
+from cluster.state.core.commands import VERSION
 from cluster.state.core.features import LINKED_PASSKEYS
 from tests.support.sign_in.company import NO_PIN, PIN_MODE, PIN_REQUIRED
+from tests.support.sign_in.servers import UNRELEASED
 from watchword.methods import APP, BY_PHONE, CALL, CODE, PASSKEY, TEXT
 
 # The application gets a signed proof, which the cluster decides on and records after the factor.
 SIGNED = {"saml", "oidc", "oidc-second", "entra"}
-# A passkey needs a browser.
-WITH_PASSKEYS = SIGNED | {"portal", "console"}
+# A passkey needs a browser, or a plug-in with origins.
+WITH_PASSKEYS = SIGNED | {"portal", "console", "adfs", "windows"}
 # Staff sign in only with a passkey or a token's code.
 FOR_STAFF = {"console"}
 # There is no prompt for the PIN that must precede an approval request or a text message.
@@ -21,7 +23,7 @@ WITHOUT_PROMPTS = {"radius-hold", "ldap"}
 # A bind doesn't say where the user is.
 WITHOUT_ADDRESS = {"ldap"}
 # The application has checked the password, and sends a name that no directory resolves.
-AFTER_PASSWORD = {"plugin", "oidc-second", "entra"}
+AFTER_PASSWORD = {"plugin", "adfs", "oidc-second", "entra"}
 # There is no password. A PIN comes with the choice of a phone, which never rings without one.
 WITHOUT_PASSWORD = {"radius-passcode"}
 # The factor opens a session, with this event. The password follows unless a passkey or a required PIN was given.
@@ -34,6 +36,8 @@ WITH_OWN_LIMIT = {"portal"}
 BINDS_ACCOUNTS = {"entra"}
 # An application may take a bind's name for the user's identity, and users can often edit their email address.
 BY_BIND = {"ldap"}
+# Windows logs on the name that was typed, so the same applies.
+BY_LOGON_NAME = {"windows"}
 # Roles decide who opens it, so that a group can't lock the operators out.
 WITHOUT_PERMITTED_GROUPS = {"console"}
 
@@ -67,6 +71,7 @@ class Outcome(NamedTuple):
 def is_supported(row: Row) -> bool:
     return not (
         (row.method == PASSKEY and row.path not in WITH_PASSKEYS)
+        or (row.path in UNRELEASED and row.version < VERSION)
         or (row.path in FOR_STAFF and row.method not in {PASSKEY, CODE})
         or (row.path in WITHOUT_PROMPTS and _needs_pin_first(row))
         or (row.path in WITHOUT_PASSWORD and row.method in BY_PHONE and row.pins == NO_PIN)
@@ -77,7 +82,7 @@ def names(path: str) -> list[str]:
     """The forms of a name that work."""
     if path in BINDS_ACCOUNTS:
         return ["principal", "capitals"]
-    further = ["distinguished"] if path in BY_BIND else [] if path in AFTER_PASSWORD else ["email"]
+    further = ["distinguished"] if path in BY_BIND else [] if path in AFTER_PASSWORD | BY_LOGON_NAME else ["email"]
     return ["principal", "capitals", "logon", "netbios", *further]
 
 

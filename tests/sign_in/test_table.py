@@ -142,7 +142,7 @@ async def test_a_sign_in_that_begins_with_the_factor_needs_the_group_too(tmp_pat
 
 async def limit_all(firm: Company) -> None:
     names = (*(name for each in APPLICATIONS.values() for name in each), "portal")
-    await permit(firm.org, dict.fromkeys(names, (f"local:{GROUP}",)))
+    await permit(firm.org, dict.fromkeys(names, (f"local:{GROUP}",)), firm.site)
 
 
 def test_every_kind_of_application_has_a_path():

@@ -20,9 +20,14 @@ def chromium_program() -> str:
 
 
 @contextmanager
-def chromium(*arguments: str, within: Sequence[str] = ()) -> Iterator[Browser]:
-    """`within` is a command that runs the browser, such as `nsenter` with its options."""
-    command = [sys.executable, "-IS", str(Path(__file__).with_name("steady_network.py")), chromium_program()]
+def chromium(*arguments: str, within: Sequence[str] = (), is_complete: bool = False) -> Iterator[Browser]:
+    """`within` is a command that runs the browser, such as `nsenter` with its options.
+
+    `is_complete`: the whole browser instead of its headless shell, which doesn't fetch a passkey's related origins.
+    """
+    shell = chromium_program()
+    binary = program("chromium", "chromium") if is_complete else shell
+    command = [sys.executable, "-IS", str(Path(__file__).with_name("steady_network.py")), binary]
     with TemporaryDirectory() as folder, sync_playwright() as playwright:
         path = Path(folder, "chromium")
         path.write_text(f'#!/bin/sh\nexec {shlex.join([*within, *command])} "$@"\n')

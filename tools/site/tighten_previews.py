@@ -82,7 +82,9 @@ async def _applications_without_password(client: Client, _output: Output) -> lis
     names = [name for name in ("portal", "console") if name in site] + [
         name
         for name, each in site.get("applications", {}).items()
-        if each["kind"] in {"oidc", "saml", "plugin"} and not each.get("password_checked")
+        if each["kind"] in {"oidc", "saml", "plugin"}
+        and not each.get("password_checked")
+        and (each["kind"], each.get("first_factor")) != ("plugin", "directory")
     ]
     text = "These applications can take a code before a password has been checked:"
     return _named(text, names) + await _not_checked(client, ROLE_FRONTEND, ROLE_PORTAL, ROLE_CONSOLE)

@@ -487,12 +487,24 @@ Global___VerifyResponse: _TypeAlias = VerifyResponse  # noqa: Y015
 class BeginPasskeyRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    USER_ID_FIELD_NUMBER: _builtins.int
+    CLIENT_FIELD_NUMBER: _builtins.int
+    user_id: _builtins.str
+    """Only for a plug-in, after a checked password. The options then list the user's passkeys that the access rules
+    accept. The response is valid only for this user and application, and at the origins in that application's table of
+    the site file. `options` is empty if there is no such passkey or origin.
+    """
+    @_builtins.property
+    def client(self) -> Global___ClientInfo: ...
     def __init__(
         self,
+        *,
+        user_id: _builtins.str = ...,
+        client: Global___ClientInfo | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["client", b"client"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -504,8 +516,8 @@ class BeginPasskeyResponse(_message.Message):
 
     OPTIONS_FIELD_NUMBER: _builtins.int
     options: _builtins.str
-    """PublicKeyCredentialRequestOptions as JSON, for PublicKeyCredential.parseRequestOptionsFromJSON. They do not
-    identify a user: the browser offers the passkeys that it has.
+    """PublicKeyCredentialRequestOptions as JSON, for PublicKeyCredential.parseRequestOptionsFromJSON. Without `user_id`,
+    they identify no user: the browser offers the passkeys that it has.
     """
     def __init__(
         self,

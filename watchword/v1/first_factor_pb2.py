@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1fwatchword/v1/first_factor.proto\x12\x0cwatchword.v1\"\xa0\x01\n\x19ReservePasswordTryRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0c\x64irectory_id\x18\x03 \x01(\t\x12\x14\n\x0cuser_address\x18\x04 \x01(\t\x12\x1c\n\x0fpasskey_user_id\x18\x05 \x01(\tB\x03\x80\x01\x01\x12\x0f\n\x07\x62y_code\x18\x06 \x01(\x08\"C\n\x1aReservePasswordTryResponse\x12\x0f\n\x07\x61llowed\x18\x01 \x01(\x08\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\"s\n\x19ReleasePasswordTryRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x1a\n\x12reserve_request_id\x18\x03 \x01(\t\x12\x10\n\x08\x61\x63\x63\x65pted\x18\x04 \x01(\x08\"2\n\x1aReleasePasswordTryResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\"\x84\x01\n\rRefusedSignIn\x12\r\n\x05\x63\x61use\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0c\x64irectory_id\x18\x03 \x01(\t\x12\x13\n\x0b\x61pplication\x18\x04 \x01(\t\x12\x14\n\x07\x61\x64\x64ress\x18\x05 \x01(\tB\x03\x80\x01\x01\x12\r\n\x05\x63ount\x18\x06 \x01(\r\"Z\n\x15RecordRefusalsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12-\n\x08refusals\x18\x02 \x03(\x0b\x32\x1b.watchword.v1.RefusedSignIn\"\x18\n\x16RecordRefusalsResponse\"+\n\x15\x46indKnownNamesRequest\x12\x12\n\x05names\x18\x01 \x03(\tB\x03\x80\x01\x01\"\'\n\x16\x46indKnownNamesResponse\x12\r\n\x05known\x18\x01 \x03(\x08\"\xa1\x01\n\x17RecordLogonNamesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x44\n\x05users\x18\x02 \x03(\x0b\x32\x30.watchword.v1.RecordLogonNamesRequest.UsersEntryB\x03\x80\x01\x01\x1a,\n\nUsersEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x1a\n\x18RecordLogonNamesResponse\"\xa5\x01\n\x19IdentifyByPasskeyResponse\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0c\x64irectory_id\x18\x02 \x01(\t\x12\x10\n\x08\x61\x63\x63\x65pted\x18\x03 \x01(\x08\x12\x12\n\nsufficient\x18\x04 \x01(\x08\x12\x11\n\tproved_ms\x18\x05 \x01(\x03\x12\x10\n\x08token_id\x18\x06 \x01(\t\x12\x11\n\tunmatched\x18\x07 \x01(\x08\"m\n\x19RecheckFirstFactorRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0cpermanent_id\x18\x02 \x01(\t\x12\x14\n\x0c\x64irectory_id\x18\x03 \x01(\t\x12\x0e\n\x06\x62y_pin\x18\x04 \x01(\x08\",\n\x1aRecheckFirstFactorResponse\x12\x0e\n\x06stands\x18\x01 \x01(\x08\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1fwatchword/v1/first_factor.proto\x12\x0cwatchword.v1\"\xa1\x01\n\x19ReservePasswordTryRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0c\x64irectory_id\x18\x03 \x01(\t\x12\x14\n\x0cuser_address\x18\x04 \x01(\t\x12\x1c\n\x0fpasskey_user_id\x18\x05 \x01(\tB\x03\x80\x01\x01\x12\x10\n\x08\x66\x61miliar\x18\x06 \x01(\x08\"C\n\x1aReservePasswordTryResponse\x12\x0f\n\x07\x61llowed\x18\x01 \x01(\x08\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\"s\n\x19ReleasePasswordTryRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x1a\n\x12reserve_request_id\x18\x03 \x01(\t\x12\x10\n\x08\x61\x63\x63\x65pted\x18\x04 \x01(\x08\"2\n\x1aReleasePasswordTryResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\"\x84\x01\n\rRefusedSignIn\x12\r\n\x05\x63\x61use\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0c\x64irectory_id\x18\x03 \x01(\t\x12\x13\n\x0b\x61pplication\x18\x04 \x01(\t\x12\x14\n\x07\x61\x64\x64ress\x18\x05 \x01(\tB\x03\x80\x01\x01\x12\r\n\x05\x63ount\x18\x06 \x01(\r\"Z\n\x15RecordRefusalsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12-\n\x08refusals\x18\x02 \x03(\x0b\x32\x1b.watchword.v1.RefusedSignIn\"\x18\n\x16RecordRefusalsResponse\"+\n\x15\x46indKnownNamesRequest\x12\x12\n\x05names\x18\x01 \x03(\tB\x03\x80\x01\x01\"\'\n\x16\x46indKnownNamesResponse\x12\r\n\x05known\x18\x01 \x03(\x08\"\xa1\x01\n\x17RecordLogonNamesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x44\n\x05users\x18\x02 \x03(\x0b\x32\x30.watchword.v1.RecordLogonNamesRequest.UsersEntryB\x03\x80\x01\x01\x1a,\n\nUsersEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x1a\n\x18RecordLogonNamesResponse\"\xa5\x01\n\x19IdentifyByPasskeyResponse\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0c\x64irectory_id\x18\x02 \x01(\t\x12\x10\n\x08\x61\x63\x63\x65pted\x18\x03 \x01(\x08\x12\x12\n\nsufficient\x18\x04 \x01(\x08\x12\x11\n\tproved_ms\x18\x05 \x01(\x03\x12\x10\n\x08token_id\x18\x06 \x01(\t\x12\x11\n\tunmatched\x18\x07 \x01(\x08\"m\n\x19RecheckFirstFactorRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0cpermanent_id\x18\x02 \x01(\t\x12\x14\n\x0c\x64irectory_id\x18\x03 \x01(\t\x12\x0e\n\x06\x62y_pin\x18\x04 \x01(\x08\",\n\x1aRecheckFirstFactorResponse\x12\x0e\n\x06stands\x18\x01 \x01(\x08\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -54,33 +54,33 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_RECHECKFIRSTFACTORREQUEST'].fields_by_name['user_id']._loaded_options = None
   _globals['_RECHECKFIRSTFACTORREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
   _globals['_RESERVEPASSWORDTRYREQUEST']._serialized_start=50
-  _globals['_RESERVEPASSWORDTRYREQUEST']._serialized_end=210
-  _globals['_RESERVEPASSWORDTRYRESPONSE']._serialized_start=212
-  _globals['_RESERVEPASSWORDTRYRESPONSE']._serialized_end=279
-  _globals['_RELEASEPASSWORDTRYREQUEST']._serialized_start=281
-  _globals['_RELEASEPASSWORDTRYREQUEST']._serialized_end=396
-  _globals['_RELEASEPASSWORDTRYRESPONSE']._serialized_start=398
-  _globals['_RELEASEPASSWORDTRYRESPONSE']._serialized_end=448
-  _globals['_REFUSEDSIGNIN']._serialized_start=451
-  _globals['_REFUSEDSIGNIN']._serialized_end=583
-  _globals['_RECORDREFUSALSREQUEST']._serialized_start=585
-  _globals['_RECORDREFUSALSREQUEST']._serialized_end=675
-  _globals['_RECORDREFUSALSRESPONSE']._serialized_start=677
-  _globals['_RECORDREFUSALSRESPONSE']._serialized_end=701
-  _globals['_FINDKNOWNNAMESREQUEST']._serialized_start=703
-  _globals['_FINDKNOWNNAMESREQUEST']._serialized_end=746
-  _globals['_FINDKNOWNNAMESRESPONSE']._serialized_start=748
-  _globals['_FINDKNOWNNAMESRESPONSE']._serialized_end=787
-  _globals['_RECORDLOGONNAMESREQUEST']._serialized_start=790
-  _globals['_RECORDLOGONNAMESREQUEST']._serialized_end=951
-  _globals['_RECORDLOGONNAMESREQUEST_USERSENTRY']._serialized_start=907
-  _globals['_RECORDLOGONNAMESREQUEST_USERSENTRY']._serialized_end=951
-  _globals['_RECORDLOGONNAMESRESPONSE']._serialized_start=953
-  _globals['_RECORDLOGONNAMESRESPONSE']._serialized_end=979
-  _globals['_IDENTIFYBYPASSKEYRESPONSE']._serialized_start=982
-  _globals['_IDENTIFYBYPASSKEYRESPONSE']._serialized_end=1147
-  _globals['_RECHECKFIRSTFACTORREQUEST']._serialized_start=1149
-  _globals['_RECHECKFIRSTFACTORREQUEST']._serialized_end=1258
-  _globals['_RECHECKFIRSTFACTORRESPONSE']._serialized_start=1260
-  _globals['_RECHECKFIRSTFACTORRESPONSE']._serialized_end=1304
+  _globals['_RESERVEPASSWORDTRYREQUEST']._serialized_end=211
+  _globals['_RESERVEPASSWORDTRYRESPONSE']._serialized_start=213
+  _globals['_RESERVEPASSWORDTRYRESPONSE']._serialized_end=280
+  _globals['_RELEASEPASSWORDTRYREQUEST']._serialized_start=282
+  _globals['_RELEASEPASSWORDTRYREQUEST']._serialized_end=397
+  _globals['_RELEASEPASSWORDTRYRESPONSE']._serialized_start=399
+  _globals['_RELEASEPASSWORDTRYRESPONSE']._serialized_end=449
+  _globals['_REFUSEDSIGNIN']._serialized_start=452
+  _globals['_REFUSEDSIGNIN']._serialized_end=584
+  _globals['_RECORDREFUSALSREQUEST']._serialized_start=586
+  _globals['_RECORDREFUSALSREQUEST']._serialized_end=676
+  _globals['_RECORDREFUSALSRESPONSE']._serialized_start=678
+  _globals['_RECORDREFUSALSRESPONSE']._serialized_end=702
+  _globals['_FINDKNOWNNAMESREQUEST']._serialized_start=704
+  _globals['_FINDKNOWNNAMESREQUEST']._serialized_end=747
+  _globals['_FINDKNOWNNAMESRESPONSE']._serialized_start=749
+  _globals['_FINDKNOWNNAMESRESPONSE']._serialized_end=788
+  _globals['_RECORDLOGONNAMESREQUEST']._serialized_start=791
+  _globals['_RECORDLOGONNAMESREQUEST']._serialized_end=952
+  _globals['_RECORDLOGONNAMESREQUEST_USERSENTRY']._serialized_start=908
+  _globals['_RECORDLOGONNAMESREQUEST_USERSENTRY']._serialized_end=952
+  _globals['_RECORDLOGONNAMESRESPONSE']._serialized_start=954
+  _globals['_RECORDLOGONNAMESRESPONSE']._serialized_end=980
+  _globals['_IDENTIFYBYPASSKEYRESPONSE']._serialized_start=983
+  _globals['_IDENTIFYBYPASSKEYRESPONSE']._serialized_end=1148
+  _globals['_RECHECKFIRSTFACTORREQUEST']._serialized_start=1150
+  _globals['_RECHECKFIRSTFACTORREQUEST']._serialized_end=1259
+  _globals['_RECHECKFIRSTFACTORRESPONSE']._serialized_start=1261
+  _globals['_RECHECKFIRSTFACTORRESPONSE']._serialized_end=1305
 # @@protoc_insertion_point(module_scope)

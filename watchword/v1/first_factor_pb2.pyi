@@ -29,7 +29,7 @@ class ReservePasswordTryRequest(_message.Message):
     DIRECTORY_ID_FIELD_NUMBER: _builtins.int
     USER_ADDRESS_FIELD_NUMBER: _builtins.int
     PASSKEY_USER_ID_FIELD_NUMBER: _builtins.int
-    BY_CODE_FIELD_NUMBER: _builtins.int
+    FAMILIAR_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     """Use a new one for each bind, also if a form arrives twice."""
     user_id: _builtins.str
@@ -39,8 +39,10 @@ class ReservePasswordTryRequest(_message.Message):
     """As in ClientInfo."""
     passkey_user_id: _builtins.str
     """The user whom IdentifyByPasskey has returned in this sign-in, if any. No other user's account gets a try then."""
-    by_code: _builtins.bool
-    """That user comes from IdentifyByCode instead, and so doesn't get the try that is kept for a passkey."""
+    familiar: _builtins.bool
+    """Open the tries of a familiar address, but not the one that is kept for a passkey. Set it if that user comes from
+    IdentifyByCode instead, or if only the organization's own computers can reach the caller.
+    """
     def __init__(
         self,
         *,
@@ -49,11 +51,11 @@ class ReservePasswordTryRequest(_message.Message):
         directory_id: _builtins.str = ...,
         user_address: _builtins.str = ...,
         passkey_user_id: _builtins.str = ...,
-        by_code: _builtins.bool = ...,
+        familiar: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["by_code", b"by_code", "directory_id", b"directory_id", "passkey_user_id", b"passkey_user_id", "request_id", b"request_id", "user_address", b"user_address", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["directory_id", b"directory_id", "familiar", b"familiar", "passkey_user_id", b"passkey_user_id", "request_id", b"request_id", "user_address", b"user_address", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -6,6 +6,7 @@ from ipaddress import ip_network
 from typing import Any, NamedTuple
 
 from cluster.services.rules.rule_file import METHODS
+from cluster.services.site.file_facts import texts_of
 from cluster.state.core.context import Reads
 from cluster.state.core.records import NO_ACCESS, AccessContext, PageAccess
 from cluster.state.rules import requirements
@@ -31,7 +32,7 @@ class Application(NamedTuple):
 def application_of(reads: Reads, name: str, options: Options) -> Application:
     """An application that the site lacks has no options, and may be of any kind."""
     asks, has_password = requirements.assumed_front_end(reads, name), checks_password(options)
-    methods = tuple(METHODS[each] for each in map(standard_name, _texts(options, "methods")) if each in METHODS)
+    methods = tuple(METHODS[each] for each in map(standard_name, texts_of(options, "methods")) if each in METHODS)
     return Application(
         asks._replace(
             application=name if name in OWN_APPLICATIONS else "",
@@ -63,12 +64,7 @@ def checks_password(options: Options) -> bool:
 
 
 def _networks(options: Options) -> Iterator[Network]:
-    for text in _texts(options, "exempt_networks"):
+    for text in texts_of(options, "exempt_networks"):
         with suppress(ValueError):
             network = ip_network(text)
             yield network.network_address.packed, network.prefixlen
-
-
-def _texts(options: Options, option: str) -> list[str]:
-    found = options.get(option)
-    return [each for each in found if isinstance(each, str)] if isinstance(found, list) else []

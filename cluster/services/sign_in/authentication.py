@@ -127,9 +127,15 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         return messages.ChangePinResponse(decision=answer.decision, reason=answer.reason, advice=answer.advice)
 
     async def BeginPasskey(
-        self, _request: messages.BeginPasskeyRequest, _context: Context
+        self, request: messages.BeginPasskeyRequest, _context: Context
     ) -> messages.BeginPasskeyResponse:
-        return messages.BeginPasskeyResponse(options=self._passkeys.sign_in_options(current_caller().identity))
+        client = current_caller().identity
+        if not request.user_id:
+            return messages.BeginPasskeyResponse(options=self._passkeys.sign_in_options(client))
+        if Role.FRONTEND not in self._gateway.state.roles_of(client):
+            raise invalid("user_id", "must be empty unless the certificate has the role frontend")
+        options = self._passkeys.plugin_options(fields.user_id(request.user_id), access_of(request.client))
+        return messages.BeginPasskeyResponse(options=options)
 
     async def PutContinuation(
         self, request: messages.PutContinuationRequest, context: Context

@@ -17,8 +17,8 @@ from cluster.state.first_factor.commands import (
     IdentifyByPasskey,
     PasskeyWorth,
     ReleasePasswordTry,
+    ReserveFamiliarTry,
     ReservePasswordTry,
-    ReserveTryAfterCode,
 )
 from cluster.state.rules import enforcement
 from cluster.state.sign_in.commands import RecordLogonNames
@@ -47,7 +47,7 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
     async def ReservePasswordTry(
         self, request: messages.ReservePasswordTryRequest, context: Context
     ) -> messages.ReservePasswordTryResponse:
-        command = (ReserveTryAfterCode if request.by_code else ReservePasswordTry)(
+        command = (ReserveFamiliarTry if request.familiar else ReservePasswordTry)(
             fields.user_id(request.user_id),
             fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX),
             fields.bounded("user_address", request.user_address, limits.ADDRESS_BYTES_MAX),

@@ -13,7 +13,7 @@ from cluster.services.site.new_options import new_options
 from cluster.state.core.names import GROUP
 from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.site.declarations import DESTINATIONS, ENTRA_NAME, ROUTES, SERVICE_OF
-from cluster.state.site.records import FLOATING_ADDRESSES_MAX, FileFacts, display_option
+from cluster.state.site.records import FLOATING_ADDRESSES_MAX, SECRET_NAME, FileFacts, PluginOrigins, display_option
 from watchword.text_files import UnusableFile
 from watchword.toml_files import bounded_toml_of
 
@@ -60,6 +60,21 @@ def web_facts_in(file: bytes) -> WebFacts:
         bool(web.get("proxies")),
         any(SERVICE_OF.get(str(each.get("kind"))) in ROUTES for each in _applications(tables).values()),
     )
+
+
+def plugin_origins_in(file: bytes) -> dict[str, PluginOrigins]:
+    """The origins of each plug-in that takes passkeys."""
+    found = {
+        name: PluginOrigins(texts_of(each, "passkey_origins"), texts_of(each, "passkey_computers"))
+        for name, each in applications_in(file).items()
+        if each.get("kind") == "plugin" and SECRET_NAME.fullmatch(name)
+    }
+    return {name: each for name, each in found.items() if each != PluginOrigins()}
+
+
+def texts_of(options: Mapping[str, Any], option: str) -> tuple[str, ...]:
+    found = options.get(option)
+    return tuple(each for each in found if isinstance(each, str)) if isinstance(found, list) else ()
 
 
 def applications_in(file: bytes) -> dict[str, dict[str, Any]]:

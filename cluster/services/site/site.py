@@ -20,7 +20,7 @@ from cluster.services.rules.current_file import with_names
 from cluster.services.site import permitted_groups
 from cluster.services.site.agents import AgentCalls, report_message, services_in
 from cluster.services.site.console_changes import branding_in, details_in
-from cluster.services.site.file_facts import adds_new_options, display_names_in, facts_of, tables_in
+from cluster.services.site.file_facts import adds_new_options, display_names_in, facts_of, plugin_origins_in, tables_in
 from cluster.services.site.saml_certificates import certificates_of
 from cluster.services.site.secret_values import generated_value
 from cluster.state.apply import State
@@ -90,6 +90,7 @@ Context: TypeAlias = aio.ServicerContext[Any, Any]
 _DIGEST_BYTES: Final = 32
 _KIT_BYTES_MAX: Final = 768
 _FACTS_BYTES_MAX: Final = 32 * 1024
+_ORIGINS_BYTES_MAX: Final = 8_000
 _STEP_BYTES_MAX: Final = 32
 _VERSION_MAX: Final = 1 << 53
 
@@ -361,7 +362,11 @@ async def _packed_facts(state: State, command: ActivateSite) -> bytes:
         permitted_groups.checked(state, listed)
     if len(msgspec.msgpack.encode(facts)) > _FACTS_BYTES_MAX:
         raise invalid("file", "must change fewer servers and backup recipients at once")
-    return msgspec.msgpack.encode(LaterFileFacts(**asdict(facts), permitted=dict(listed)) if listed else facts)
+    origins = await asyncio.to_thread(plugin_origins_in, after)
+    if len(msgspec.msgpack.encode(origins)) > (most := _ORIGINS_BYTES_MAX):
+        raise invalid("file", f"must have at most {most:,} bytes in passkey_origins and passkey_computers together")
+    later = LaterFileFacts(**asdict(facts), permitted=dict(listed), origins=origins)
+    return msgspec.msgpack.encode(later if listed or origins else facts)
 
 
 async def _kept_with(state: State, revision: int) -> messages.KeptWithRevision | None:

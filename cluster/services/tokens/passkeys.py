@@ -4,7 +4,7 @@ A challenge consists of the minute after which it expires, random bytes, and a k
 Any node can therefore verify a response, and nothing is stored until it arrives.
 
 The Watchword app has its own origin. Signatures made there are valid only for the app, and others are not valid for it.
-The same holds for a console with `console_url`.
+The same holds for a console with `console_url`, and for each plug-in, whose challenges are also for one user only.
 
 A sign-in challenge also names the roles of the service that asked for it, in place of some random bytes. So the console
 accepts no challenge of the portal. Nodes of release 0.3.0 neither write nor read this mark.
@@ -12,8 +12,11 @@ accepts no challenge of the portal. Nodes of release 0.3.0 neither write nor rea
 
 import asyncio
 import json
+import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from functools import partial
 from hashlib import blake2b, sha256
 from hmac import compare_digest
 from typing import Any, Final, TypeVar
@@ -46,11 +49,16 @@ from cluster.state.app import app_devices
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import State
 from cluster.state.core import expiring
-from cluster.state.core.records import Role
+from cluster.state.core.records import AccessContext, Role
 from cluster.state.core.store import REQUEST_KEY, SINGLE
+from cluster.state.rules import enforcement
+from cluster.state.rules.deciding import folded
+from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import Settings
+from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.commands import PasskeyFacts
 from cluster.state.site import console_origin
+from cluster.state.site.records import PLUGIN_ORIGINS, PluginOrigins
 from cluster.state.tokens.passkeys import digest_of, handle_of, token_id_of
 from cluster.state.tokens.records import TOKENS, Token, TokenType
 from cluster.state.users.records import USERS
@@ -66,6 +74,7 @@ _MARK: Final = b"role"  # the next byte has a bit for each role of the service
 _ROLE_BITS: Final = {Role.FRONTEND: 1, Role.PORTAL: 2, Role.CONSOLE: 4}
 _VISIT: Final = b"visit"  # opening the app
 _APPROVAL: Final = "watchword approval"
+_COMPUTER: Final = re.compile(r"[\w-]{1,15}")  # a NetBIOS name, which no browser's origin can match
 _ALGORITHMS: Final = (ES256.ALGORITHM, EdDSA.ALGORITHM, RS256.ALGORITHM)
 _encode: Final = msgspec.msgpack.Encoder().encode
 # The exceptions that `json` and `fido2` raise for a malformed response.
@@ -112,6 +121,22 @@ class Passkeys:
         bits = sum(_ROLE_BITS.get(each, 0) for each in self._gateway.state.roles_of(client))
         options, _ = self._server().authenticate_begin(
             challenge=self._challenge(_SIGN_IN, _MARK + bytes([bits])),
+            user_verification=UserVerificationRequirement.REQUIRED,
+        )
+        return json.dumps(dict(options.public_key))
+
+    def plugin_options(self, user_id: str, access: AccessContext) -> str:
+        """Return options that list the user's passkeys for a plug-in, or an empty string if none works there."""
+        state, place = self._gateway.state, msgspec.structs.replace(access, key=folded(access.key))
+        if not place.password or state.packed(PLUGIN_ORIGINS, place.key.encode()) is None:
+            return ""
+        rule = enforcement.verdict_at(state, state.access_rules, place, user_id, state.position.stamp_ms).rule
+        own = [each for each in working_factors.passkeys(state, user_id.encode()) if enforcement.counts_for(rule, each)]
+        if not own or enforcement.refusal(rule, Proof.PASSKEY):
+            return ""
+        options, _ = self._server().authenticate_begin(
+            credentials=[AttestedCredentialData(each.secret) for each in own],
+            challenge=self._challenge(_at_plugin(place.key, user_id)),
             user_verification=UserVerificationRequirement.REQUIRED,
         )
         return json.dumps(dict(options.public_key))
@@ -163,8 +188,9 @@ class Passkeys:
 
         Raises INVALID_ARGUMENT if it is malformed.
         """
-        in_app = role is Role.RELAY
-        state, server = self._gateway.state, self._server(in_app=in_app, in_console=role is Role.CONSOLE)
+        state, in_app, application = self._gateway.state, role is Role.RELAY, folded(origin.access.key)
+        plugin = state.read(PLUGIN_ORIGINS, application.encode()) if role is Role.FRONTEND else None
+        server = self._server(in_app=in_app, in_console=role is Role.CONSOLE, plugin=plugin)
         parsed = _parsed(text)
 
         def work() -> Answer:
@@ -176,7 +202,8 @@ class Passkeys:
                 return Answer(token_id, expiring.key_of(challenge), _encode(PasskeyFacts(False)))
             known = state.read(APP_DEVICES, token_id.encode()) or state.read(USERS, token.user_id.encode())
             handle = response.response.user_handle
-            right = self._is_own(challenge, _VISIT if in_app else _SIGN_IN) and (
+            purpose = _at_plugin(application, token.user_id) if plugin else _VISIT if in_app else _SIGN_IN
+            right = self._is_own(challenge, purpose) and (
                 not handle or (known is not None and compare_digest(handle, known.handle))
             )
             right = right and (in_app or _was_asked_by(challenge, role))
@@ -238,7 +265,9 @@ class Passkeys:
         except _MALFORMED:
             raise _no_answer() from None
 
-    def _server(self, *, in_app: bool = False, in_console: bool = False) -> Fido2Server:
+    def _server(
+        self, *, in_app: bool = False, in_console: bool = False, plugin: PluginOrigins | None = None
+    ) -> Fido2Server:
         settings = self._gateway.state.settings
         domain = settings.passkey_domain
         if not domain:
@@ -250,7 +279,7 @@ class Passkeys:
             origins = frozenset({console}) if in_console else origins - {console}
         server = Fido2Server(
             PublicKeyCredentialRpEntity(id=domain, name=settings.issuer),
-            verify_origin=origins.__contains__,
+            verify_origin=partial(_is_of_plugin, plugin) if plugin else origins.__contains__,
             verify_top_origin=reject_cross_origin,
         )
         server.allowed_algorithms = [
@@ -269,6 +298,17 @@ class Passkeys:
         """Return whether a node of this cluster created the challenge for this purpose, since the last restore."""
         head, mac = challenge[:-_MAC_BYTES], challenge[-_MAC_BYTES:]
         return len(challenge) == _CHALLENGE_BYTES and compare_digest(mac, _mac(self._gateway.state, head, purpose))
+
+
+def _at_plugin(application: str, user_id: str) -> bytes:
+    return _encode(("plug-in", application, user_id))
+
+
+def _is_of_plugin(plugin: PluginOrigins, origin: str) -> bool:
+    """At Windows logon, the origin is the computer's name."""
+    if _COMPUTER.fullmatch(origin):
+        return any(fnmatchcase(origin.upper(), each.upper()) for each in plugin.computers)
+    return origin in map(as_origin, plugin.urls)
 
 
 def _was_asked_by(challenge: bytes, role: Role) -> bool:

@@ -30,8 +30,8 @@ class ReservePasswordTry(Command, frozen=True):
     passkey_user: str = ""
 
 
-class ReserveTryAfterCode(ReservePasswordTry, frozen=True):
-    """As from a familiar address. `passkey_user` is the user whom IdentifyByCode has found."""
+class ReserveFamiliarTry(ReservePasswordTry, frozen=True):
+    """As from a familiar address. `passkey_user` is the user whom IdentifyByCode has found, if any."""
 
     KIND = 972
     SINCE = 9

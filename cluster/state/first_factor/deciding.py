@@ -12,8 +12,8 @@ from cluster.state.first_factor.commands import (
     IdentifyByPasskey,
     PasskeyWorth,
     ReleasePasswordTry,
+    ReserveFamiliarTry,
     ReservePasswordTry,
-    ReserveTryAfterCode,
 )
 from cluster.state.first_factor.records import Source
 from cluster.state.rules import enforcement
@@ -24,17 +24,20 @@ from cluster.state.tokens.records import TOKENS
 from cluster.state.users import identities, resolver, standing
 
 
-@handles(ReservePasswordTry, ReserveTryAfterCode)
+@handles(ReservePasswordTry, ReserveFamiliarTry)
 def reserve_password_try(transaction: Transaction, command: ReservePasswordTry, context: Context) -> Result:
     """An account that is bound to no user gets no try, since its password would prove nothing."""
     user_id = resolver.resolve(transaction, command.user_id, command.directory_id).user_id
     is_bound = bool(command.directory_id) and resolver.bound_account(transaction, user_id) == command.directory_id
     if not is_bound or command.passkey_user not in ("", user_id):
         return Result(Code.OK, Reason.UNKNOWN_USER)
-    by_address = allowance.source_of(transaction, user_id, command.user_address, context.now_ms)
+    source = allowance.source_of(transaction, user_id, command.user_address, context.now_ms)
+    if isinstance(command, ReserveFamiliarTry):
+        source = Source.FAMILIAR
+    elif command.passkey_user:
+        source = Source.PASSKEY
     holder = allowance.holder_of(transaction, user_id, command.directory_id)
-    by_proof = Source.FAMILIAR if isinstance(command, ReserveTryAfterCode) else Source.PASSKEY
-    is_allowed = allowance.reserve(transaction, holder, by_proof if command.passkey_user else by_address, context)
+    is_allowed = allowance.reserve(transaction, holder, source, context)
     return Result(Code.OK, Reason.ACCEPTED if is_allowed else Reason.LIMITED, command.ANSWER.encode(user_id))
 
 

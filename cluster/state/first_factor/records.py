@@ -15,7 +15,7 @@ class Source(IntEnum):
     """What is known about the sender of a password. It decides which part of the allowance is open."""
 
     UNKNOWN = 0
-    FAMILIAR = 1  # an IP address from which the user has signed in, or a session
+    FAMILIAR = 1  # an IP address from which the user has signed in, a session, or a plug-in
     PASSKEY = 2
 
 

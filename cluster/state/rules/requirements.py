@@ -37,7 +37,7 @@ from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in import attempts, failure_budget, working_factors
 from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX, BYPASSES, RECOVERY_CODES, Attempt
 from cluster.state.site.declarations import WITH_SIGN_IN_PAGE
-from cluster.state.site.records import NEEDS
+from cluster.state.site.records import NEEDS, PLUGIN_ORIGINS
 from cluster.state.staff import protection as staff_protection
 from cluster.state.users import blocks, resolver
 from cluster.state.users.fields import BY_PHONE_NUMBER
@@ -106,7 +106,7 @@ def assumed_front_end(reads: Reads, application: str) -> FrontEnd:
         needs_factor=service == "entra",
         can_enroll=service in WITH_SIGN_IN_PAGE,
         can_forward=service in {"", "radius"} and application not in OWN_APPLICATIONS,
-        without_passkeys=service in _WITHOUT_PAGES,
+        without_passkeys=_lacks_passkeys(reads, service, application),
     )
 
 
@@ -125,10 +125,14 @@ def front_end_of(reads: Reads, command: Assess, place: AccessContext, client: st
         in_directory=command.in_directory,
         forward_unknown=command.forward_unknown,
         other_names=command.other_names,
-        without_passkeys=command.without_passkeys or service in _WITHOUT_PAGES,
+        without_passkeys=command.without_passkeys or _lacks_passkeys(reads, service, place.key),
         only_by_rule=command.only_by_rule,
         directory_id=_directory_id(command),
     )
+
+
+def _lacks_passkeys(reads: Reads, service: str, application: str) -> bool:
+    return service in _WITHOUT_PAGES and reads.packed(PLUGIN_ORIGINS, application.encode()) is None
 
 
 def identity_of(reads: Reads, command: Assess) -> Identity:

@@ -96,10 +96,18 @@ class FileFacts(Record, frozen=True):
     groups: tuple[str, ...] = ()  # that applications list
 
 
+class PluginOrigins(Record, frozen=True):
+    """Where passkeys sign for a plug-in: its options `passkey_origins` and `passkey_computers`."""
+
+    urls: tuple[str, ...] = ()
+    computers: tuple[str, ...] = ()
+
+
 class LaterFileFacts(FileFacts, frozen=True):
-    """The facts of a file with permitted groups, by application. Nodes before command version 9 can't decode them."""
+    """The facts of a file with these options, by application. Nodes before command version 9 can't decode them."""
 
     permitted: dict[str, tuple[str, ...]] = {}  # noqa: RUF012 - msgspec copies it
+    origins: dict[str, PluginOrigins] = {}  # noqa: RUF012 - msgspec copies it
 
 
 class Permission(Record, frozen=True):
@@ -355,6 +363,7 @@ KEPT_SECRETS: Final = Table("site_kept_secrets", Secret)  # see the module `kept
 CONSOLE_URL: Final = Table("console_url", str)  # at most one record, under the key SINGLE
 APPLICATION_GROUPS: Final = Table("application_groups", tuple[str, ...])  # at most one record, under the key SINGLE
 PERMISSIONS: Final = Table("permitted_groups", dict[str, Permission])  # at most one record, under the key SINGLE
+PLUGIN_ORIGINS: Final = Table("plugin_origins", PluginOrigins)  # by application, only for those that take passkeys
 APPLICATION_INDEX: Final = Table("application_index", ApplicationIndex, later_fields=1)  # at most one, under SINGLE
 LAST_DRILL: Final = Table("last_drill", Drill)  # at most one record, under the key SINGLE
 LAST_OFFSITE_DRILL: Final = Table("last_offsite_drill", OffsiteDrill)  # at most one record, under the key SINGLE

@@ -40,6 +40,7 @@ from cluster.state.site.records import (
     LAST_DRILL,
     LAST_OFFSITE_DRILL,
     NEEDS,
+    PLUGIN_ORIGINS,
     REVISIONS,
     REVISIONS_KEPT,
     SAML_KEY,
@@ -125,6 +126,7 @@ def activate_site(transaction: Transaction, command: ActivateSite, context: Cont
         retire_others(transaction, wanted.directories, context)
     if isinstance(facts, LaterFileFacts):
         events += permitted.store(transaction, facts.permitted, context)
+        _write_origins(transaction, facts)
     bind_secrets(transaction, wanted.uses, context)
     add_revision(transaction, command.file, wanted.applications, context)
     contents.tidy(transaction, command.file + command.needs, context)
@@ -162,6 +164,13 @@ def _take_facts(transaction: Transaction, facts: FileFacts, context: Context) ->
     write_groups(transaction, facts.groups)
     removed = [context.change("destination_removed", each) for each in facts.removed]
     return removed + [context.change("destination_added", each) for each in facts.added]
+
+
+def _write_origins(transaction: Transaction, facts: LaterFileFacts) -> None:
+    for key in transaction.keys(PLUGIN_ORIGINS):
+        transaction.delete(PLUGIN_ORIGINS, key)
+    for name, origins in facts.origins.items():
+        transaction.write(PLUGIN_ORIGINS, name.encode(), origins)
 
 
 def write_groups(transaction: Transaction, groups: tuple[str, ...]) -> None:

@@ -76,8 +76,8 @@ class Attempt:
         person.typed_at = node.now_ms // 30_000
         return code_at(Otp(person.secret, Algorithm.SHA1, 6), person.typed_at)
 
-    def signed(self, options: str) -> str:
-        own = self.person.passkey
+    def signed(self, options: str, origin: str = "") -> str:
+        own = replace(self.person.passkey, origin=origin or self.person.passkey.origin)
         return (own if self._is_right("factor") else replace(own, key=ec.generate_private_key(ec.SECP256R1()))).get(
             options
         )

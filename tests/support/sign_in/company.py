@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TypeVar
 
 import httpx
+import tomli_w
 from msgspec.structs import replace
 
 from cluster.state.challenges.records import CHALLENGES, USER_CHALLENGES, Challenge
@@ -67,12 +68,19 @@ class Company:
         self.ldap |= {"bind_name": SERVICE_ACCOUNT, "password": "file:reader", "base": BASE, "timeout_s": 30}
         oath_pin = settings_pb2.OATH_PIN_REQUIRED if pins == PIN_REQUIRED else settings_pb2.OATH_PIN_OFF
         await org.operator.set_settings(settings_pb2.Settings(oath_pin=oath_pin, app_address=APP_URL, app_number=False))
-        await org.manage(**{service: [*names] for service, names in APPLICATIONS.items()}, directory=[])
+        await self._store_site()
         await org.role("mailer").acquire_lease("mail", 3600)
         self.leases = await org.open_phones()
         self.servers = self.machine("present")
         self.route: Callable[[], Awaitable[Sequence[Servers]]] = self._to_the_present
         self.http = await stack.enter_async_context(httpx.AsyncHTTPTransport(verify=False))
+
+    async def _store_site(self) -> None:
+        """Of the site file, the node needs only the plug-ins' origins."""
+        plugins = {name: {"kind": "plugin", **own} for name, own in APPLICATIONS["plugins"].items()}
+        self.site = plugins if self.org.node.state.identity.command_version == VERSION else {}
+        services = {service: [*names] for service, names in APPLICATIONS.items()}
+        await self.org.manage(tomli_w.dumps({"applications": self.site}), **services, directory=[])
 
     def machine(self, name: str, program: Sequence[str] = ()) -> Servers:
         return Servers(self.org, self.folder / name, self.ldap, self._stack, program)
@@ -115,7 +123,7 @@ class Company:
         elif method == APP:
             person.app = Phone(APP_URL)
             await person.app.activate(org.role("relay"), (await org.operator.issue_activation(person.user)).code)
-        elif method not in {CALL, TEXT}:
+        elif method not in {CALL, TEXT, ""}:
             await org.operator.add_token(person.user, administration.TOKEN_TYPE_TOTP, secret=person.secret)
         if method == RECOVERY_CODE:
             person.fallback = (await org.operator.issue_recovery_codes(person.user))[0]
@@ -138,6 +146,7 @@ class Company:
         await self.org.node.propose(pack(ReportMember(VERSION, "new"), request_id="new", client=node, version=held), 1)
         await self.org.node.propose(pack(RaiseVersion(VERSION), request_id="raise", client=node, version=VERSION), 1)
         assert self.org.node.state.identity.command_version == VERSION
+        await self._store_site()
 
 
 @asynccontextmanager

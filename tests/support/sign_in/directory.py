@@ -27,6 +27,8 @@ class Account:
     enabled: bool = True
     id: str = field(default_factory=lambda: str(uuid4()))
     wrong_passwords: int = 0
+    chosen: str = ""  # the password, once it has been changed
+    is_expired: bool = False
 
     def __repr__(self) -> str:
         return f"{self.logon}/{self.id[:8]}"
@@ -42,7 +44,7 @@ class Account:
 
     @property
     def password(self) -> str:
-        return f"{self.id[:8]} horse"
+        return self.chosen or f"{self.id[:8]} horse"
 
     @property
     def distinguished_name(self) -> str:
@@ -81,6 +83,10 @@ class Group:
         return {"objectClass": ["groupOfNames"], "entryUUID": [self.id], "cn": [self.name], "member": members}
 
 
+class Refusal(Exception):
+    """A result code, and Active Directory's explanation."""
+
+
 class Directory(LdapServer):
     """Changes to `accounts` and `groups` take effect with `publish`."""
 
@@ -94,6 +100,12 @@ class Directory(LdapServer):
         entries |= {each.distinguished_name: each.entry for each in self.groups}
         super().__init__(_FIXED | entries, SERVICE_PASSWORD)
 
+    def _answer(self, request: frames.Message, is_bound: bool) -> tuple[bytes, bool]:
+        try:
+            return super()._answer(request, is_bound)
+        except Refusal as refusal:
+            return frames.response_frame(request, *refusal.args), is_bound and request.tag != frames.Operation.BIND
+
     def _bind(self, body: bytes) -> tuple[Code, bool]:
         _, (_, name), (_, password) = frames.elements(body)
         account = next((each for each in self.accounts if each.distinguished_name.encode() == name), None)
@@ -101,4 +113,6 @@ class Directory(LdapServer):
             return super()._bind(body)
         is_right = password == account.password.encode()
         account.wrong_passwords += not is_right
+        if is_right and account.enabled and account.is_expired:
+            raise Refusal(Code.INVALID_CREDENTIALS, "80090308: LdapErr: AcceptSecurityContext error, data 773")
         return (Code.SUCCESS, True) if is_right and account.enabled else (Code.INVALID_CREDENTIALS, False)

@@ -24,7 +24,8 @@ from tests.support.rules.front_ends import CALLING_STATION_ID, message_of
 from tests.support.saml import documents
 from tests.support.sign_in.attempts import Admitted, Attempt
 from tests.support.sign_in.browser import Tab, http_client
-from tests.support.sign_in.servers import SECRET, secret_of
+from tests.support.sign_in.plugins import Provider
+from tests.support.sign_in.servers import ORIGINS, SECRET, secret_of
 from tests.support.web.entra_service import MICROSOFT
 from tests.support.web.in_process import OTHER_SITE
 from watchword.methods import APP, BY_PHONE, CALL, CODE, FALLBACKS, PASSKEY, TEXT
@@ -115,22 +116,22 @@ async def ldap(_application: str, attempt: Attempt) -> Admitted | None:
     )
 
 
+def provider_of(application: str, attempt: Attempt) -> Provider:
+    client, url = http_client(attempt.company), f"/v/{secret_of(application)}"
+    return Provider(client, url, is_windows=application == "windows", user=attempt.name, client=attempt.address)
+
+
 async def plugin(application: str, attempt: Attempt) -> Admitted | None:
-    client, url, transaction = http_client(attempt.company), f"/v/{secret_of(application)}/validate", {}
+    provider, first = provider_of(application, attempt), attempt.password() if application == "windows" else ""
 
     async def send(typed: str) -> bool | str:
-        if transaction and not typed:
-            polled = await client.get(f"{url}/polltransaction", params=transaction)
-            if not polled.json()["result"]["value"]:
-                return False
-        form = {"user": attempt.name, "pass": typed, "client": attempt.address} | transaction
-        answer = (await client.post(f"{url}/check", data=form)).json()
-        if (decision := answer["result"]["authentication"]) != "CHALLENGE":
-            return decision == "ACCEPT"
-        transaction["transaction_id"] = answer["detail"]["transaction_id"]
-        return answer["detail"]["message"]
+        answer = await (provider.poll() if provider.detail and not typed else provider.send(typed))
+        if attempt.method == PASSKEY and isinstance(answer, str):
+            options = provider.passkey_options
+            return bool(options) and await provider.send_passkey(attempt.signed(options, ORIGINS[application]))
+        return answer
 
-    return await _by_prompts(attempt, send, "")
+    return await _by_prompts(attempt, send, first)
 
 
 async def with_password(tab: Tab, attempt: Attempt) -> None:
@@ -257,6 +258,8 @@ PATHS = {
     "radius-passcode": radius_passcode,
     "ldap": ldap,
     "plugin": plugin,
+    "adfs": plugin,
+    "windows": plugin,
     "saml": saml,
     "oidc": oidc,
     "oidc-second": partial(oidc, begin=None),

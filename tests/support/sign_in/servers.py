@@ -26,6 +26,8 @@ from tests.support.web.in_process import BASE
 
 SECRET = "0123456789abcdef" * 2  # of every application
 _COMPLETE = {"first_factor": "directory"}
+ORIGINS = {"adfs": "https://adfs.corp.example", "windows": "TS-01"}  # at which passkeys sign
+UNRELEASED = {"adfs", "windows"}  # the last release doesn't know their options
 # By service: each application's own options.
 APPLICATIONS: dict[str, dict[str, dict[str, Any]]] = {
     "radius": {
@@ -34,7 +36,11 @@ APPLICATIONS: dict[str, dict[str, dict[str, Any]]] = {
         "radius-passcode": {"password": "passcode"},
     },
     "ldap": {"ldap": {"method_in_password": True}},
-    "plugins": {"plugin": {"password_checked": True}},
+    "plugins": {
+        "plugin": {"password_checked": True},
+        "adfs": {"password_checked": True, "passkey_origins": [ORIGINS["adfs"]]},
+        "windows": _COMPLETE | {"passkey_computers": ["ts-*"]},
+    },
     "saml": {"saml": _COMPLETE, "saml-passwordless": _COMPLETE | {"passwordless": True}},
     "oidc": {
         "oidc": _COMPLETE,
@@ -62,13 +68,14 @@ def _client(service: str, name: str) -> dict[str, Any]:
     }.get(service, {})
 
 
-def _options(service: str, ldap: dict[str, Any], *, pins: bool) -> dict[str, Any]:
+def _options(service: str, ldap: dict[str, Any], *, pins: bool, is_released: bool) -> dict[str, Any]:
     clients = [_client(service, name) | own for name, own in APPLICATIONS[service].items()]
+    clients = [each for each in clients if not (is_released and each["name"] in UNRELEASED)]
     domains = {"": DOMAIN, NETBIOS: DOMAIN}  # for applications that have no directory to find a name in
     if SERVICES[service].command != "web":
         return {"state_key": "file:secret", "clients": clients, "ldap": [ldap]}
     table = {
-        "plugins": {"clients": clients, "domains": domains},
+        "plugins": {"clients": clients, "domains": domains} | ({} if is_released else {"ldap": ldap}),
         "saml": {"clients": clients, "ldap": ldap},
         "oidc": {"clients": clients, "ldap": ldap, "domains": domains, "signing_keys": ["file:key"]},
         "entra": {
@@ -113,7 +120,7 @@ class Servers:
         org, name = self._org, f"{self._folder.name}-{service}"
         issued = await org.client(await org.machine(name)).issue_certificate([service], CSR)
         options = {"listen": [f"127.0.0.1:{port}"], "profile": str(org.profile(name, leaf_of(issued)))}
-        options |= _options(service, self._ldap, pins=org.requires_pins)
+        options |= _options(service, self._ldap, pins=org.requires_pins, is_released=bool(self._program))
         return written(self._folder / f"{service}.toml", tomli_w.dumps(options))
 
     async def _start(self, service: str, file: Path) -> None:

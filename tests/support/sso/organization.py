@@ -171,13 +171,16 @@ class Organization:
 
 
 @contextmanager
-def running(directory, machines=1, in_front=None):
-    """`in_front(site)` is a context manager that starts a load balancer, and gives its port."""
+def running(directory, machines=1, in_front=None, browser=lambda _site: chromium(), *, haproxy=False):
+    """`in_front(site)` is a context manager that starts a load balancer, and gives its port.
+
+    `browser(site)` starts Chromium.
+    """
     with ExitStack() as stack:
         domain = stack.enter_context(closing(Domain(directory / "samba", ENTRIES)))
-        site = stack.enter_context(Site(directory, machines))
+        site = stack.enter_context(Site(directory, machines, haproxy=haproxy))
         port = stack.enter_context(in_front(site)) if in_front else 0
-        organization = Organization(directory, site, domain, stack.enter_context(chromium()), port)
+        organization = Organization(directory, site, domain, stack.enter_context(browser(site)), port)
         organization.configure()
         organization.enroll()
         yield organization
