@@ -21,7 +21,7 @@ _ROWS = {
     "the_password_of_a_logon_ages_and_is_not_the_next_users": [
         ("next_user", Logons.resume, "return False", "pass"),
     ],
-    "an_assertion_for_one_plugin_is_good_nowhere_else[windows-adfs]": [
+    "an_assertion_for_one_plugin_is_good_nowhere_else": [
         ("any_application", passkeys._at_plugin, "application, user_id))", "user_id))"),
         ("any_computer", passkeys._is_of_plugin, "each.upper()", "'*'"),
         ("readable_refusal", answers.unreadable_unless_accepted, "content.pop", "content.get"),

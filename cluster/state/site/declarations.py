@@ -38,7 +38,7 @@ KINDS: Final[Mapping[str, Kind]] = {
     "radius": Kind("radius", "addresses", secret=True, page=False, first_factor=False, removable=True),
     "oidc": Kind("oidc", "redirect_uris", secret=True, page=True, first_factor=True, removable=True),
     "saml": Kind("saml", "acs_urls", secret=False, page=True, first_factor=True, removable=False),
-    "plugin": Kind("plugins", "networks", secret=True, page=False, first_factor=False, removable=True),
+    "plugin": Kind("plugins", "networks", secret=True, page=False, first_factor=True, removable=True),
     "entra": Kind("entra", "tenant_id", secret=False, page=True, first_factor=False, removable=False),
     "ldap": Kind("ldap", "addresses", secret=False, page=False, first_factor=False, removable=True),
 }

@@ -55,7 +55,7 @@ EDITABLE_KINDS: Final = {name: (each.service, each.peers) for name, each in KIND
 KINDS_WITH_SECRET: Final = tuple(name for name, each in KINDS.items() if each.secret)  # only these need no Details
 KINDS_WITH_FIXED_PEERS: Final = tuple(name for name, each in KINDS.items() if each.page)
 KINDS_WITHOUT_REMOVAL: Final = tuple(name for name, each in KINDS.items() if not each.removable)
-WEB_KINDS: Final = tuple(name for name, each in KINDS.items() if each.first_factor)
+WEB_KINDS: Final = tuple(name for name, each in KINDS.items() if each.first_factor and each.page)
 
 Options = dict[str, str | bool | list[str]]  # a table that the cluster writes, in order
 Parts = tuple[bytes, ...]  # the SHA-256 digests of a content's parts, in order
