@@ -78,7 +78,7 @@ class ConsoleCalls(ScopeCalls):
         await self._call(lambda stubs: stubs.console.SetUserRole, request)
 
     async def forget_user(self, user_id: str, *, request_id: str | None = None) -> None:
-        """Erase the name of a deleted user, which reports otherwise show for `former_names_days` days."""
+        """Erase a deleted user, who then can't be restored, and whom reports no longer name."""
         request = console.ForgetUserRequest(request_id=self._request_id(request_id), user_id=text("user_id", user_id))
         await self._call(lambda stubs: stubs.console.ForgetUser, request)
 

@@ -74,6 +74,30 @@ class IdentityCalls(Calls):
         with newer_call():
             await self._call(lambda stubs: stubs.administration.SetLocal, request)
 
+    async def list_deleted_users(self, user_id: str = "", *, since_ms: int = 0) -> list[identities.DeletedUser]:
+        """The users who can be restored, in the order of their deletion. Needs release 0.5.0."""
+        request = identities.ListDeletedUsersRequest(user_id=text("user_id", user_id), since_ms=since_ms)
+        found: list[identities.DeletedUser] = []
+        with newer_call():
+            while True:
+                page = await self._call(lambda stubs: stubs.administration.ListDeletedUsers, request)
+                found += page.users
+                if not page.next_after:
+                    return found
+                request.after = page.next_after
+
+    async def restore_user(
+        self, user_id: str, *, permanent_id: str = "", request_id: str | None = None
+    ) -> identities.RestoreUserResponse:
+        """Restore a deleted user. `permanent_id` is needed if several had the name. Needs release 0.5.0."""
+        request = identities.RestoreUserRequest(
+            request_id=self._request_id(request_id),
+            user_id=text("user_id", user_id),
+            permanent_id=text("permanent_id", permanent_id),
+        )
+        with newer_call():
+            return await self._call(lambda stubs: stubs.administration.RestoreUser, request)
+
     async def link_passkey(self, token_id: str, *, request_id: str | None = None) -> None:
         """Let a passkey replace its user's directory password. Needs an operator's certificate, and release 0.5.0."""
         request = identities.LinkPasskeyRequest(

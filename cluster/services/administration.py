@@ -20,6 +20,7 @@ from cluster.services.tokens.codes import CodeAdministration
 from cluster.services.tokens.enrollment import add_token_command, provisioning_uri
 from cluster.services.tokens.tokens import TokenAdministration
 from cluster.services.users.accounts import AccountAdministration
+from cluster.services.users.deleted_users import DeletedUserAdministration
 from cluster.services.users.identities import IdentityAdministration
 from cluster.services.views import attempt_message, token_message, user_message, with_block
 from cluster.state.sign_in import reads as sign_in_reads
@@ -53,6 +54,7 @@ _ENABLED: Final = {
 
 
 class AdministrationService(
+    DeletedUserAdministration,
     AccountAdministration,
     ClientAdministration,
     CodeAdministration,

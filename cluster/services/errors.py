@@ -210,6 +210,12 @@ class ErrorKind(Enum):
     )
 
     NO_SUCH_USER = Row(StatusCode.NOT_FOUND, "there is no such user", "look for it with `watchword user list`", "User")
+    NO_DELETED_USER = Row(
+        StatusCode.NOT_FOUND,
+        "no deleted user with this name can be restored",
+        "`watchword user deleted` lists those who can; the setting deleted_users_days says for how long",
+        "User",
+    )
     NO_FORMER_USER = Row(
         StatusCode.NOT_FOUND,
         "no deleted user has this name, or the name was already erased",
@@ -475,6 +481,16 @@ class ErrorKind(Enum):
     )
     SYNCHRONIZED_USER = _precondition(
         "the user is synchronized from a directory, and so can't be local", "add a user with another name", "user"
+    )
+    SEVERAL_DELETED_USERS = _precondition(
+        "several deleted users had this name",
+        "find the right one with `watchword user deleted NAME`, and add --id",
+        "user",
+    )
+    USER_REPLACED = _precondition(
+        "another user now has this name or directory account, or the user has enrolled again",
+        "keep that user, or delete it and then restore this one with --id",
+        "user",
     )
     NOT_LINKABLE = _precondition(
         "only a passkey of a synchronized user can be linked", "`watchword user show` lists the devices", "token"

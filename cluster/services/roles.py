@@ -177,6 +177,7 @@ from cluster.state.users.commands import (
     PutUser,
     ReleaseAccount,
     ReportFraud,
+    RestoreUser,
     ReviewFraudReport,
     SetGroupMethods,
     SetLocal,
@@ -223,6 +224,8 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
     "Administration": {
         "GetIdentity": allow(*READERS),
         "ReleaseAccount": ReleaseAccount.ACCESS,
+        "ListDeletedUsers": allow(Role.OPERATOR, Role.AUDITOR, console=True),
+        "RestoreUser": RestoreUser.ACCESS,
         "SetLocal": SetLocal.ACCESS,
         "LinkPasskey": LinkPasskey.ACCESS,
         "SelectUsers": allow(*READERS, Role.CONNECTOR, console=True),

@@ -64,7 +64,7 @@ from cluster.state.site import machines
 from cluster.state.site.records import NEEDS
 from cluster.state.staff import access_changes
 from cluster.state.staff import console as staff_console
-from cluster.state.users import former_users
+from cluster.state.users import deleted_users, former_users
 
 __all__ = ["DamagedState", "NewerCommand", "NewerState", "Position", "Snapshot", "State", "client_prefix"]
 
@@ -337,7 +337,8 @@ class State:
         rate_limits.forget(self._store, now_ms)
         sessions.forget(self._store, now_ms)
         tallies.forget(self._store, now_ms, self._identity.command_version)
-        former_users.forget(self._store, before.stamp_ms, now_ms, self._settings.former_names_days)
+        former_users.forget(self._store, before.stamp_ms, now_ms, self._settings)
+        deleted_users.forget(self._store, now_ms, self._settings.deleted_users_days)
         return now_ms
 
     def _answer_group(self, issued_ms: int, group: list[Envelope | None], now_ms: int) -> list[Result]:

@@ -18,6 +18,7 @@ from cluster.state.core.results import Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import Handler
 from cluster.state.tokens.records import TOKENS, Token
+from cluster.state.users.records import DELETED_USERS
 
 
 @dataclass(slots=True)
@@ -40,6 +41,10 @@ class LaterUse:
             token = state.read(TOKENS, key)
             assert token is not None, "every key has a record"
             self._note(key, token)
+        for deleted in (state.read(DELETED_USERS, key) for key in state.keys(DELETED_USERS)):
+            for device in deleted.devices if deleted else ():
+                if device.token is not None:
+                    self._note(device.token_id.encode(), device.token)
         self.reached(state)
 
     def _watched(self, handler: Handler) -> Handler:

@@ -35,7 +35,7 @@ from cluster.state.clients.records import CLIENTS_MAX, CONNECTORS, LEASES, LEASE
 from cluster.state.core.names import NODE_NAME, client_prefix, is_user_id, serial_key
 from cluster.state.core.records import REQUEST_KEY_BYTES
 from cluster.state.core.results import Reason
-from cluster.state.core.store import IDENTITY, OF_A_USER, REQUEST_KEY, SINGLE, Table
+from cluster.state.core.store import IDENTITY, OF_A_USER, REQUEST_KEY, RESTORED, SINGLE, Table
 from cluster.state.genesis import DIGEST_BYTES, UNFILLED_INDEX
 from cluster.state.mail.records import MAILS, MAILS_FAILED, MAILS_MAX, MAILS_OF_A_USER_MAX, USER_MAILS
 from cluster.state.members.records import (
@@ -87,7 +87,18 @@ from cluster.state.tokens.records import (
     TokenType,
 )
 from cluster.state.users.group_methods import GROUPS_MAX
-from cluster.state.users.records import BINDINGS, BOUND_USERS, GROUP_METHODS, USERS, Binding, Method, User
+from cluster.state.users.records import (
+    BINDINGS,
+    BOUND_USERS,
+    DELETED_USERS,
+    DELETED_USERS_MAX,
+    GROUP_METHODS,
+    USERS,
+    Binding,
+    DeletedUser,
+    Method,
+    User,
+)
 from factors.otp import STEP_NONE
 
 _ID: Final = re.compile(r"[0-9a-f]{32}")
@@ -164,6 +175,17 @@ def _user(_state: State, key: bytes, user: User) -> str | None:
     if len(set(user.token_ids)) < len(user.token_ids):
         return "a user has the same token twice"
     return None
+
+
+def _deleted_user(_state: State, _key: bytes, deleted: DeletedUser) -> str | None:
+    if (
+        not {USERS.name}
+        <= dict(deleted.records).keys()
+        <= {each.name for each in OF_A_USER if each.of_user is RESTORED}
+    ):
+        return "a deleted user has no account, or a record that must not be restored"
+    is_own = all(each.token is None or each.token.user_id == deleted.user_id for each in deleted.devices)
+    return None if is_own else "a deleted user has another user's token"
 
 
 def _token(state: State, key: bytes, token: Token) -> str | None:
@@ -350,6 +372,7 @@ def _is_text(key: bytes) -> bool:
 _OF_USERS: Final = tuple(table for table in OF_A_USER if table is not USERS)
 _CHECKS: Final[tuple[tuple[Table[Any], Callable[[State, bytes, Any], str | None]], ...]] = (
     (USERS, _user),
+    (DELETED_USERS, _deleted_user),
     (TOKENS, _token),
     (FAILURES, _failures),
     (FAILURES_APART, _failures),
@@ -387,6 +410,7 @@ RECORDS_MAX: Final[tuple[tuple[Table[Any], int], ...]] = (
     (LEASES, 2 * LEASES_MAX),  # those of nodes are counted separately
     (ROLES, CLIENTS_MAX + 1_000),  # the cluster's initial clients do not count against the limit
     (API_KEYS, KEYS_MAX),
+    (DELETED_USERS, DELETED_USERS_MAX),
     (TRANSFERS, 1),
     (JOIN_CODES, JOIN_CODES_MAX),
     (LAST_BACKUP, 1),

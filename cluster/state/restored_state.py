@@ -60,6 +60,8 @@ from cluster.state.sign_in.records import (
 from cluster.state.site.acknowledgments import ACKNOWLEDGMENTS
 from cluster.state.site.records import MACHINE_REPORTS, MACHINES
 from cluster.state.tokens.records import COUNTER_MAX, TOKENS, Token, TokenStatus, TokenType
+from cluster.state.users import deleted_users
+from cluster.state.users.records import DELETED_USERS
 from factors.otp import step_at
 
 COUNTER_JUMP: Final = 20
@@ -166,6 +168,7 @@ class _Work:
         self._tables: dict[str, Callable[[bytes, bytes], Iterator[Record]]] = {
             BYPASSES.name: self._bypass,
             CLOSED_CODES.name: self._closed_codes,
+            DELETED_USERS.name: self._deleted_user,
             FAILURES.name: partial(self._failures, FAILURES),
             FAILURES_APART.name: partial(self._failures, FAILURES_APART),
             FAILED_CONFIRMATIONS.name: partial(self._failures, FAILED_CONFIRMATIONS),
@@ -277,15 +280,35 @@ class _Work:
     # Codes
 
     def _token(self, key: bytes, packed: bytes) -> Iterator[Record]:
-        token = TOKENS.decode(packed)
+        yield TOKENS.name, key, TOKENS.encode(self._moved(key, TOKENS.decode(packed)))
+
+    def _moved(self, key: bytes, token: Token) -> Token:
         later = self._later.tokens.get(key)
         if later is not None:
             token = furthest(token, later)
         if not token.type.has_codes:
-            yield TOKENS.name, key, TOKENS.encode(token)
-            return
-        moved = self._event_based(key, token) if token.type is TokenType.HOTP else self._time_based(key, token)
-        yield TOKENS.name, key, TOKENS.encode(moved)
+            return token
+        return self._event_based(key, token) if token.type is TokenType.HOTP else self._time_based(key, token)
+
+    def _deleted_user(self, key: bytes, packed: bytes) -> Iterator[Record]:
+        """The user may have been restored since, and have used codes. The report names only present users."""
+        deleted = DELETED_USERS.decode(packed)
+        if not self._options.keep_one_time_codes:
+            deleted = deleted_users.without_recovery_codes(deleted)
+        report, self.closed = self.closed, Closed(self.closed.counter_jump)
+        devices = tuple(
+            replace(each, token=each.token and self._moved(each.token_id.encode(), each.token))
+            for each in deleted.devices
+        )
+        records: list[tuple[str, bytes]] = []
+        for table, record in deleted.records:
+            change = None if table == CLOSED_CODES.name else self._tables.get(table)
+            records += [(table, each[2]) for each in change(b"", record)] if change else [(table, record)]
+        self.closed = report
+        key = deleted_users.key_at(
+            max(0, deleted_users.deleted_ms(key) + self._shift_ms), key[deleted_users.TIME_BYTES :]
+        )
+        yield DELETED_USERS.name, key, _encode(replace(deleted, devices=devices, records=tuple(records)))
 
     def _event_based(self, key: bytes, token: Token) -> Token:
         self.closed.jumped.append((token.user_id, key.decode()))

@@ -24,6 +24,8 @@ KINDS: Final = {
         "user_enabled": said("User enabled"),
         "user_disabled": said("User disabled"),
         "user_deleted": said("User deleted"),
+        "many_users_deleted": said("Many users deleted"),
+        "user_restored": said("User restored"),
         "user_forgotten": said("Former user’s name erased"),
         "user_left": said("User left the directory"),
         "group_joined": said("Added to a group"),

@@ -45,6 +45,8 @@ OF_TEMPLATES: Final = {
     **dict.fromkeys(("verify", "verify-approval", "verify-text", "verify-word"), "console.md#verify-a-caller"),
     "lost": "everyday.md#a-lost-phone",
     "rule-form": "rules-reference.md",
+    "deleted": "everyday.md#restore-deleted-users",
+    "restored": "everyday.md#restore-deleted-users",
     "unmatched": "first-factor.md#users-without-a-directory-account",
 }
 # By the kind of application.

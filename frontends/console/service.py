@@ -16,6 +16,7 @@ from frontends.console.callers import CallerPages
 from frontends.console.checklist import Checklist
 from frontends.console.choices import ChoiceLists
 from frontends.console.connectors import ConnectorPages
+from frontends.console.deleted_users import DeletedUserPages
 from frontends.console.documents import Documents
 from frontends.console.groups import GroupPages
 from frontends.console.local_users import LocalUserPages
@@ -50,6 +51,7 @@ PARTS: Final = (
     CallerPages,
     UserForms,
     UserListPages,
+    DeletedUserPages,
     GroupPages,
     Checklist,
     ChoiceLists,

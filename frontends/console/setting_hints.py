@@ -62,6 +62,7 @@ HINTS: Final = {
         "Notifications are sent only to these hosts and their subdomains. Separate them with spaces."
     ),
     "console_code_alone": said("Otherwise, staff need a passkey, or a code with their PIN or password."),
+    "deleted_users_days": said("Their devices and PINs are kept this long. With 0, a deletion is final."),
     "former_names_days": said("Reports and the audit trail show these names. 0 keeps none."),
     "self_code_alone": said("If it is on, one stolen code is enough to add a device."),
     "acr_any_method": said("Turn it off, so that only passkeys are reported as phishing-resistant."),

@@ -36,12 +36,15 @@ KINDS: Final[Mapping[str, Plain]] = {
     ),
     "DELETED": Plain(
         said("Deleted %(since)s."),
-        said("The directory or an operator can add the account again. The user must then enroll again."),
+        said("An operator may be able to restore the user, under “Deleted users”. A new account must enroll again."),
     ),
     "DISABLED": Plain(said("Disabled.")),
     "LEFT_DIRECTORY": Plain(
         said("No longer in the directory since %(since)s."),
-        said("If the user still works here, find out why the directory no longer lists the account."),
+        said(
+            "If the user still works here, find out why the directory no longer lists the account. A restored user "
+            "waits for the next synchronization."
+        ),
     ),
     "BLOCKED": Plain(said("Blocked until %(until)s."), said("Reason: “%(detail)s”.")),
     "LOCKED": Plain(said("Locked until %(until)s."), said("Failed attempts: %(count)s.")),

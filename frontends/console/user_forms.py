@@ -76,8 +76,8 @@ FORMS: Final[Mapping[str, Asked]] = {
     "delete": Asked(
         said("Delete this user?"),
         said(
-            "The user loses all sign-in methods. This can’t be undone. A user who is still in the directory is added "
-            "again, and can enroll anew. To keep such a user out, disable the user instead."
+            "The user loses all sign-in methods. A user who is still in the directory is added again, without "
+            "devices. To keep such a user out, disable the user instead."
         ),
         (Field("confirmation", said("To confirm, enter the user name")),),
         said("Delete user"),
@@ -152,7 +152,10 @@ class UserForms:
         device = next((device_of(each) for each in tokens if each.token_id == token), None)
         if token and device is None:
             return self.to_user(staff, user, "device_gone")
-        return self.console.page("ask", staff, asked=FORMS[name], name=name, user=user, token=token, device=device)
+        days = (await staff.client.get_settings()).deleted_users_days if name == "delete" and staff.is_operator else 0
+        return self.console.page(
+            "ask", staff, days=days, asked=FORMS[name], name=name, user=user, token=token, device=device
+        )
 
     @signed_in
     async def console_answered(self, request: Request, staff: Staff) -> Response:

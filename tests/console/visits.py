@@ -25,6 +25,7 @@ PAGES = {
     "mail": "/mail",
     "phones": "/phones",
     "directory": "/directory",
+    "deleted": "/people/deleted",
     "unmatched": "/directory/unmatched",
     "settings": "/settings",
     "manual": "/manual/docs/console-reference.md",

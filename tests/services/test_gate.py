@@ -196,6 +196,7 @@ def test_every_method_that_changes_something_has_a_request_id() -> None:
         "GetEnrollment",
         "ListUsers",
         "SelectUsers",
+        "ListDeletedUsers",
         "ListTokens",
         "GetSettings",
         "ListApprovals",

@@ -5,7 +5,7 @@ import io
 import sys
 from collections.abc import Callable
 from enum import StrEnum
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -13,12 +13,9 @@ from frontends.report_columns import for_reading
 from tools.output import ExitCode
 from tools.session import Session, command
 from tools.times import moment, moment_ms
-from tools.users.several_users import UsersArgument, change_users
-from tools.users.users import users
 from watchword.errors import InvalidArgument
 
 if TYPE_CHECKING:
-    from watchword.client import Client
     from watchword.v1.console_pb2 import GetReportResponse
 
 TIME = "_ms"  # the end of the names of columns with times
@@ -97,23 +94,6 @@ async def report(
             f"the node's audit trail is complete only since {moment(complete_ms)}: ask another node, too"
         )
     return ExitCode.OK
-
-
-@command(users, "forget", short_names="never")
-async def forget(session: Session, user: UsersArgument) -> ExitCode:
-    """Erase the names of deleted users.
-
-    Otherwise, reports and the audit trail show these names for former_names_days days. Existing backups still contain
-    them.
-
-    With --json: {"user_id", "forgotten"}; for several users as `watchword user disable`
-    """
-
-    async def forgotten(client: "Client", name: str) -> dict[str, Any]:
-        await client.forget_user(name)
-        return {"user_id": name, "forgotten": True}
-
-    return await change_users(session, user, forgotten, lambda each: f"erased the name {each['user_id']}")
 
 
 def _cells(

@@ -56,6 +56,16 @@ async def change_users(
     users = list(_names(given))
     if not users:
         raise InvalidArgument("no user was named", field="user_id", advice="write one name a line to standard input")
+    done, failed, code = await change_each(session, users, change, line_of)
+    if session.output.as_json:
+        session.output.answer({"users": done, "failed": failed})
+    return code
+
+
+async def change_each(
+    session: Session, users: Sequence[str], change: Change, line_of: Callable[[dict[str, Any]], str]
+) -> tuple[list[dict[str, Any]], list[dict[str, Any]], ExitCode]:
+    """Change these users, and print a line for each. Returns the documents, those of the errors, and the exit code."""
     done: list[dict[str, Any]] = []
     failed: list[dict[str, Any]] = []
     code = ExitCode.OK
@@ -76,9 +86,7 @@ async def change_users(
             else:
                 if not session.output.as_json:
                     session.output.answer({}, line_of(done[-1]))
-    if session.output.as_json:
-        session.output.answer({"users": done, "failed": failed})
-    return code
+    return done, failed, code
 
 
 def _listed() -> list[str]:

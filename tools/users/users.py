@@ -376,8 +376,9 @@ async def delete(
 ) -> ExitCode:
     """Delete a user.
 
-    This cannot be undone. Hardware tokens with a serial number stay in the cluster, and can be assigned to another
-    user.
+    `watchword user restore` undoes this for deleted_users_days days. Hardware tokens with a serial number stay in the
+    cluster, and can be assigned to another user. A user who is still in the directory is added again, without devices.
+    To keep such a user out, disable the user instead.
 
     Exit codes: 1 if you did not confirm.
 

@@ -89,6 +89,16 @@ class AdministrationStub:
                 request_serializer=watchword_dot_v1_dot_identities__pb2.SetLocalRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_identities__pb2.SetLocalResponse.FromString,
                 _registered_method=True)
+        self.ListDeletedUsers = channel.unary_unary(
+                '/watchword.v1.Administration/ListDeletedUsers',
+                request_serializer=watchword_dot_v1_dot_identities__pb2.ListDeletedUsersRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_identities__pb2.ListDeletedUsersResponse.FromString,
+                _registered_method=True)
+        self.RestoreUser = channel.unary_unary(
+                '/watchword.v1.Administration/RestoreUser',
+                request_serializer=watchword_dot_v1_dot_identities__pb2.RestoreUserRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_identities__pb2.RestoreUserResponse.FromString,
+                _registered_method=True)
         self.LinkPasskey = channel.unary_unary(
                 '/watchword.v1.Administration/LinkPasskey',
                 request_serializer=watchword_dot_v1_dot_identities__pb2.LinkPasskeyRequest.SerializeToString,
@@ -321,6 +331,21 @@ class AdministrationServicer:
     def SetLocal(self, request, context):
         """Marks a user as one without a directory account, or removes the mark. Nodes can't reach the directory, so ask it
         first whether an account has the name. FAILED_PRECONDITION with the reason SYNCHRONIZED_USER.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListDeletedUsers(self, request, context):
+        """Lists the deleted users who can still be restored, in the order of their deletion.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RestoreUser(self, request, context):
+        """Restores a deleted user with the devices, the PIN and the permanent ID. NOT_FOUND with the reason NO_DELETED_USER.
+        FAILED_PRECONDITION with the reason SEVERAL_DELETED_USERS or USER_REPLACED.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -616,6 +641,16 @@ def add_AdministrationServicer_to_server(servicer, server):
                     servicer.SetLocal,
                     request_deserializer=watchword_dot_v1_dot_identities__pb2.SetLocalRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_identities__pb2.SetLocalResponse.SerializeToString,
+            ),
+            'ListDeletedUsers': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListDeletedUsers,
+                    request_deserializer=watchword_dot_v1_dot_identities__pb2.ListDeletedUsersRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_identities__pb2.ListDeletedUsersResponse.SerializeToString,
+            ),
+            'RestoreUser': grpc.unary_unary_rpc_method_handler(
+                    servicer.RestoreUser,
+                    request_deserializer=watchword_dot_v1_dot_identities__pb2.RestoreUserRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_identities__pb2.RestoreUserResponse.SerializeToString,
             ),
             'LinkPasskey': grpc.unary_unary_rpc_method_handler(
                     servicer.LinkPasskey,
@@ -1053,6 +1088,60 @@ class Administration:
             '/watchword.v1.Administration/SetLocal',
             watchword_dot_v1_dot_identities__pb2.SetLocalRequest.SerializeToString,
             watchword_dot_v1_dot_identities__pb2.SetLocalResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListDeletedUsers(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Administration/ListDeletedUsers',
+            watchword_dot_v1_dot_identities__pb2.ListDeletedUsersRequest.SerializeToString,
+            watchword_dot_v1_dot_identities__pb2.ListDeletedUsersResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RestoreUser(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Administration/RestoreUser',
+            watchword_dot_v1_dot_identities__pb2.RestoreUserRequest.SerializeToString,
+            watchword_dot_v1_dot_identities__pb2.RestoreUserResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -58,6 +58,12 @@ class AdministrationStub:
     """Marks a user as one without a directory account, or removes the mark. Nodes can't reach the directory, so ask it
     first whether an account has the name. FAILED_PRECONDITION with the reason SYNCHRONIZED_USER.
     """
+    ListDeletedUsers: _grpc.UnaryUnaryMultiCallable[_identities_pb2.ListDeletedUsersRequest, _identities_pb2.ListDeletedUsersResponse]
+    """Lists the deleted users who can still be restored, in the order of their deletion."""
+    RestoreUser: _grpc.UnaryUnaryMultiCallable[_identities_pb2.RestoreUserRequest, _identities_pb2.RestoreUserResponse]
+    """Restores a deleted user with the devices, the PIN and the permanent ID. NOT_FOUND with the reason NO_DELETED_USER.
+    FAILED_PRECONDITION with the reason SEVERAL_DELETED_USERS or USER_REPLACED.
+    """
     LinkPasskey: _grpc.UnaryUnaryMultiCallable[_identities_pb2.LinkPasskeyRequest, _identities_pb2.LinkPasskeyResponse]
     """Lets a passkey replace the password of its user's account. FAILED_PRECONDITION with the reason NOT_LINKABLE."""
     SelectUsers: _grpc.UnaryUnaryMultiCallable[_identities_pb2.SelectUsersRequest, _identities_pb2.SelectUsersResponse]
@@ -163,6 +169,12 @@ class AdministrationAsyncStub(AdministrationStub):
     SetLocal: _aio.UnaryUnaryMultiCallable[_identities_pb2.SetLocalRequest, _identities_pb2.SetLocalResponse]  # type: ignore[assignment]
     """Marks a user as one without a directory account, or removes the mark. Nodes can't reach the directory, so ask it
     first whether an account has the name. FAILED_PRECONDITION with the reason SYNCHRONIZED_USER.
+    """
+    ListDeletedUsers: _aio.UnaryUnaryMultiCallable[_identities_pb2.ListDeletedUsersRequest, _identities_pb2.ListDeletedUsersResponse]  # type: ignore[assignment]
+    """Lists the deleted users who can still be restored, in the order of their deletion."""
+    RestoreUser: _aio.UnaryUnaryMultiCallable[_identities_pb2.RestoreUserRequest, _identities_pb2.RestoreUserResponse]  # type: ignore[assignment]
+    """Restores a deleted user with the devices, the PIN and the permanent ID. NOT_FOUND with the reason NO_DELETED_USER.
+    FAILED_PRECONDITION with the reason SEVERAL_DELETED_USERS or USER_REPLACED.
     """
     LinkPasskey: _aio.UnaryUnaryMultiCallable[_identities_pb2.LinkPasskeyRequest, _identities_pb2.LinkPasskeyResponse]  # type: ignore[assignment]
     """Lets a passkey replace the password of its user's account. FAILED_PRECONDITION with the reason NOT_LINKABLE."""
@@ -326,6 +338,24 @@ class AdministrationServicer(metaclass=_abc_1.ABCMeta):
     ) -> _typing.Union[_identities_pb2.SetLocalResponse, _abc.Awaitable[_identities_pb2.SetLocalResponse]]:
         """Marks a user as one without a directory account, or removes the mark. Nodes can't reach the directory, so ask it
         first whether an account has the name. FAILED_PRECONDITION with the reason SYNCHRONIZED_USER.
+        """
+
+    @_abc_1.abstractmethod
+    def ListDeletedUsers(
+        self,
+        request: _identities_pb2.ListDeletedUsersRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_identities_pb2.ListDeletedUsersResponse, _abc.Awaitable[_identities_pb2.ListDeletedUsersResponse]]:
+        """Lists the deleted users who can still be restored, in the order of their deletion."""
+
+    @_abc_1.abstractmethod
+    def RestoreUser(
+        self,
+        request: _identities_pb2.RestoreUserRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_identities_pb2.RestoreUserResponse, _abc.Awaitable[_identities_pb2.RestoreUserResponse]]:
+        """Restores a deleted user with the devices, the PIN and the permanent ID. NOT_FOUND with the reason NO_DELETED_USER.
+        FAILED_PRECONDITION with the reason SEVERAL_DELETED_USERS or USER_REPLACED.
         """
 
     @_abc_1.abstractmethod

@@ -112,7 +112,7 @@ class ConsoleServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ForgetUser(self, request, context):
-        """Erases the name of a deleted user before its retention period (the setting former_names_days) is over. Requires an
+        """Erases a deleted user's name and devices now, instead of after former_names_days and deleted_users_days. Requires an
         operator's certificate. NOT_FOUND if no name is kept.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)

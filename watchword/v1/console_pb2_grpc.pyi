@@ -54,7 +54,7 @@ class ConsoleStub:
     SetUserRole: _grpc.UnaryUnaryMultiCallable[_console_pb2.SetUserRoleRequest, _console_pb2.SetUserRoleResponse]
     """Grants or revokes a user's console role, and ends the user's console sessions. Requires an operator's certificate."""
     ForgetUser: _grpc.UnaryUnaryMultiCallable[_console_pb2.ForgetUserRequest, _console_pb2.ForgetUserResponse]
-    """Erases the name of a deleted user before its retention period (the setting former_names_days) is over. Requires an
+    """Erases a deleted user's name and devices now, instead of after former_names_days and deleted_users_days. Requires an
     operator's certificate. NOT_FOUND if no name is kept.
     """
     ReviewFraudReport: _grpc.UnaryUnaryMultiCallable[_console_pb2.ReviewFraudReportRequest, _console_pb2.ReviewFraudReportResponse]
@@ -87,7 +87,7 @@ class ConsoleAsyncStub(ConsoleStub):
     SetUserRole: _aio.UnaryUnaryMultiCallable[_console_pb2.SetUserRoleRequest, _console_pb2.SetUserRoleResponse]  # type: ignore[assignment]
     """Grants or revokes a user's console role, and ends the user's console sessions. Requires an operator's certificate."""
     ForgetUser: _aio.UnaryUnaryMultiCallable[_console_pb2.ForgetUserRequest, _console_pb2.ForgetUserResponse]  # type: ignore[assignment]
-    """Erases the name of a deleted user before its retention period (the setting former_names_days) is over. Requires an
+    """Erases a deleted user's name and devices now, instead of after former_names_days and deleted_users_days. Requires an
     operator's certificate. NOT_FOUND if no name is kept.
     """
     ReviewFraudReport: _aio.UnaryUnaryMultiCallable[_console_pb2.ReviewFraudReportRequest, _console_pb2.ReviewFraudReportResponse]  # type: ignore[assignment]
@@ -135,7 +135,7 @@ class ConsoleServicer(metaclass=_abc_1.ABCMeta):
         request: _console_pb2.ForgetUserRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_console_pb2.ForgetUserResponse, _abc.Awaitable[_console_pb2.ForgetUserResponse]]:
-        """Erases the name of a deleted user before its retention period (the setting former_names_days) is over. Requires an
+        """Erases a deleted user's name and devices now, instead of after former_names_days and deleted_users_days. Requires an
         operator's certificate. NOT_FOUND if no name is kept.
         """
 

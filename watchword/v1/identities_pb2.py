@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dwatchword/v1/identities.proto\x12\x0cwatchword.v1\"@\n\x12\x46indAccountRequest\x12\x14\n\x07\x61\x63\x63ount\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\":\n\x13\x46indAccountResponse\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\r\n\x05\x62ound\x18\x02 \x01(\x08\"T\n\x12\x42indAccountRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07\x61\x63\x63ount\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x07user_id\x18\x03 \x01(\tB\x03\x80\x01\x01\"\x15\n\x13\x42indAccountResponse\"-\n\x15GetPermanentIdRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\".\n\x16GetPermanentIdResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\"8\n\x10GetClaimsRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x0e\n\x06groups\x18\x02 \x03(\t\"\x8b\x01\n\x11GetClaimsResponse\x12\x11\n\tsigned_in\x18\x01 \x01(\x08\x12\x14\n\x0cpermanent_id\x18\x02 \x01(\t\x12\x11\n\x04name\x18\x03 \x01(\tB\x03\x80\x01\x01\x12\x12\n\x05\x65mail\x18\x04 \x01(\tB\x03\x80\x01\x01\x12\x0e\n\x06groups\x18\x05 \x03(\t\x12\x16\n\x0eunknown_groups\x18\x06 \x03(\t\"\x14\n\x12GetAcrRulesRequest\")\n\x13GetAcrRulesResponse\x12\x12\n\nany_method\x18\x01 \x01(\x08\"*\n\x12GetIdentityRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\"S\n\x13GetIdentityResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\x12\x14\n\x07\x61\x63\x63ount\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x10\n\x08\x62ound_ms\x18\x03 \x01(\x03\"A\n\x15ReleaseAccountRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\"\x18\n\x16ReleaseAccountResponse\"J\n\x0fSetLocalRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\r\n\x05local\x18\x03 \x01(\x08\"\x12\n\x10SetLocalResponse\":\n\x12LinkPasskeyRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x10\n\x08token_id\x18\x02 \x01(\t\"\x15\n\x13LinkPasskeyResponse\"X\n\x12SelectUsersRequest\x12.\n\tselection\x18\x01 \x01(\x0e\x32\x1b.watchword.v1.UserSelection\x12\x12\n\x05\x61\x66ter\x18\x02 \x01(\tB\x03\x80\x01\x01\"E\n\x13SelectUsersResponse\x12\x15\n\x08user_ids\x18\x01 \x03(\tB\x03\x80\x01\x01\x12\x17\n\nnext_after\x18\x02 \x01(\tB\x03\x80\x01\x01*k\n\x08Standing\x12\x18\n\x14STANDING_UNSPECIFIED\x10\x00\x12\x19\n\x15STANDING_SYNCHRONIZED\x10\x01\x12\x12\n\x0eSTANDING_LOCAL\x10\x02\x12\x16\n\x12STANDING_UNMATCHED\x10\x03*\xc2\x02\n\rUserSelection\x12\x1e\n\x1aUSER_SELECTION_UNSPECIFIED\x10\x00\x12\x1c\n\x18USER_SELECTION_UNMATCHED\x10\x01\x12)\n%USER_SELECTION_UNMATCHED_PASSWORDLESS\x10\x02\x12#\n\x1fUSER_SELECTION_UNLINKED_PASSKEY\x10\x03\x12(\n$USER_SELECTION_SYNCHRONIZED_WITH_PIN\x10\x04\x12\'\n#USER_SELECTION_WITHOUT_SECOND_PROOF\x10\x05\x12#\n\x1fUSER_SELECTION_IN_FOREIGN_GROUP\x10\x06\x12+\n\'USER_SELECTION_OPERATOR_WITHOUT_PASSKEY\x10\x07\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dwatchword/v1/identities.proto\x12\x0cwatchword.v1\"@\n\x12\x46indAccountRequest\x12\x14\n\x07\x61\x63\x63ount\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\":\n\x13\x46indAccountResponse\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\r\n\x05\x62ound\x18\x02 \x01(\x08\"T\n\x12\x42indAccountRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07\x61\x63\x63ount\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x07user_id\x18\x03 \x01(\tB\x03\x80\x01\x01\"\x15\n\x13\x42indAccountResponse\"-\n\x15GetPermanentIdRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\".\n\x16GetPermanentIdResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\"8\n\x10GetClaimsRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x0e\n\x06groups\x18\x02 \x03(\t\"\x8b\x01\n\x11GetClaimsResponse\x12\x11\n\tsigned_in\x18\x01 \x01(\x08\x12\x14\n\x0cpermanent_id\x18\x02 \x01(\t\x12\x11\n\x04name\x18\x03 \x01(\tB\x03\x80\x01\x01\x12\x12\n\x05\x65mail\x18\x04 \x01(\tB\x03\x80\x01\x01\x12\x0e\n\x06groups\x18\x05 \x03(\t\x12\x16\n\x0eunknown_groups\x18\x06 \x03(\t\"\x14\n\x12GetAcrRulesRequest\")\n\x13GetAcrRulesResponse\x12\x12\n\nany_method\x18\x01 \x01(\x08\"*\n\x12GetIdentityRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\"S\n\x13GetIdentityResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\x12\x14\n\x07\x61\x63\x63ount\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x10\n\x08\x62ound_ms\x18\x03 \x01(\x03\"A\n\x15ReleaseAccountRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\"\x18\n\x16ReleaseAccountResponse\"J\n\x0fSetLocalRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\r\n\x05local\x18\x03 \x01(\x08\"\x12\n\x10SetLocalResponse\"P\n\x17ListDeletedUsersRequest\x12\x10\n\x08since_ms\x18\x01 \x01(\x03\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\r\n\x05\x61\x66ter\x18\x03 \x01(\x0c\"\xca\x01\n\x0b\x44\x65letedUser\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x19\n\x0c\x64isplay_name\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0cpermanent_id\x18\x03 \x01(\t\x12\x12\n\ndeleted_ms\x18\x04 \x01(\x03\x12\x10\n\x08until_ms\x18\x05 \x01(\x03\x12\x0f\n\x02\x62y\x18\x06 \x01(\tB\x03\x80\x01\x01\x12\x1a\n\x12\x62y_synchronization\x18\x07 \x01(\x08\x12\x0f\n\x07\x64\x65vices\x18\x08 \x01(\r\x12\x10\n\x08replaced\x18\t \x01(\x08\"X\n\x18ListDeletedUsersResponse\x12(\n\x05users\x18\x01 \x03(\x0b\x32\x19.watchword.v1.DeletedUser\x12\x12\n\nnext_after\x18\x02 \x01(\x0c\"T\n\x12RestoreUserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0cpermanent_id\x18\x03 \x01(\t\"_\n\x13RestoreUserResponse\x12\x0f\n\x07\x65nabled\x18\x01 \x01(\x08\x12\x18\n\x10\x61waits_directory\x18\x02 \x01(\x08\x12\x0f\n\x07\x64\x65vices\x18\x03 \x01(\r\x12\x0c\n\x04lost\x18\x04 \x03(\t\":\n\x12LinkPasskeyRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x10\n\x08token_id\x18\x02 \x01(\t\"\x15\n\x13LinkPasskeyResponse\"X\n\x12SelectUsersRequest\x12.\n\tselection\x18\x01 \x01(\x0e\x32\x1b.watchword.v1.UserSelection\x12\x12\n\x05\x61\x66ter\x18\x02 \x01(\tB\x03\x80\x01\x01\"E\n\x13SelectUsersResponse\x12\x15\n\x08user_ids\x18\x01 \x03(\tB\x03\x80\x01\x01\x12\x17\n\nnext_after\x18\x02 \x01(\tB\x03\x80\x01\x01*k\n\x08Standing\x12\x18\n\x14STANDING_UNSPECIFIED\x10\x00\x12\x19\n\x15STANDING_SYNCHRONIZED\x10\x01\x12\x12\n\x0eSTANDING_LOCAL\x10\x02\x12\x16\n\x12STANDING_UNMATCHED\x10\x03*\xc2\x02\n\rUserSelection\x12\x1e\n\x1aUSER_SELECTION_UNSPECIFIED\x10\x00\x12\x1c\n\x18USER_SELECTION_UNMATCHED\x10\x01\x12)\n%USER_SELECTION_UNMATCHED_PASSWORDLESS\x10\x02\x12#\n\x1fUSER_SELECTION_UNLINKED_PASSKEY\x10\x03\x12(\n$USER_SELECTION_SYNCHRONIZED_WITH_PIN\x10\x04\x12\'\n#USER_SELECTION_WITHOUT_SECOND_PROOF\x10\x05\x12#\n\x1fUSER_SELECTION_IN_FOREIGN_GROUP\x10\x06\x12+\n\'USER_SELECTION_OPERATOR_WITHOUT_PASSKEY\x10\x07\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -57,16 +57,26 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_RELEASEACCOUNTREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
   _globals['_SETLOCALREQUEST'].fields_by_name['user_id']._loaded_options = None
   _globals['_SETLOCALREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
+  _globals['_LISTDELETEDUSERSREQUEST'].fields_by_name['user_id']._loaded_options = None
+  _globals['_LISTDELETEDUSERSREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
+  _globals['_DELETEDUSER'].fields_by_name['user_id']._loaded_options = None
+  _globals['_DELETEDUSER'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
+  _globals['_DELETEDUSER'].fields_by_name['display_name']._loaded_options = None
+  _globals['_DELETEDUSER'].fields_by_name['display_name']._serialized_options = b'\200\001\001'
+  _globals['_DELETEDUSER'].fields_by_name['by']._loaded_options = None
+  _globals['_DELETEDUSER'].fields_by_name['by']._serialized_options = b'\200\001\001'
+  _globals['_RESTOREUSERREQUEST'].fields_by_name['user_id']._loaded_options = None
+  _globals['_RESTOREUSERREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
   _globals['_SELECTUSERSREQUEST'].fields_by_name['after']._loaded_options = None
   _globals['_SELECTUSERSREQUEST'].fields_by_name['after']._serialized_options = b'\200\001\001'
   _globals['_SELECTUSERSRESPONSE'].fields_by_name['user_ids']._loaded_options = None
   _globals['_SELECTUSERSRESPONSE'].fields_by_name['user_ids']._serialized_options = b'\200\001\001'
   _globals['_SELECTUSERSRESPONSE'].fields_by_name['next_after']._loaded_options = None
   _globals['_SELECTUSERSRESPONSE'].fields_by_name['next_after']._serialized_options = b'\200\001\001'
-  _globals['_STANDING']._serialized_start=1204
-  _globals['_STANDING']._serialized_end=1311
-  _globals['_USERSELECTION']._serialized_start=1314
-  _globals['_USERSELECTION']._serialized_end=1636
+  _globals['_STANDING']._serialized_start=1764
+  _globals['_STANDING']._serialized_end=1871
+  _globals['_USERSELECTION']._serialized_start=1874
+  _globals['_USERSELECTION']._serialized_end=2196
   _globals['_FINDACCOUNTREQUEST']._serialized_start=47
   _globals['_FINDACCOUNTREQUEST']._serialized_end=111
   _globals['_FINDACCOUNTRESPONSE']._serialized_start=113
@@ -99,12 +109,22 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_SETLOCALREQUEST']._serialized_end=938
   _globals['_SETLOCALRESPONSE']._serialized_start=940
   _globals['_SETLOCALRESPONSE']._serialized_end=958
-  _globals['_LINKPASSKEYREQUEST']._serialized_start=960
-  _globals['_LINKPASSKEYREQUEST']._serialized_end=1018
-  _globals['_LINKPASSKEYRESPONSE']._serialized_start=1020
-  _globals['_LINKPASSKEYRESPONSE']._serialized_end=1041
-  _globals['_SELECTUSERSREQUEST']._serialized_start=1043
-  _globals['_SELECTUSERSREQUEST']._serialized_end=1131
-  _globals['_SELECTUSERSRESPONSE']._serialized_start=1133
-  _globals['_SELECTUSERSRESPONSE']._serialized_end=1202
+  _globals['_LISTDELETEDUSERSREQUEST']._serialized_start=960
+  _globals['_LISTDELETEDUSERSREQUEST']._serialized_end=1040
+  _globals['_DELETEDUSER']._serialized_start=1043
+  _globals['_DELETEDUSER']._serialized_end=1245
+  _globals['_LISTDELETEDUSERSRESPONSE']._serialized_start=1247
+  _globals['_LISTDELETEDUSERSRESPONSE']._serialized_end=1335
+  _globals['_RESTOREUSERREQUEST']._serialized_start=1337
+  _globals['_RESTOREUSERREQUEST']._serialized_end=1421
+  _globals['_RESTOREUSERRESPONSE']._serialized_start=1423
+  _globals['_RESTOREUSERRESPONSE']._serialized_end=1518
+  _globals['_LINKPASSKEYREQUEST']._serialized_start=1520
+  _globals['_LINKPASSKEYREQUEST']._serialized_end=1578
+  _globals['_LINKPASSKEYRESPONSE']._serialized_start=1580
+  _globals['_LINKPASSKEYRESPONSE']._serialized_end=1601
+  _globals['_SELECTUSERSREQUEST']._serialized_start=1603
+  _globals['_SELECTUSERSREQUEST']._serialized_end=1691
+  _globals['_SELECTUSERSRESPONSE']._serialized_start=1693
+  _globals['_SELECTUSERSRESPONSE']._serialized_end=1762
 # @@protoc_insertion_point(module_scope)

@@ -441,6 +441,165 @@ class SetLocalResponse(_message.Message):
 Global___SetLocalResponse: _TypeAlias = SetLocalResponse  # noqa: Y015
 
 @_typing.final
+class ListDeletedUsersRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    SINCE_MS_FIELD_NUMBER: _builtins.int
+    USER_ID_FIELD_NUMBER: _builtins.int
+    AFTER_FIELD_NUMBER: _builtins.int
+    since_ms: _builtins.int
+    """Only users who were deleted at this time or later, in Unix time in milliseconds."""
+    user_id: _builtins.str
+    """Only users with this name."""
+    after: _builtins.bytes
+    """From the previous response."""
+    def __init__(
+        self,
+        *,
+        since_ms: _builtins.int = ...,
+        user_id: _builtins.str = ...,
+        after: _builtins.bytes = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after", b"after", "since_ms", b"since_ms", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListDeletedUsersRequest: _TypeAlias = ListDeletedUsersRequest  # noqa: Y015
+
+@_typing.final
+class DeletedUser(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    USER_ID_FIELD_NUMBER: _builtins.int
+    DISPLAY_NAME_FIELD_NUMBER: _builtins.int
+    PERMANENT_ID_FIELD_NUMBER: _builtins.int
+    DELETED_MS_FIELD_NUMBER: _builtins.int
+    UNTIL_MS_FIELD_NUMBER: _builtins.int
+    BY_FIELD_NUMBER: _builtins.int
+    BY_SYNCHRONIZATION_FIELD_NUMBER: _builtins.int
+    DEVICES_FIELD_NUMBER: _builtins.int
+    REPLACED_FIELD_NUMBER: _builtins.int
+    user_id: _builtins.str
+    display_name: _builtins.str
+    permanent_id: _builtins.str
+    deleted_ms: _builtins.int
+    until_ms: _builtins.int
+    """When the user will be erased."""
+    by: _builtins.str
+    """Who has deleted the user, as `client` in an event."""
+    by_synchronization: _builtins.bool
+    """The user was removed after leaving the directory."""
+    devices: _builtins.int
+    replaced: _builtins.bool
+    """Another user has the name or the directory account, and would have to be deleted first."""
+    def __init__(
+        self,
+        *,
+        user_id: _builtins.str = ...,
+        display_name: _builtins.str = ...,
+        permanent_id: _builtins.str = ...,
+        deleted_ms: _builtins.int = ...,
+        until_ms: _builtins.int = ...,
+        by: _builtins.str = ...,
+        by_synchronization: _builtins.bool = ...,
+        devices: _builtins.int = ...,
+        replaced: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "by_synchronization", b"by_synchronization", "deleted_ms", b"deleted_ms", "devices", b"devices", "display_name", b"display_name", "permanent_id", b"permanent_id", "replaced", b"replaced", "until_ms", b"until_ms", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DeletedUser: _TypeAlias = DeletedUser  # noqa: Y015
+
+@_typing.final
+class ListDeletedUsersResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    USERS_FIELD_NUMBER: _builtins.int
+    NEXT_AFTER_FIELD_NUMBER: _builtins.int
+    next_after: _builtins.bytes
+    """Empty on the last page."""
+    @_builtins.property
+    def users(self) -> _containers.RepeatedCompositeFieldContainer[Global___DeletedUser]: ...
+    def __init__(
+        self,
+        *,
+        users: _abc.Iterable[Global___DeletedUser] | None = ...,
+        next_after: _builtins.bytes = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["next_after", b"next_after", "users", b"users"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListDeletedUsersResponse: _TypeAlias = ListDeletedUsersResponse  # noqa: Y015
+
+@_typing.final
+class RestoreUserRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    USER_ID_FIELD_NUMBER: _builtins.int
+    PERMANENT_ID_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    user_id: _builtins.str
+    permanent_id: _builtins.str
+    """Needed only if several deleted users had this name."""
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        user_id: _builtins.str = ...,
+        permanent_id: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["permanent_id", b"permanent_id", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RestoreUserRequest: _TypeAlias = RestoreUserRequest  # noqa: Y015
+
+@_typing.final
+class RestoreUserResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ENABLED_FIELD_NUMBER: _builtins.int
+    AWAITS_DIRECTORY_FIELD_NUMBER: _builtins.int
+    DEVICES_FIELD_NUMBER: _builtins.int
+    LOST_FIELD_NUMBER: _builtins.int
+    enabled: _builtins.bool
+    awaits_directory: _builtins.bool
+    """The user is disabled only until a synchronization finds the account enabled. One was requested."""
+    devices: _builtins.int
+    @_builtins.property
+    def lost(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """What the user no longer has: "devices" (some of them), "recovery_codes", "bypass", "staff_role", "bound_account"
+        or "rules" (that named the user).
+        """
+
+    def __init__(
+        self,
+        *,
+        enabled: _builtins.bool = ...,
+        awaits_directory: _builtins.bool = ...,
+        devices: _builtins.int = ...,
+        lost: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["awaits_directory", b"awaits_directory", "devices", b"devices", "enabled", b"enabled", "lost", b"lost"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RestoreUserResponse: _TypeAlias = RestoreUserResponse  # noqa: Y015
+
+@_typing.final
 class LinkPasskeyRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

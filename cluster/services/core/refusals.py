@@ -17,6 +17,7 @@ _NAMES: Final = ("token_id", "serial", "name", "member_id", "mail_id", "code_id"
 _KINDS: Final[Mapping[tuple[Code, str] | Code, ErrorKind]] = {
     (Code.NOT_FOUND, "user_id"): ErrorKind.NO_SUCH_USER,
     (Code.NOT_FOUND, "former_user"): ErrorKind.NO_FORMER_USER,
+    (Code.NOT_FOUND, "deleted_user"): ErrorKind.NO_DELETED_USER,
     (Code.NOT_FOUND, "token_id"): ErrorKind.NO_SUCH_TOKEN,
     (Code.NOT_FOUND, "serial"): ErrorKind.NO_SUCH_SERIAL_NUMBER,
     (Code.NOT_FOUND, "name"): ErrorKind.NO_SUCH_CLIENT,

@@ -50,7 +50,7 @@ def of_user(state: State, key: bytes, user: User, details: UserDetails) -> Trait
     )
     before, after = bool(details.phones_at(0)), bool(details.phones_at(_NEVER_MS))
     devices = (
-        *(user.enabled, user.had_token, tokens, state.packed(RECOVERY_CODES, key) is not None),
+        *(user.enabled, user.had_token, user.returned, tokens, state.packed(RECOVERY_CODES, key) is not None),
         *(methods_of(state, details), bool(details.phones), after, before != after and details.phones_changed_ms),
         *(provenance.of(state, key, each) for each in (PHONE_CALL, RECOVERY_CODE)),
     )

@@ -38,10 +38,17 @@ def approve_connector(transaction: Transaction, command: ApproveConnector, conte
 
 @handles(RequestSync)
 def request_sync(transaction: Transaction, command: RequestSync, context: Context) -> Result:
-    """The connector stores the time that it has dealt with, so no clocks are compared."""
-    key = command.name.encode()
-    before = transaction.read(CONNECTORS, key)
-    if before is None:
+    if not ask_for_run(transaction, command.name, context):
         raise Refused(Code.NOT_FOUND, "connector")
-    transaction.write(CONNECTORS, key, replace(before, requested_ms=max(context.now_ms, before.requested_ms + 1)))
     return context.changed("sync_requested", command.name)
+
+
+def ask_for_run(transaction: Transaction, name: str, context: Context) -> bool:
+    """Ask for a full comparison, and return whether there is such a connector.
+
+    The connector stores the time that it has dealt with, so no clocks are compared.
+    """
+    key = name.encode()
+    if (before := transaction.read(CONNECTORS, key)) is not None:
+        transaction.write(CONNECTORS, key, replace(before, requested_ms=max(context.now_ms, before.requested_ms + 1)))
+    return before is not None

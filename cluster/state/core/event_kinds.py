@@ -31,6 +31,8 @@ def _is_security_setting(subject: str) -> bool:
 EVENT_KINDS: Final[Mapping[str, Kind]] = {
     "sign_in_reported": Kind("Fraud reported", own=True),
     "user_blocked": Kind("User blocked"),  # this includes fraud that was reported in a call or in the app
+    "many_users_deleted": Kind("Many users deleted"),
+    "user_restored": Kind("Deleted user restored"),
     "bypass_issued": Kind("Bypass code issued"),
     "role_set": Kind("Console role changed"),
     "client_added": Kind("Client certificate added"),

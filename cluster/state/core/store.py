@@ -5,6 +5,7 @@ A table maps keys to packed records. Both are bytes, which take little memory an
 
 from bisect import bisect_left, insort
 from collections.abc import Iterator, Mapping, Sequence
+from enum import Enum, auto
 from typing import Any, Final, Generic, TypeVar
 
 import msgspec
@@ -25,10 +26,21 @@ OF_A_USER: Final[list["Table[Any]"]] = []
 LARGE_IN_ORDER: Final[list["Table[Any]"]] = []
 
 
+class AfterDeletion(Enum):
+    """Whether a user's record comes back when the deleted user is restored."""
+
+    RESTORED = auto()
+    DISCARDED = auto()
+
+
+RESTORED: Final = AfterDeletion.RESTORED
+DISCARDED: Final = AfterDeletion.DISCARDED
+
+
 class Table(Generic[R]):
     """A table's name and the type of its records."""
 
-    __slots__ = ("_later_defaults", "decode", "later_fields", "name", "single", "terms", "unpacked")
+    __slots__ = ("_later_defaults", "decode", "later_fields", "name", "of_user", "single", "terms", "unpacked")
 
     def __init__(
         self,
@@ -38,7 +50,7 @@ class Table(Generic[R]):
         single: bool = False,
         unpacked: bool = False,
         later_fields: int = 0,
-        of_user: bool = False,
+        of_user: AfterDeletion | None = None,
         in_order: bool = False,
         terms: Terms | None = None,
     ) -> None:
@@ -58,6 +70,7 @@ class Table(Generic[R]):
             LARGE_IN_ORDER.append(self)
         self.name = name
         self.decode = msgspec.msgpack.Decoder(record).decode
+        self.of_user = of_user
         self.single = single
         self.terms = terms
         self.unpacked = unpacked

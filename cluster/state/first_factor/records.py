@@ -4,7 +4,7 @@ from enum import IntEnum
 from typing import Final
 
 from cluster.state.core.records import Record
-from cluster.state.core.store import Table
+from cluster.state.core.store import RESTORED, Table
 
 # The limits of a LockoutPolicy.
 WINDOW_MS_MAX: Final = 99_999 * 60_000  # as in Active Directory
@@ -37,4 +37,6 @@ class LockoutPolicy(Record, frozen=True):
 
 
 LOCKOUT_POLICIES: Final = Table("lockout_policies", LockoutPolicy)  # by the connector's lease
-TRIES: Final = Table("password_tries", tuple[PasswordTry, ...], of_user=True)  # by `allowance.holder_of`, oldest first
+TRIES: Final = Table(
+    "password_tries", tuple[PasswordTry, ...], of_user=RESTORED
+)  # by `allowance.holder_of`, oldest first

@@ -48,6 +48,16 @@ def follow_rename(transaction: Transaction, former: str, user_id: str) -> None:
         transaction.delete(MEMBERSHIPS, former.encode())
 
 
+def follow_restore(transaction: Transaction, key: bytes, lease: str, earlier: tuple[str, ...]) -> None:
+    """Make a restored user a possible member of each group that has gained or lost the name, until it is read again."""
+    record = transaction.read(MEMBERSHIPS, key) or ()
+    stored = dict(record)
+    now = set(stored.get(lease, ()))
+    if uncertain := {POSSIBLY + each.removeprefix(POSSIBLY) for each in now.symmetric_difference(earlier)}:
+        stored[lease] = tuple(sorted(now.intersection(earlier) | uncertain))
+        transaction.write(MEMBERSHIPS, key, tuple(sorted(stored.items())))
+
+
 def is_name(name: str) -> bool:
     """Whether the text can be the folded name of an application."""
     return 0 < len(name.encode()) <= NAME_BYTES_MAX and name == folded(name)

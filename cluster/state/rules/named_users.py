@@ -15,6 +15,7 @@ from cluster.state.core.store import Transaction
 from cluster.state.rules.deciding import RuleIndex
 from cluster.state.rules.records import DELETED, RULE_ENTRIES, RULE_LISTS, Entries
 from cluster.state.site.contents import content_of
+from cluster.state.users.records import NamedIn
 
 _REVISION_BYTES: Final = 8
 
@@ -50,6 +51,30 @@ def follow_deletion(transaction: Transaction, user_id: str) -> None:
     for revision, packed in _lists(transaction):
         if (entries := _listed(transaction, revision, packed, user_id)).own:
             _write(transaction, revision, packed, user_id, Entries((), entries.inherited + entries.own))
+
+
+def named_in(reads: Reads, user_id: str) -> tuple[NamedIn, ...]:
+    """What `follow_restore` needs to know about a user who is about to be deleted."""
+    found = ((revision, _listed(reads, revision, packed, user_id)) for revision, packed in _lists(reads))
+    return tuple(NamedIn(revision, each.own, not each.inherited) for revision, each in found if each.own)
+
+
+def follow_restore(transaction: Transaction, user_id: str, earlier: tuple[NamedIn, ...], *, is_latest: bool) -> bool:
+    """Give a restored user's entries back. Returns False if the rules have named the user, and no longer do.
+
+    A list that was stored since has `deleted:NAME`. That is this user only if no other deleted user can be meant.
+    """
+    known = {each.revision: each.entries for each in earlier}
+    is_only_one = is_latest and bool(earlier) and all(each.is_alone for each in earlier)
+    is_named = False
+    for revision, packed in _lists(transaction):
+        entries = _listed(transaction, revision, packed, user_id)
+        meant = known.get(revision, entries.inherited if is_only_one else ())
+        own = (*entries.own, *(each for each in entries.inherited if each in meant))
+        others = tuple(each for each in entries.inherited if each not in meant)
+        _write(transaction, revision, packed, user_id, Entries(own, others))
+        is_named = is_named or bool(own)
+    return is_named or not earlier
 
 
 def carry_over(transaction: Transaction, revision: int, new_revision: int) -> None:

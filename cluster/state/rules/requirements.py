@@ -188,7 +188,9 @@ def _of_admitted_user(
         # Entra ID may take a remembered sign-in for a fresh one, so only a rule that names it covers it.
         remembers = not is_own and (bool(rule.applications) or not asks.needs_factor)
         return Requirement(Outcome.SECOND_FACTOR, methods, rule.remember_ms if remembers else 0)
-    if rule.unenrolled is Unenrolled.DENY or not _has_never_enrolled(reads, who, asks, now_ms):
+    if rule.unenrolled is not Unenrolled.DENY and _has_returned(reads, who, asks, now_ms):
+        rule = replace(rule, unenrolled=Unenrolled.EMAIL_LINK)
+    elif rule.unenrolled is Unenrolled.DENY or not _has_never_enrolled(reads, who, asks, now_ms):
         return Requirement(Outcome.NO_FACTOR)
     if rule.unenrolled is Unenrolled.ALLOW and may_exempt:
         return Requirement(Outcome.ACCEPT, token_id=ALLOWED)
@@ -219,6 +221,14 @@ def _is_forwarded(reads: Reads, rule: Rule, who: Identity, asks: FrontEnd, now_m
 
 def _has_never_enrolled(reads: Reads, who: Identity, asks: FrontEnd, now_ms: int) -> bool:
     return _are_unenrolled(reads, (who.user_id, *asks.other_names), now_ms) and not is_in_doubt(reads, who, now_ms)
+
+
+def _has_returned(reads: Reads, who: Identity, asks: FrontEnd, now_ms: int) -> bool:
+    """Whether only an enrollment from before a deletion keeps the user from counting as unenrolled."""
+    key, others = who.user_id.encode(), [each for each in asks.other_names if each != who.user_id]
+    if not working_factors.lost_factors_by_deletion(reads, key) or usable_methods(reads, None, key, now_ms):
+        return False
+    return _are_unenrolled(reads, others, now_ms) and not is_in_doubt(reads, who, now_ms)
 
 
 def is_in_doubt(reads: Reads, who: Identity, now_ms: int) -> bool:

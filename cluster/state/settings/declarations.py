@@ -752,7 +752,8 @@ class Settings(Record, frozen=True):
         since=9,
         initial=0,
         affects="Only linked passkeys and local users sign in without the directory password. Groups include their"
-        " members from other domains, and a new name that two groups have is refused.",
+        " members from other domains, and a new name that two groups have is refused. A deleted user whom the"
+        " directory adds again keeps a block, and doesn't count as unenrolled.",
         risk=said("a PIN or a passkey can replace a directory password that was never entered"),
         remedy="tighten",
     )
@@ -781,6 +782,17 @@ class Settings(Record, frozen=True):
         initial=0,
         affects="In the console, operators need a passkey to change local groups and security settings.",
         risk=said("a phished console session can give users access or an exemption, and weaken the lockout"),
+    )
+    deleted_users_days: int = _declare(
+        0,
+        Range(0, 365),
+        Group.SERVERS,
+        Needs.PASSKEY,
+        said("Days that deleted users can be restored"),
+        meaning="For how many days a deleted user can be [restored](everyday.md#restore-deleted-users). A lower value"
+        " erases those who were deleted earlier. It is 0 in a cluster that was upgraded from 0.4.0 or earlier.",
+        since=9,
+        initial=30,
     )
 
     @property

@@ -4,7 +4,7 @@ import re
 from typing import Final
 
 from cluster.state.core.records import Record
-from cluster.state.core.store import Table
+from cluster.state.core.store import DISCARDED, RESTORED, Table
 from factors import pin as pins
 
 APPLICATION_BYTES_MAX: Final = 128
@@ -122,23 +122,25 @@ def _logon_names(_key: bytes, packed: bytes) -> list[bytes]:
     return [each.encode() for each in LOGON_NAMES.decode(packed)]
 
 
-FAILURES: Final = Table("failures", Failures, later_fields=1, of_user=True)  # by user id
-FAILURES_APART: Final = Table("failures_apart", Failures, later_fields=1, of_user=True)  # by user id, for VerifyApart
-FAILED_CONFIRMATIONS: Final = Table("failed_confirmations", Failures, of_user=True)  # by user id: see `second_proof`
+FAILURES: Final = Table("failures", Failures, later_fields=1, of_user=RESTORED)
+FAILURES_APART: Final = Table("failures_apart", Failures, later_fields=1, of_user=RESTORED)  # for VerifyApart
+FAILED_CONFIRMATIONS: Final = Table("failed_confirmations", Failures, of_user=RESTORED)  # see `second_proof`
 FAILURE_BUDGETS: Final = Table("failure_budgets", int)  # failures without a password, by hour and application
-RECENT_ADDRESSES: Final = Table("recent_addresses", tuple[bytes, ...], of_user=True)  # by user id: see `failure_budget`
-BOUND_CODES: Final = Table("bound_codes", tuple[bytes, ...], of_user=True)  # by user id: see `bound_codes`
+RECENT_ADDRESSES: Final = Table("recent_addresses", tuple[bytes, ...], of_user=RESTORED)  # see `failure_budget`
+BOUND_CODES: Final = Table("bound_codes", tuple[bytes, ...], of_user=RESTORED)  # see `bound_codes`
 # By user id: see `logon_names`.
-LOGON_NAMES: Final[Table[tuple[str, ...]]] = Table("logon_names", tuple[str, ...], of_user=True, terms=_logon_names)
-ATTEMPTS: Final = Table("attempts", list[Attempt], of_user=True)  # by user id, oldest first
-REFUSALS: Final = Table("refusals", UserRefusals, of_user=True)  # by user id
+LOGON_NAMES: Final[Table[tuple[str, ...]]] = Table(
+    "logon_names", tuple[str, ...], of_user=DISCARDED, terms=_logon_names
+)
+ATTEMPTS: Final = Table("attempts", list[Attempt], of_user=DISCARDED)  # oldest first
+REFUSALS: Final = Table("refusals", UserRefusals, of_user=DISCARDED)
 REFUSAL_EVENTS: Final = Table("refusal_events", tuple[int, int])  # by reason: an hour, and the events left in it
-WRONG_PASSWORDS: Final = Table("wrong_passwords", int, of_user=True)  # by user id: a minute; see `spraying`
+WRONG_PASSWORDS: Final = Table("wrong_passwords", int, of_user=DISCARDED)  # a minute; see `spraying`
 SPRAYING: Final = Table("spraying", Spraying)  # at most one record
-PINS: Final = Table("pins", Pin, later_fields=1, of_user=True)  # by user id
-RECOVERY_CODES: Final = Table("recovery_codes", RecoveryCodes, of_user=True)  # by user id
+PINS: Final = Table("pins", Pin, later_fields=1, of_user=RESTORED)
+RECOVERY_CODES: Final = Table("recovery_codes", RecoveryCodes, of_user=RESTORED)
 # Recovery codes and bypasses that a restore closed, by user id.
-CLOSED_CODES: Final = Table("closed_codes", tuple[RecoveryCodes, ...], of_user=True)
-BYPASSES: Final = Table("bypasses", Bypass, later_fields=1, of_user=True)  # by user id
+CLOSED_CODES: Final = Table("closed_codes", tuple[RecoveryCodes, ...], of_user=RESTORED)
+BYPASSES: Final = Table("bypasses", Bypass, later_fields=1, of_user=DISCARDED)
 CONTINUATIONS: Final = Table("continuations", bytes)  # data that front ends have encrypted, by id
 TALLIES: Final = Table("tallies", int, in_order=True)  # of sign-ins, by hour: see `tallies`

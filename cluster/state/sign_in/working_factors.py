@@ -13,7 +13,7 @@ from cluster.state.settings.records import SETTINGS
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users.fields import BY_PHONE_NUMBER
 from cluster.state.users.group_methods import methods_of
-from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, Method, UserDetails
+from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, Method, User, UserDetails
 
 # Calls or text messages count as set up if an operator has opened a country for them, and their connector was running
 # within this time. So a restart of the connector does not change any user's rights.
@@ -97,8 +97,18 @@ def has_phone(reads: Reads, details: UserDetails) -> bool:
 def has_enrolled(reads: Reads, key: bytes) -> bool:
     """Whether the user has, or once had, a factor of any kind."""
     user = reads.read(USERS, key)
-    if user is None or user.had_token:
-        return user is not None
+    return user is not None and (user.returned or _had_factor(reads, key, user))
+
+
+def lost_factors_by_deletion(reads: Reads, key: bytes) -> bool:
+    """Whether the user had enrolled before a deletion, and has had no factor since a connector added the user again."""
+    user = reads.read(USERS, key)
+    return user is not None and user.returned and not _had_factor(reads, key, user)
+
+
+def _had_factor(reads: Reads, key: bytes, user: User) -> bool:
+    if user.had_token:
+        return True
     tokens = (reads.read(TOKENS, each.encode()) for each in user.token_ids)
     has_token = any(token is not None and token.status is not TokenStatus.PENDING for token in tokens)
     return has_token or has_phone(reads, reads.read(USER_DETAILS, key) or NOBODY)

@@ -24,6 +24,7 @@ from cluster.state.tokens.commands import (
     ResyncToken,
 )
 from cluster.state.tokens.records import PASSKEYS, SERIAL_NUMBERS, TOKENS, AddedBy, Token, TokenStatus, TokenType
+from cluster.state.users import deleted_users
 from cluster.state.users.records import USERS, existing_user
 from factors.otp import STEP_NONE, Verdict, step_at
 from factors.passcode import PasscodeTooLong, normalise
@@ -103,6 +104,7 @@ def give(
             raise Refused(Code.ALREADY_EXISTS, "secret")
     if len(user.token_ids) >= context.rules.tokens_per_user_max:
         raise Refused(Code.FAILED_PRECONDITION, "tokens_per_user")
+    deleted_users.release_secret(transaction, token.secret)
     added_by = device_trust.added_by(context) if added_by is None else added_by
     transaction.write(TOKENS, token_id.encode(), replace(token, user_id=user_id, added_by=added_by, approved=False))
     transaction.write(USERS, user_id.encode(), replace(user, token_ids=(*user.token_ids, token_id)))

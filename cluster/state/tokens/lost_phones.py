@@ -14,6 +14,7 @@ from cluster.state.sign_in.records import BYPASSES, RECOVERY_CODES
 from cluster.state.tokens import deleted_tokens, lifecycle
 from cluster.state.tokens.commands import ReleasePhones, ReportLost
 from cluster.state.tokens.records import TOKENS
+from cluster.state.users import deleted_users
 from cluster.state.users.fields import PHONES
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS
 
@@ -38,6 +39,7 @@ def report_lost(transaction: Transaction, command: ReportLost, context: Context)
             events.append(context.event("token_deleted", command.user_id, token_id))
     transaction.delete(RECOVERY_CODES, key)
     transaction.delete(BYPASSES, key)
+    deleted_users.follow_lost_phone(transaction, command.user_id)
     details = transaction.read(USER_DETAILS, key) or NOBODY
     # The numbers that still count after a directory's change are barred too.
     lost = {*details.phones, *details.phones_at(context.now_ms)}

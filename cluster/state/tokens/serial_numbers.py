@@ -18,6 +18,7 @@ from cluster.state.sign_in import one_time_codes
 from cluster.state.tokens.commands import AssignToken, ImportToken, PutToken, UnassignToken
 from cluster.state.tokens.lifecycle import check_last_use, give, new_token, take
 from cluster.state.tokens.records import NUMBERED_TOKENS_MAX, SERIAL_NUMBERS, TOKENS, Token, TokenType
+from cluster.state.users import deleted_users
 from cluster.state.users.records import USERS
 
 
@@ -42,6 +43,7 @@ def put_token(transaction: Transaction, command: PutToken, context: Context) -> 
         token = replace(token, serial=command.serial)
         transaction.write(SERIAL_NUMBERS, serial_key(command.serial), token_id)
     if is_assigned:
+        deleted_users.release_secret(transaction, token.secret)
         transaction.write(TOKENS, token_id.encode(), token)
     else:
         give(transaction, command.user_id, token_id, token, context)

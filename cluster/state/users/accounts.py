@@ -23,7 +23,7 @@ from cluster.state.sign_in.records import FAILED_CONFIRMATIONS, FAILURES, FAILUR
 from cluster.state.tokens import deleted_tokens
 from cluster.state.tokens.lifecycle import existing_token, forget_token
 from cluster.state.tokens.records import TOKENS
-from cluster.state.users import former_users, identities, resolver
+from cluster.state.users import deleted_users, former_users, identities, resolver
 from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, EnableUser, UnlockUser
 from cluster.state.users.fields import ENABLED
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, User, UserDetails, existing_user
@@ -82,22 +82,30 @@ def is_enabled_after_leaving(user: User, details: UserDetails) -> bool:
 def delete_user(transaction: Transaction, command: DeleteUser, context: Context) -> Result:
     withheld = remove_user(transaction, command.user_id, existing_user(transaction, command.user_id), context)
     done = context.done("user_deleted", command.user_id)
-    return replace(done, events=(*done.events, *withheld))
+    return replace(done, events=(*done.events, *withheld, *deleted_users.count(transaction, context)))
 
 
-def remove_user(transaction: Transaction, user_id: str, user: User, context: Context) -> tuple[Event, ...]:
+def remove_user(
+    transaction: Transaction, user_id: str, user: User, context: Context, *, by_synchronization: bool = False
+) -> tuple[Event, ...]:
     """Delete the user and all records that belong only to the user. Returns events for emails that will not be sent.
 
     Tokens with a serial number become unassigned, so that they can be given to another user.
     """
-    withheld = outbox.withhold(transaction, user_id, context)
+    deleted_users.keep(transaction, user_id, user, context, by_synchronization=by_synchronization)
     former_users.keep(transaction, user_id, context)
-    identities.release(transaction, user_id)
     if context.command_version >= features.NAME_RESOLUTION:
         named_users.follow_deletion(transaction, user_id)
         # Memberships belong to the directory account. If that is gone too, they must not pass to the name's next user.
         if Role.CONNECTOR in context.roles or (transaction.read(USER_DETAILS, user_id.encode()) or NOBODY).left_ms:
             transaction.delete(MEMBERSHIPS, user_id.encode())
+    return erase_records(transaction, user_id, user, context)
+
+
+def erase_records(transaction: Transaction, user_id: str, user: User, context: Context) -> tuple[Event, ...]:
+    """The part of `remove_user` that keeps nothing, and leaves rules and directory groups alone."""
+    withheld = outbox.withhold(transaction, user_id, context)
+    identities.release(transaction, user_id)
     challenge_ends.drop(transaction, user_id.encode())
     sessions.drop(transaction, user_id)
     for token_id in user.token_ids:

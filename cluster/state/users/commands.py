@@ -2,6 +2,7 @@
 
 from enum import IntEnum
 
+from cluster.state.core import answers
 from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Record, Role
 from cluster.state.sign_in.records import PinHash
@@ -36,6 +37,18 @@ class DeleteUser(Command, frozen=True):
         Role.OPERATOR, Role.CONNECTOR, console=True, passkey=Passkey.FOR_ACCESS, key=True, effect=Effect.DELETION
     )
     user_id: str
+
+
+class RestoreUser(Command, frozen=True):
+    """Restores a deleted user. `permanent_id` is needed if several had the name. It answers with words of `Lost`."""
+
+    KIND = 1010
+    SINCE = 9
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.ALWAYS, effect=Effect.FACTORS)
+    ANSWER = answers.TEXT
+    COST = 8
+    user_id: str
+    permanent_id: bytes = b""
 
 
 class UnlockUser(Command, frozen=True):
@@ -138,7 +151,7 @@ class UnblockUser(Command, frozen=True):
 
 
 class ForgetUser(Command, frozen=True):
-    """Erases the name of a deleted user."""
+    """Erases all that is kept of the deleted users with this name."""
 
     KIND = 56
     SINCE = 6

@@ -27,7 +27,7 @@ from cluster.state.sign_in import pins, working_factors
 from cluster.state.sign_in.records import PINS
 from cluster.state.staff import protection as staff_protection
 from cluster.state.tokens import account_links
-from cluster.state.users import identities, resolver
+from cluster.state.users import former_users, identities, resolver
 from cluster.state.users.accounts import is_disabled_here, is_enabled_after_leaving, remove_user, rename_user
 from cluster.state.users.commands import InitialPin, MoveUser, Presence, PutUser
 from cluster.state.users.fields import (
@@ -44,6 +44,7 @@ from cluster.state.users.records import (
     Method,
     User,
     UserDetails,
+    existing_user,
 )
 
 _SOURCE_ID: Final = re.compile(r"[\x21-\x7e]*")
@@ -85,6 +86,8 @@ def put_user(transaction: Transaction, command: PutUser, context: Context) -> Re
         raise Refused(Code.ALREADY_EXISTS, "user_id")
     if command.lease and command.source_id and not resolver.bound_account(transaction, command.user_id):
         _adopt(transaction, key, context)
+        former_users.follow_return(transaction, command.user_id, command.source_id)
+        user, before = existing_user(transaction, command.user_id), transaction.read(USER_DETAILS, key) or NOBODY
     return _changed(transaction, command, context, values, user, before)
 
 
@@ -137,6 +140,8 @@ def _added(transaction: Transaction, command: PutUser, context: Context, values:
     details = replace(NOBODY, **values, source=command.lease, source_id=command.source_id)
     transaction.write(USERS, key, User(enabled=enabled, created_ms=context.now_ms))
     _write(transaction, key, details)
+    if command.lease:
+        former_users.follow_return(transaction, command.user_id, command.source_id)
     events = [context.event("user_added", command.user_id)]
     if command.welcome and enabled and details.mail:
         complete = bool(details.phone)
@@ -386,7 +391,7 @@ def _gone(
         raise Refused(Code.FAILED_PRECONDITION, "source")
     key = command.user_id.encode()
     if command.presence is Presence.REMOVED:
-        withheld = remove_user(transaction, command.user_id, user, context)
+        withheld = remove_user(transaction, command.user_id, user, context, by_synchronization=True)
         return Result(Code.OK, events=(context.event("user_deleted", command.user_id), *withheld))
     if before.left_ms:
         return Result(Code.OK)

@@ -1,21 +1,36 @@
 """The names of deleted users, so that reports and the audit trail can still tell who left.
 
-Nothing else is kept of them. The setting `former_names_days` says for how long, and an operator can erase a name
-earlier.
+A connector may add such a user again. So that a deletion lifts no restriction, it is also kept whether the user had
+enrolled, was blocked or had lost a phone. The setting `former_names_days` says for how long, and an operator can erase
+all of this earlier.
 """
 
-from typing import Final
+from msgspec.structs import replace
 
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused, Result
-from cluster.state.core.store import SINGLE, Store, Transaction
+from cluster.state.core.store import SINGLE, Store, Table, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.settings.records import SETTINGS
+from cluster.state.settings.records import SETTINGS, Settings
+from cluster.state.sign_in import working_factors
+from cluster.state.users import resolver, standing
 from cluster.state.users.commands import ForgetUser
-from cluster.state.users.records import FORMER_USERS, USERS, FormerUser
-
-DAY_MS: Final = 24 * 3600 * 1000
+from cluster.state.users.deleted_users import DAY_MS
+from cluster.state.users.records import (
+    BLOCKS,
+    DELETED_USERS,
+    FORMER_ACCOUNTS,
+    FORMER_USERS,
+    NOBODY,
+    USER_DETAILS,
+    USERS,
+    Block,
+    FormerAccount,
+    FormerUser,
+    account_term,
+    existing_user,
+)
 
 
 def keep(transaction: Transaction, user_id: str, context: Context) -> None:
@@ -24,15 +39,64 @@ def keep(transaction: Transaction, user_id: str, context: Context) -> None:
     assert settings is not None, "every state has settings"
     if context.command_version >= features.FORMER_USERS and settings.former_names_days:
         transaction.write(FORMER_USERS, user_id.encode(), FormerUser(context.now_ms, context.client_short))
+    if settings.deleted_users_days or standing.is_tightened(transaction):
+        _keep_restrictions(transaction, user_id, context.now_ms)
+
+
+def _keep_restrictions(transaction: Transaction, user_id: str, now_ms: int) -> None:
+    key = user_id.encode()
+    had_enrolled, block = working_factors.has_enrolled(transaction, key), transaction.read(BLOCKS, key)
+    barred = (transaction.read(USER_DETAILS, key) or NOBODY).barred
+    if had_enrolled or block or barred:
+        place = _key(user_id, resolver.bound_account(transaction, user_id))
+        transaction.write(FORMER_ACCOUNTS, place, FormerAccount(user_id, now_ms, had_enrolled, block, barred))
+
+
+def _key(user_id: str, account: str) -> bytes:
+    """A synchronized user is recognized by the account, under any name. Of other users, only the name is known."""
+    return account_term(account) if account else user_id.encode()
+
+
+def follow_return(transaction: Transaction, user_id: str, account: str) -> None:
+    """Give the restrictions from before a deletion to a user whom a connector has just added or adopted."""
+    key = user_id.encode()
+    for place in (_key(user_id, account), key):
+        if (former := transaction.read(FORMER_ACCOUNTS, place)) is None:
+            continue
+        transaction.delete(FORMER_ACCOUNTS, place)
+        extend_block(transaction, key, former.block)
+        if former.had_enrolled:
+            transaction.write(USERS, key, replace(existing_user(transaction, user_id), returned=True))
+        if former.barred:
+            details = transaction.read(USER_DETAILS, key) or NOBODY
+            barred = tuple(dict.fromkeys((*former.barred, *details.barred)))
+            transaction.write(USER_DETAILS, key, replace(details, barred=barred))
+
+
+def follow_restore(transaction: Transaction, user_id: str, account: str) -> None:
+    """A restored user has the restrictions again, and also the block of a later user of the same account."""
+    if account and (former := transaction.read(FORMER_ACCOUNTS, account_term(account))):
+        extend_block(transaction, user_id.encode(), former.block)
+    transaction.delete(FORMER_ACCOUNTS, _key(user_id, account))
+
+
+def extend_block(transaction: Transaction, key: bytes, block: Block | None) -> None:
+    """Give the user this block, unless the present one lasts longer."""
+    present = transaction.read(BLOCKS, key)
+    if block is not None and (present is None or present.until_ms < block.until_ms):
+        transaction.write(BLOCKS, key, block)
 
 
 @handles(ForgetUser)
 def forget_user(transaction: Transaction, command: ForgetUser, context: Context) -> Result:
-    """Erase the name of a deleted user. NOT_FOUND: `former_user`, if no such name is stored."""
+    """Erase all that is kept of the deleted users with a name. NOT_FOUND: `former_user`, if there is nothing."""
     key = command.user_id.encode()
-    if transaction.packed(FORMER_USERS, key) is None:
+    kept = [(table, each) for table in (DELETED_USERS, FORMER_ACCOUNTS) for each in transaction.find(table, key)]
+    if transaction.packed(FORMER_USERS, key) is None and not kept:
         raise Refused(Code.NOT_FOUND, "former_user")
     transaction.delete(FORMER_USERS, key)
+    for table, each in kept:
+        transaction.delete(table, each)
     return context.done("user_forgotten", command.user_id)
 
 
@@ -41,13 +105,17 @@ def is_named(reads: Reads, key: bytes) -> bool:
     return reads.packed(USERS, key) is not None or reads.packed(FORMER_USERS, key) is not None
 
 
-def forget(store: Store, before_ms: int, now_ms: int, kept_days: int) -> None:
+def forget(store: Store, before_ms: int, now_ms: int, settings: Settings) -> None:
     """Erase the names whose retention has expired. Called with each log entry, it scans all names once a day.
 
     `before_ms` is the log time at the previous entry.
     """
     if now_ms // DAY_MS == before_ms // DAY_MS:
         return
-    names = ((key, packed) for piece in store.pieces(FORMER_USERS) for key, packed in piece.items())
-    over = [key for key, packed in names if FORMER_USERS.decode(packed).deleted_ms <= now_ms - kept_days * DAY_MS]
-    store.commit({(FORMER_USERS.name, key): None for key in over})
+    _forget(store, FORMER_USERS, now_ms - settings.former_names_days * DAY_MS)
+    _forget(store, FORMER_ACCOUNTS, now_ms - max(settings.former_names_days, settings.deleted_users_days) * DAY_MS)
+
+
+def _forget(store: Store, table: Table[FormerUser] | Table[FormerAccount], until_ms: int) -> None:
+    records = (each for piece in store.pieces(table) for each in piece.items())
+    store.commit({(table.name, key): None for key, packed in records if table.decode(packed).deleted_ms <= until_ms})

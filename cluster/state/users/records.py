@@ -1,12 +1,15 @@
 """The records and tables of users. The rules in `core.records` apply."""
 
+from enum import StrEnum
 from functools import lru_cache
 from typing import Final
 from unicodedata import combining, normalize
 
+from cluster.state.app.records import AppDevice
 from cluster.state.core.records import Record
 from cluster.state.core.results import Code, Refused
-from cluster.state.core.store import Table, Transaction
+from cluster.state.core.store import RESTORED, Table, Transaction
+from cluster.state.tokens.records import Token
 from cluster.state.users.fields import Method as Method  # noqa: PLC0414 - exported with the records that hold it
 from cluster.state.users.spellings import split_name
 
@@ -15,6 +18,7 @@ PHONE_DELAY_MS: Final = 24 * 3600 * 1000
 BLOCK_SECONDS_MIN: Final = 60
 BLOCK_SECONDS_MAX: Final = 3650 * 24 * 3600
 ACCOUNT_CHARACTERS_MAX: Final = 128
+DELETED_USERS_MAX: Final = 1_000_000  # further deletions are final
 
 
 class User(Record, frozen=True):
@@ -23,6 +27,7 @@ class User(Record, frozen=True):
     token_ids: tuple[str, ...] = ()  # in the order of enrollment
     had_token: bool = False  # once had a token in use (known since command version 6), or a phone (since version 7)
     handle: bytes = b""  # the WebAuthn user handle, which stays the same when the name changes
+    returned: bool = False  # had enrolled before a deletion, and was added again: see `former_users`
 
 
 class UserDetails(Record, frozen=True):
@@ -99,7 +104,7 @@ NOBODY: Final = UserDetails()  # the details of a user who has none
 
 
 class FormerUser(Record, frozen=True):
-    """A user who was deleted. The table's key is the user id, and nothing else is kept."""
+    """A user who was deleted. The table's key is the user id."""
 
     deleted_ms: int
     by: str  # an identity, stored as in Attempt
@@ -128,6 +133,80 @@ class Binding(Record, frozen=True):
     account: str
     bound_ms: int
     bound_by: str  # an identity, stored as in Attempt
+
+
+class FormerAccount(Record, frozen=True):
+    """What still applies to a deleted user whom a connector adds again. `former_users` has the table's key."""
+
+    user_id: str
+    deleted_ms: int
+    had_enrolled: bool
+    block: Block | None
+    barred: tuple[str, ...]
+
+
+class Lost(StrEnum):
+    """What a restored user no longer has. The gRPC API has the same words."""
+
+    DEVICES = "devices"
+    RECOVERY_CODES = "recovery_codes"
+    BYPASS = "bypass"
+    STAFF_ROLE = "staff_role"
+    BOUND_ACCOUNT = "bound_account"
+    RULES = "rules"
+
+
+class KeptDevice(Record, frozen=True):
+    """A device of a deleted user. `token` is None if it has a serial number, since it then stays in the stock."""
+
+    token_id: str
+    fingerprint: bytes  # of its secret
+    token: Token | None
+    app: AppDevice | None
+
+
+class NamedIn(Record, frozen=True):
+    """The entries of one list of rules that belonged to a user. `is_alone`: none was of an earlier namesake."""
+
+    revision: int
+    entries: tuple[str, ...]
+    is_alone: bool
+
+
+class DeletedUser(Record, frozen=True):
+    """A user who can be restored. The table's key is the time of the deletion in 8 bytes, and the permanent ID."""
+
+    user_id: str
+    account: str  # the permanent ID in the directory, if the user was synchronized
+    by: str  # an identity, stored as in Attempt
+    by_synchronization: bool
+    records: tuple[tuple[str, bytes], ...]  # of the tables that are RESTORED, sorted by their names
+    devices: tuple[KeptDevice, ...]
+    named_in: tuple[NamedIn, ...]
+    groups: tuple[str, ...]  # in the user's directory
+    lost: tuple[Lost, ...]
+
+
+class Deletions(Record, frozen=True):
+    """The times of the latest deletions of users, and of the last alert about them."""
+
+    times_ms: tuple[int, ...] = ()
+    alerted_ms: int = 0
+
+
+def account_term(account: str) -> bytes:
+    """A key or an index term for a directory account. It is no UTF-8, so it never equals a name."""
+    return b"\xfd" + account.encode()
+
+
+def _terms_of_deleted(_key: bytes, packed: bytes) -> set[bytes]:
+    deleted = DELETED_USERS.decode(packed)
+    accounts = [account_term(deleted.account)] if deleted.account else []
+    return {deleted.user_id.encode(), *accounts, *(each.fingerprint for each in deleted.devices)}
+
+
+def _name_of_former(_key: bytes, packed: bytes) -> list[bytes]:
+    return [FORMER_ACCOUNTS.decode(packed).user_id.encode()]
 
 
 def _short_name(key: bytes, _packed: bytes) -> tuple[bytes, ...]:
@@ -163,25 +242,28 @@ def _former_short_names(_key: bytes, packed: bytes) -> set[bytes]:
 
 _USER_FIELDS_AT_FIRST: Final = 12  # in release 0.1.0
 
-USERS: Final = Table("users", User, later_fields=2, of_user=True, in_order=True, terms=_short_name)  # by user id
+USERS: Final = Table("users", User, later_fields=3, of_user=RESTORED, in_order=True, terms=_short_name)
 USER_DETAILS: Final = Table(
     "people",
     UserDetails,
     later_fields=len(UserDetails.__struct_fields__) - _USER_FIELDS_AT_FIRST,
-    of_user=True,
+    of_user=RESTORED,
     terms=_terms_of_details,
 )  # by user id
 GROUP_METHODS: Final = Table("group_methods", tuple[Method, ...])  # by the group's name
-BLOCKS: Final = Table("blocks", Block, of_user=True)  # by user id
-FRAUD_REPORTS: Final = Table("fraud_reports", FraudReport, of_user=True, in_order=True)  # by user id
+BLOCKS: Final = Table("blocks", Block, of_user=RESTORED)
+FRAUD_REPORTS: Final = Table("fraud_reports", FraudReport, of_user=RESTORED, in_order=True)
 FORMER_USERS: Final = Table("former_users", FormerUser, terms=_short_name)  # by user id
-FORMER_NAMES: Final = Table("former_names", tuple[str, ...], of_user=True, terms=_former_short_names)  # by user id
+FORMER_ACCOUNTS: Final = Table("former_accounts", FormerAccount, terms=_name_of_former)
+DELETED_USERS: Final = Table("deleted_users", DeletedUser, in_order=True, terms=_terms_of_deleted)
+DELETIONS: Final = Table("deletions", Deletions)  # at most one record
+FORMER_NAMES: Final = Table("former_names", tuple[str, ...], of_user=RESTORED, terms=_former_short_names)
 PERMANENT_IDS: Final = Table(
-    "permanent_ids", bytes, of_user=True
+    "permanent_ids", bytes, of_user=RESTORED
 )  # of users who were renamed, by user id: see `identities`
-LOCAL_USERS: Final = Table("local_users", bool, of_user=True)  # by user id: see `standing`
-ADOPTED: Final = Table("adopted_users", bool, of_user=True)  # by user id: existed before a directory had the user
-BINDINGS: Final = Table("bindings", Binding, of_user=True)  # by user id
+LOCAL_USERS: Final = Table("local_users", bool, of_user=RESTORED)  # see `standing`
+ADOPTED: Final = Table("adopted_users", bool, of_user=RESTORED)  # existed before a directory had the user
+BINDINGS: Final = Table("bindings", Binding, of_user=RESTORED)
 BOUND_USERS: Final = Table("bound_users", str)  # the user ids of all bindings, by account
 
 

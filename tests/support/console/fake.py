@@ -21,6 +21,7 @@ from watchword.v1 import people_pb2 as people
 from watchword.v1 import phones_pb2 as phones
 from watchword.v1 import settings_pb2
 from watchword.v1.cluster_pb2 import GetStatusResponse
+from watchword.v1.identities_pb2 import DeletedUser
 from watchword.v1.site_pb2 import ListMachinesResponse
 
 NOW_MS = 1_798_000_000_000
@@ -279,6 +280,14 @@ class FakeConsoleCluster(FakeCluster):
         found.routes.add(connector="voice", name="trunk-1", lines=10)
         found.routes.add(connector="texts", name="provider", error="the account is empty")
         return found
+
+    async def list_deleted_users(self) -> list[DeletedUser]:
+        self._check()
+        times = {"deleted_ms": 1_790_000_000_000, "until_ms": 1_792_592_000_000}
+        return [
+            DeletedUser(user_id="ben", permanent_id="01", by_synchronization=True, **times),
+            DeletedUser(user_id="carla@example.org", display_name="Carla Rossi", by="person/boss", devices=2, **times),
+        ]
 
     async def select_users(self, selection: int) -> list[str]:
         self._check()

@@ -1,0 +1,145 @@
+"""Restores a deleted user. DESIGN.md says what this rests on, and what never returns."""
+
+from msgspec.structs import replace
+
+from cluster.state.app.records import APP_DEVICES
+from cluster.state.browsers.records import REVOKED
+from cluster.state.clients import connectors
+from cluster.state.core.context import Context, Reads
+from cluster.state.core.results import Code, Refused, Result
+from cluster.state.core.store import SINGLE, TABLES, Transaction
+from cluster.state.core.vocabulary import handles
+from cluster.state.rules import memberships, named_users
+from cluster.state.settings.records import SETTINGS
+from cluster.state.staff.records import STAFF
+from cluster.state.tokens.records import PASSKEYS, TOKENS, TokenStatus, TokenType
+from cluster.state.users import accounts, deleted_users, former_users, resolver
+from cluster.state.users.commands import RestoreUser
+from cluster.state.users.fields import ENABLED
+from cluster.state.users.records import (
+    BINDINGS,
+    BLOCKS,
+    BOUND_USERS,
+    DELETED_USERS,
+    FORMER_USERS,
+    NOBODY,
+    USER_DETAILS,
+    USERS,
+    DeletedUser,
+    KeptDevice,
+    Lost,
+    User,
+    UserDetails,
+    existing_user,
+)
+
+
+@handles(RestoreUser)
+def restore_user(transaction: Transaction, command: RestoreUser, context: Context) -> Result:
+    """NOT_FOUND: `deleted_user`. FAILED_PRECONDITION: `several_deleted_users`, `user_replaced`, `similar_user`."""
+    user_id, key = command.user_id, command.user_id.encode()
+    namesakes = deleted_users.named(transaction, user_id, context.now_ms)
+    found = [each for each in namesakes if command.permanent_id in (b"", each[deleted_users.TIME_BYTES :])]
+    if len(found) > 1:
+        raise Refused(Code.FAILED_PRECONDITION, "several_deleted_users")
+    if not found or (deleted := transaction.read(DELETED_USERS, found[0])) is None:
+        raise Refused(Code.NOT_FOUND, "deleted_user")
+    if is_replaced(transaction, deleted):
+        raise Refused(Code.FAILED_PRECONDITION, "user_replaced")
+    resolver.check_new_name(transaction, user_id, context, deleted.account)
+
+    # The directory may have added the user again. What staff have decided about that user stays in force.
+    interim, block = transaction.read(USERS, key), transaction.read(BLOCKS, key)
+    interim_details = transaction.read(USER_DETAILS, key) or NOBODY
+    withheld = accounts.erase_records(transaction, user_id, interim, context) if interim else ()
+    transaction.delete(DELETED_USERS, found[0])
+    lost = _put_back(transaction, deleted)
+    former_users.extend_block(transaction, key, block)
+    if deleted.account:
+        _await_directory(transaction, deleted, interim, interim_details, context)
+
+    former = transaction.read(FORMER_USERS, key)
+    is_latest = found == namesakes[-1:] and (not former or former.deleted_ms == deleted_users.deleted_ms(found[0]))
+    if not named_users.follow_restore(transaction, user_id, deleted.named_in, is_latest=is_latest):
+        lost.append(Lost.RULES)
+    transaction.delete(FORMER_USERS, key)
+    former_users.follow_restore(transaction, user_id, deleted.account)
+    transaction.write(REVOKED, key, context.now_ms)  # a page from before the deletion must not finish its sign-in
+    words = " ".join(lost)
+    return Result(Code.OK, value=words, events=(context.change("user_restored", words, user_id), *withheld))
+
+
+def is_replaced(reads: Reads, deleted: DeletedUser) -> bool:
+    """Whether another user has the name or the directory account. One with both, and nothing to lose, gives way."""
+    key = deleted.user_id.encode()
+    source = (deleted_users.record_of(deleted, USER_DETAILS) or NOBODY).source
+    holders = reads.find(USER_DETAILS, deleted.account.encode()) if deleted.account else []
+    holders = [each for each in holders if (reads.read(USER_DETAILS, each) or NOBODY).source == source]
+    if (user := reads.read(USERS, key)) is None:
+        return bool(holders)
+    tokens = (reads.read(TOKENS, each.encode()) for each in user.token_ids)
+    has_device = any(each and each.status is not TokenStatus.PENDING for each in tokens)
+    return holders != [key] or has_device or reads.packed(STAFF, key) is not None
+
+
+def _put_back(transaction: Transaction, deleted: DeletedUser) -> list[Lost]:
+    """Move the records back into their tables. Returns what is missing."""
+    key, lost = deleted.user_id.encode(), list(deleted.lost)
+    for name, packed in deleted.records:
+        transaction.write_packed(TABLES[name], key, packed)
+    user = existing_user(transaction, deleted.user_id)
+    token_ids = tuple(each.token_id for each in deleted.devices if _put_device(transaction, deleted.user_id, each))
+    if token_ids != user.token_ids:
+        transaction.write(USERS, key, replace(user, token_ids=token_ids, had_token=True))
+        lost.append(Lost.DEVICES)
+    if (binding := transaction.read(BINDINGS, key)) is not None:
+        if transaction.packed(BOUND_USERS, binding.account.encode()) is None:
+            transaction.write(BOUND_USERS, binding.account.encode(), deleted.user_id)
+        else:
+            transaction.delete(BINDINGS, key)
+            lost.append(Lost.BOUND_ACCOUNT)
+    return lost
+
+
+def _put_device(transaction: Transaction, user_id: str, device: KeptDevice) -> bool:
+    """Give a device back, and return whether that was possible. One from the stock keeps its present state."""
+    key, token = device.token_id.encode(), device.token
+    present, settings = transaction.read(TOKENS, key), transaction.read(SETTINGS, SINGLE)
+    assert settings is not None, "every state has settings"
+    if token is None:
+        if present is None or present.user_id:
+            return False
+        token = replace(present, user_id=user_id)
+    elif present is not None or (token.type is TokenType.PASSKEY and token.domain != settings.passkey_domain):
+        return False
+    transaction.write(TOKENS, key, token)
+    if token.type is TokenType.PASSKEY:
+        transaction.write(PASSKEYS, key, True)
+    if device.app is not None:
+        transaction.write(APP_DEVICES, key, device.app)
+    return True
+
+
+def _await_directory(
+    transaction: Transaction, deleted: DeletedUser, interim: User | None, later: UserDetails, context: Context
+) -> None:
+    """Treat the user as one who has left. The connector ends that when it finds the account's permanent ID."""
+    key = deleted.user_id.encode()
+    user, details = existing_user(transaction, deleted.user_id), transaction.read(USER_DETAILS, key) or NOBODY
+    overrides = {*details.overrides, *later.overrides} - {ENABLED}
+    if any(each and not each.enabled and ENABLED in own.overrides for each, own in ((user, details), (interim, later))):
+        overrides.add(ENABLED)
+    details = replace(
+        details,
+        **{name: getattr(later, name) for name in later.overrides if name != ENABLED},
+        overrides=tuple(sorted(overrides)),
+        barred=tuple(dict.fromkeys((*details.barred, *later.barred))),
+        added_groups=tuple(dict.fromkeys((*details.added_groups, *later.added_groups))),
+        left_ms=context.now_ms,
+    )
+    transaction.write(
+        USERS, key, replace(user, enabled=False, had_token=user.had_token or bool(interim and interim.had_token))
+    )
+    transaction.write(USER_DETAILS, key, details)
+    memberships.follow_restore(transaction, key, details.source, deleted.groups)
+    connectors.ask_for_run(transaction, details.source, context)
