@@ -15,6 +15,7 @@ from typing import Final
 import msgspec
 from structlog.typing import FilteringBoundLogger
 
+from agent.hand_over import delaying
 from agent.machine import network
 from agent.plans import Plan
 from agent.processes import Launcher, Supervised
@@ -105,6 +106,7 @@ class Floating:
         self._is_restarting = self._is_drained = False
         self._dismissals: dict[IPv4Address, int] = {}  # how many are left
         self._told: Handicap | None = None
+        self._telling = asyncio.Lock()
 
     async def run(self) -> None:
         """Run until cancelled. keepalived then tells the others, of which one takes over at once."""
@@ -115,7 +117,8 @@ class Floating:
                 await asyncio.sleep(CHECK_S)
         finally:
             dismissing.cancel()
-            await self._stop()
+            async with delaying(self.held(), HAND_OVER_S, self._log):
+                await self._stop()
             await self._dismiss_clients()
 
     async def _keep_dismissing(self) -> None:
@@ -148,10 +151,7 @@ class Floating:
         """Let a healthy machine take the addresses, while the block restarts this machine's pages."""
         self._is_restarting = True
         try:
-            self._tell()
-            deadline = time.monotonic() + HAND_OVER_S
-            while self.held() and time.monotonic() < deadline:  # noqa: ASYNC110 - the kernel sends no event
-                await asyncio.sleep(CHECK_S / 10)
+            await self._tell()
             yield
         finally:
             self._is_restarting = False
@@ -172,9 +172,9 @@ class Floating:
             await self._stop()
             if plan is not None:
                 self._program = Supervised(plan, self._launcher, self._log)
-                self._tell()
+                await self._tell()
                 await self._program.start()
-        self._tell()
+        await self._tell()
 
     def _plan(self) -> Plan | None:
         self._obstacle = self._share.obstacle
@@ -188,10 +188,20 @@ class Floating:
             self._obstacle = "none is in its subnet; add one to web.floating_addresses"
         return plan
 
-    def _tell(self) -> None:
+    async def _tell(self) -> None:
+        """Give keepalived this machine's handicap. If that begins a planned hand-over, wait until it is over."""
         handicap = Handicap.LEAVING if self._is_restarting or self._is_drained else Handicap.NONE
         if time.monotonic() > self._healthy_until_s:
             handicap = Handicap.UNHEALTHY
+        async with self._telling:
+            moving = self.held() if (self._told, handicap) == (Handicap.NONE, Handicap.LEAVING) else []
+            async with delaying(moving, HAND_OVER_S, self._log):
+                self._publish(handicap)
+                deadline = time.monotonic() + HAND_OVER_S
+                while moving and self.held() and time.monotonic() < deadline:  # noqa: ASYNC110 - there is no event
+                    await asyncio.sleep(CHECK_S / 10)
+
+    def _publish(self, handicap: Handicap) -> None:
         if (
             self._program is not None
             and handicap != self._told

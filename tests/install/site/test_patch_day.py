@@ -16,6 +16,23 @@ from tests.install.terminal import from_manual
 
 PROGRAMS = "systemctl show -p Id,MainPID 'watchword-service@*' 'watchword-lowport@*' watchword-{haproxy,keepalived}"
 CAROL_S = 2
+# Opens a connection twice a second, until /run/enough exists. Each sends its request late, as over a slow line.
+SLOW_CLIENTS = f"""
+import concurrent.futures, http.client, os, time
+def load():
+    connection = http.client.HTTPSConnection("{domain.WEB_NAME}", timeout=20)
+    connection.connect()
+    time.sleep(1)
+    connection.request("GET", "/health?process")
+    connection.getresponse().read()
+with concurrent.futures.ThreadPoolExecutor(50) as threads:
+    loads = []
+    while len(loads) < 400 and not os.path.exists("/run/enough"):
+        loads.append(threads.submit(load))
+        time.sleep(0.5)
+        open("/run/loading", "w").close()
+print([repr(each.exception()) for each in loads if each.exception()])
+"""
 
 
 @contextmanager
@@ -62,6 +79,29 @@ def test_all_machines_ask_at_once_and_reboot_in_turn(company: Company) -> None:
     assert len(company.holders()) == 1
     times = sorted(map(drained_and_back, machines))
     assert all(back_s < next_s for (_, back_s), (next_s, _) in pairwise(times)), times
+
+
+def failures_during_a_drain(company: Company, holder: Machine) -> str:
+    dc = company.site.dc
+    dc.run("rm -f /run/enough /run/loading")
+    with ThreadPoolExecutor(1) as threads:
+        loading = threads.submit(dc.run, "python3", SLOW_CLIENTS)
+        wait_for(dc.path("/run/loading").exists, "the first connection")
+        holder.run("watchword drain; watchword drain --cancel")
+        dc.run("touch /run/enough")
+    assert holder not in company.holders()
+    return loading.result()
+
+
+def test_a_drain_resets_no_new_connection(company: Company) -> None:
+    """Browsers don't repeat such a request. The second drain shows that the test would notice."""
+    (holder,) = company.holders()
+    assert failures_during_a_drain(company, holder) == "[]\n"
+    assert holder.run("nft list ruleset") == ""
+    (holder,) = company.holders()
+    holder.run("chmod a-x /usr/sbin/nft")
+    assert "Error" in failures_during_a_drain(company, holder)
+    holder.run("chmod a+x /usr/sbin/nft; journalctl -u watchword-agent | grep connections_not_delayed")
 
 
 def test_a_drain_hands_over_and_makes_the_others_indispensable(company: Company) -> None:
