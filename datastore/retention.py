@@ -1,7 +1,8 @@
 """The names of backups, and which backups are kept. Pure.
 
 The newest backup of each of the latest hours, days, weeks and months (UTC) is kept. `KeepNumbers` says how many of
-each. The newest verified backup is always kept.
+each. The newest verified backup is always kept. So are the backups on either side of the beginning of the longest of
+these periods, since a restore to any later time needs an earlier backup.
 """
 
 import re
@@ -88,7 +89,7 @@ def surplus(backups: Iterable[DatedBackup], keep: KeepNumbers, newest_verified: 
     if newest_verified is None:
         return []
     newest_first = sorted(backups, reverse=True)
-    kept = {newest_verified}
+    kept = {newest_verified, *(each.path for each in _at_the_horizon(newest_first, keep))}
     for number_of, period_of in _PERIODS:
         periods: set[object] = set()
         for backup in newest_first:
@@ -97,6 +98,12 @@ def surplus(backups: Iterable[DatedBackup], keep: KeepNumbers, newest_verified: 
                 periods.add(period)
                 kept.add(backup.path)
     return [backup for backup in reversed(newest_first) if backup.path not in kept]
+
+
+def _at_the_horizon(newest_first: Sequence[DatedBackup], keep: KeepNumbers) -> Sequence[DatedBackup]:
+    """The newest backup that is older than the retention, and the next one, which will take its place."""
+    within = sum(newest_first[0].created_ms - each.created_ms < _horizon_ms(keep) for each in newest_first)
+    return newest_first[within - 1 : within + 1] if within else ()
 
 
 def surplus_by_incarnation(

@@ -164,7 +164,8 @@ def test_the_exit_code_for_files_that_need_another_key_or_release(
 
 
 def test_pruning_by_hand_removes_archive_files_too(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    arguments = ("backup", "prune", place, "--keep-hourly", 1)
+    assert answer(capsys, "backup", "prune", place, "--keep-hourly", 1)[1]["removed"] == [], "both are of this hour"
+    arguments = ("backup", "prune", place, "--keep-hourly", 0)
     _, planned = answer(capsys, *arguments, "--dry-run")
     assert len(planned["removed"]) == 1
     assert len(planned["archives_removed"]) > 3

@@ -212,12 +212,12 @@ def test_prune_with_dry_run_prints_what_prune_removes(tmp_path: Path, capsys: py
     before = names(tmp_path.iterdir())
     code, document = watchword(capsys, "backup", "prune", tmp_path, "--keep-daily", 3, "--dry-run")
     assert (code, document["dry_run"]) == (0, True)
-    assert document["removed"] == [str(path) for path in reversed(backups[3:])]
+    assert document["removed"] == [str(path) for path in reversed(backups[4:])]
     assert document["newest_verified"] == [str(backups[0])]
     assert names(tmp_path.iterdir()) == before
     code, document = watchword(capsys, "backup", "prune", tmp_path, "--keep-daily", 3)
     assert code == 0
-    assert {name.removesuffix(".verified") for name in names(tmp_path.iterdir())} == names([*backups[:3], fresh])
+    assert {name.removesuffix(".verified") for name in names(tmp_path.iterdir())} == names([*backups[:4], fresh])
     assert run(["backup", "prune", str(tmp_path), "--keep-daily", "-1"]) == 2
     assert run(["backup", "prune", str(tmp_path / "none")]) == 2
 
@@ -232,7 +232,7 @@ def test_prune_removes_nothing_if_no_backup_is_good(tmp_path: Path, capsys: pyte
     write_kek_file(RealFiles(), str(tmp_path / "kek"), key_text(KEYS.kek))
     arguments = ["backup", "prune", str(tmp_path), "--keep-hourly", "1", "--kek", str(tmp_path / "kek")]
     assert run(arguments) == 0
-    assert len(list(tmp_path.glob("*.backup"))) == 1
+    assert len(list(tmp_path.glob("*.backup"))) == 2
 
 
 def test_prune_without_numbers_uses_the_default_numbers(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

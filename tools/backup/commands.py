@@ -224,8 +224,9 @@ def prune(
     """Delete old backups according to a retention policy.
 
     By default, 24 hourly, 7 daily, 4 weekly and 12 monthly backups are kept; with any --keep option, the others are 0.
-    Periods without a backup do not count. The newest intact backup is always kept. It is verified first, by its
-    checksum or with --kek by all its records. If no backup is known to be intact, none is deleted.
+    Periods without a backup do not count. Up to two more are kept, so that a restore reaches back over the longest
+    period. The newest intact backup is always kept. It is verified first, by its checksum or with --kek by all its
+    records. If no backup is known to be intact, none is deleted.
 
     Unneeded archive files and partial files more than a day old are also deleted. Other files are left alone.
 
