@@ -99,7 +99,8 @@ def check_lone_start(last_stamp_ms: int, wall_ms: int, *, accepted: bool) -> Non
     if ahead_ms > AHEAD_MAX_MS and not accepted:
         raise ClockError(
             f"this machine's clock is {ahead_ms // 1000} s ahead of the last entry in the data; correct the clock, or,"
-            " if it is right, confirm it with `watchword serve --config FILE --accept-clock`"
+            " if it is right, confirm it with `watchword serve --config FILE --accept-clock`, or under systemd"
+            " with `watchword node renew --dir NODE_DIR`"
         )
 
 

@@ -173,7 +173,7 @@ def _check_copies(
     good = ", ".join(f"{copy.path} (entry {copy.index})" for copy in examined.copies) or "none"
     if examined.is_good and not begun:
         return [Check("last known good", Verdict.OK, f"{good}; the journal continues from there")]
-    options = begun or recovery_options(examined, configuration.path, now_ms)
+    options = begun or recovery_options(examined, configuration.path, now_ms, is_service=configuration.is_service)
     damage = [Check("damage", Verdict.FAIL, each) for each in examined.problems]
     return [
         *damage,

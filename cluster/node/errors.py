@@ -13,7 +13,7 @@
 from __future__ import annotations
 
 from cluster.raft.errors import AnotherProcess, RemovedFromCluster, RolledBack
-from datastore.errors import AdvisedError, DatastoreError
+from datastore.errors import AdvisedError, DatastoreError, StorageFailed
 
 EXIT_STOPPED = 0
 EXIT_CONFIGURATION = 2
@@ -36,6 +36,13 @@ def exit_code_of_failure(error: Exception) -> int:
             return EXIT_CONFIGURATION
         case _:
             return EXIT_UNEXPECTED
+
+
+def errno_of(error: BaseException) -> int:
+    """The number of the operating system's error behind `error`, or 0."""
+    if isinstance(error, OSError | StorageFailed) and error.errno:
+        return error.errno
+    return errno_of(error.__cause__) if error.__cause__ else 0
 
 
 class NodeError(AdvisedError):

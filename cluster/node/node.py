@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections import deque
+from contextlib import suppress
 from random import SystemRandom
 from typing import Any, NamedTuple
 
@@ -32,7 +33,7 @@ from cluster.node.consensus.consensus import Consensus
 from cluster.node.consensus.local_state import LocalReplicatedState
 from cluster.node.consensus.observation import Observation, event_writer, trail_limits
 from cluster.node.consensus.refused_frames import look_for_refusals
-from cluster.node.errors import EXIT_STOPPED, AddressError, exit_code_of_failure
+from cluster.node.errors import EXIT_STOPPED, AddressError, errno_of, exit_code_of_failure
 from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import DIRECTORY
 from cluster.node.fence_files import lifted, read_fence, write_fence
@@ -102,6 +103,7 @@ class Ended(NamedTuple):
 
     code: int
     reason: str = ""
+    errno: int = 0
 
 
 def run(prepared: Prepared, log: FilteringBoundLogger, threshold: Threshold) -> Ended:
@@ -160,7 +162,7 @@ async def _serve(node: Node, manager: ServiceManager) -> Ended:
         manager.tell("STOPPING=1")
     await (node.end() if code == EXIT_STOPPED else node.abandon())
     feeding.cancel()
-    return Ended(code, node.reason)
+    return Ended(code, node.reason, node.errno)
 
 
 def _unhandled(log: FilteringBoundLogger, context: dict[str, Any]) -> None:
@@ -185,7 +187,7 @@ class Node:
         self._log = log
         self._loop = asyncio.get_running_loop()
         self._stopped: asyncio.Future[int] = self._loop.create_future()
-        self.reason = ""  # why the node failed
+        self.reason, self.errno = "", 0  # why the node failed
         self.fence: Fence | None = None
         self._rivals: deque[Notice] = deque(maxlen=RIVALS_KEPT)
         self.is_terminated = False
@@ -454,17 +456,24 @@ class Node:
             age_ms = self._clock.wall_ms() - self._consensus.data_files.current.created_ms
             if self._policy.is_due(age_ms) and self._consensus.data_files.settled:
                 await self._write_data_file()
+            else:
+                with suppress(OSError):  # the scrub reports a missing directory
+                    await self._has_room()
             self._check_clock()
             look_for_refusals(self._consensus)
             self._views.peer_problems.update()
 
     async def _write_data_file(self) -> None:
         """Write a data file, unless that would leave the journal without disk space."""
+        if await self._has_room():
+            self._consensus.write_data_file()
+
+    async def _has_room(self) -> bool:
+        """Whether the disk has room for a data file. If not, that is a problem."""
         free = await asyncio.to_thread(free_bytes, str(self._consensus.opened.directory))
         lack = disk_space_problem(free, self._consensus.data_files.current.size_bytes)
         self._consensus.observation.problems.set("disk_nearly_full", lack)
-        if lack is None:
-            self._consensus.write_data_file()
+        return lack is None
 
     def _check_clock(self) -> None:
         """Report a clock that jumped, and trust it again as soon as a majority of the clocks agrees with it."""
@@ -504,7 +513,7 @@ class Node:
         reason = str(error) if isinstance(error, DatastoreError | RaftError) else type(error).__name__
         self._log.error("stopped_on_failure", reason=reason, exc_info=error)
         if not self._stopped.done():
-            self.reason = reason
+            self.reason, self.errno = reason, errno_of(error)
             self._stopped.set_result(exit_code_of_failure(error))
 
     def _events_failed(self, error: Exception) -> None:

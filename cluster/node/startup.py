@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
 
 from cluster.node.certificates.tls_files import TlsFiles, check_tls_files, load_tls_files
 from cluster.node.certificates.x509 import validity
@@ -13,6 +15,7 @@ from cluster.node.directory import DirectoryLock, check_writable
 from cluster.node.errors import CertificateError, DataRefusedError, NewerDataError
 from cluster.node.key_ring import load_keks
 from cluster.node.recovery_advice import expired_certificate, older_copy
+from cluster.node.repair_at_start import open_repairing
 from cluster.node.storage.last_known_good import explained
 from cluster.node.storage.opened_node import OpenedNode, last_stamp_ms, open_node
 from datastore.errors import Damaged, ForeignFile, NotFound
@@ -29,13 +32,14 @@ class Prepared:
     opened: OpenedNode
     tls: TlsFiles
     clock: NodeClock
+    repaired_from: Path | None = None  # the copy that has replaced a damaged data file
 
 
-def prepare(configuration: LoadedConfiguration, *, accept_clock: bool) -> Prepared:
-    """Open and verify a node's files.
+def prepare(configuration: LoadedConfiguration, *, accept_clock: bool, repair: bool = False) -> Prepared:
+    """Open and verify a node's files. With `repair`, a damaged data file is replaced if nothing is lost by that.
 
     Raises:
-        NodeError, DatastoreError: says in one line what is wrong and what to do. Nothing was changed.
+        NodeError, DatastoreError: says in one line what is wrong and what to do. Nothing else was changed.
     """
     files, clock = RealFiles(), NodeClock()
     files.check_directory(str(configuration.directory))
@@ -45,12 +49,16 @@ def prepare(configuration: LoadedConfiguration, *, accept_clock: bool) -> Prepar
         raise DataRefusedError(advice)
     kek, *others = load_keks(configuration, files)
     keep = configuration.options.snapshots.generations
+    keys, repaired_from = KeyRing(kek, new_data_key(os.urandom), held=tuple(others)), None
+    open_files = partial(open_node, files, configuration.directory, kek, os.urandom, keep, other_keks=tuple(others))
     try:
-        opened = open_node(files, configuration.directory, kek, os.urandom, keep, other_keks=tuple(others))
+        if repair:
+            opened, repaired_from = open_repairing(open_files, files, configuration.directory, keys, clock.wall_ms())
+        else:
+            opened = open_files()
     except NewerDataError:
         raise
     except (Damaged, NotFound, ForeignFile, DataRefusedError) as error:
-        keys = KeyRing(kek, new_data_key(os.urandom), held=tuple(others))
         error.args = (explained(error, files, configuration.directory, keys, configuration.path),)
         raise
     tls = load_tls_files(*configuration.tls_files, (kek, *others))
@@ -61,4 +69,4 @@ def prepare(configuration: LoadedConfiguration, *, accept_clock: bool) -> Prepar
         # With `watchword node renew`, an operator has confirmed the date on which the certificate begins.
         is_confirmed = clock.wall_ms() - validity(tls.chain_pem).from_ms <= AHEAD_MAX_MS
         check_lone_start(last_stamp_ms(opened), clock.wall_ms(), accepted=accept_clock or is_confirmed)
-    return Prepared(configuration, lock, opened, tls, clock)
+    return Prepared(configuration, lock, opened, tls, clock, repaired_from)

@@ -10,6 +10,8 @@ from pathlib import Path
 import pytest
 
 from cluster.node.directory import RECOVERING
+from cluster.node.events.trail import Owner, Trail, TrailLimits
+from cluster.node.repair_at_start import open_repairing, use_last_known_good
 from cluster.node.storage.last_known_good import Examined, examine, explained, interrupted, recovery_options
 from cluster.raft.entries import pack_configuration
 from cluster.raft.membership import Configuration
@@ -221,3 +223,68 @@ def test_an_interrupted_recovery_must_be_finished(tmp_path: Path) -> None:
     (node / RECOVERING).mkdir()
     (way,) = interrupted(node, node / "watchword.toml")
     assert f"watchword node recover --dir {node}" in way
+
+
+def zero(path: Path) -> None:
+    path.write_bytes(bytes(path.stat().st_size))
+
+
+def with_trail(node: Path) -> Path:
+    """Brings the audit trail up to the data file, as a running node does."""
+    running = opened(node)
+    owner = Owner(running.member_id, running.identity.cluster_id, running.identity.incarnation_id)
+    Trail.open(FILES, str(node / "events"), owner, running.state.position.index, lambda: NOW, TrailLimits()).close()
+    close(running)
+    return node
+
+
+@pytest.mark.parametrize("damage", [flip, zero, lambda path: os.truncate(path, 0)])
+@pytest.mark.parametrize(("names", "index"), [(["mfa.data"], 4), (["mfa.data", "mfa.data.4"], 1)])
+def test_a_start_uses_the_last_known_good_copy_and_keeps_the_damage(tmp_path: Path, damage, names, index) -> None:
+    node = with_trail(made(tmp_path))
+    for name in names:
+        damage(node / name)
+    damaged = sorted((node / name).read_bytes() for name in names)
+    again, copy = open_repairing(lambda: opened(node), FILES, node, KEYS, NOW)
+    assert (copy, again.data_file.position.index, again.journal.last_index) == (node / f"mfa.data.{index}", index, 9)
+    close(again)
+    assert sorted(each.read_bytes() for each in node.glob("*.damaged-*")) == damaged
+
+
+def is_left_alone(node: Path) -> bool:
+    before = contents(node)
+    return use_last_known_good(FILES, node, KEYS, NOW) is None and contents(node) == before
+
+
+def test_an_older_journal_proves_nothing(tmp_path: Path) -> None:
+    node = made(tmp_path)
+    shutil.copytree(node / "journal", tmp_path / "older")
+    running = opened(node)
+    append(running, 1)
+    advance(running.state, running)
+    write(running, running.state, running.generations.temporary_path("x"))
+    running.generations.publish(running.generations.temporary_path("x"))
+    close(running)
+    shutil.rmtree(with_trail(node) / "journal")
+    shutil.copytree(tmp_path / "older", node / "journal")
+    for damage in (flip, zero):
+        damage(node / "mfa.data")
+        assert is_left_alone(node), "an entry is lost"
+
+
+@pytest.mark.parametrize(
+    "further",
+    [
+        lambda node: flip(max((node / "journal").iterdir())),
+        lambda node: [flip(each) for each in node.glob("mfa.data.*")],
+        lambda node: shutil.rmtree(node / "events"),
+        lambda node: flip(max((node / "events").iterdir())),
+        lambda node: (node / RECOVERING).mkdir(),
+    ],
+)
+def test_without_the_whole_proof_nothing_is_repaired(tmp_path: Path, further) -> None:
+    node = with_trail(made(tmp_path))
+    assert is_left_alone(node)
+    zero(node / "mfa.data")
+    further(node)
+    assert is_left_alone(node)

@@ -5,31 +5,26 @@ refuses to run. It can't see that the whole end of its journal is missing: its p
 it. They can do so only while they are reachable. So such a machine starts again only when all others follow one leader,
 and all other faults pause until it was refused or has caught up.
 
-The operator then puts back the last known good data file, or replaces the machine.
+A machine with a damaged data file uses the last known good one, if its files prove that nothing is lost. Otherwise the
+operator replaces it.
 """
 
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from cluster.node.directory import DATA_FILE, aside_suffix
-from cluster.node.storage.last_known_good import Copy, examine
 from cluster.state.members import reads as member_reads
-from datastore.recipients import OpeningKeys
 from tests.simulation.cluster import Cluster
 from tests.simulation.faults import COPY_AGE_S, DOWN_S, UNNOTICED_S
 from tests.simulation.machine import Machine
 from tests.simulation.operators import Operator
 from tests.simulation.process import Process
 from tests.simulation.rebuilding import Rebuilding
-from tests.simulation.storage import DIRECTORY
 from tests.simulation.world import Violation, World
 from tests.support.datastore.memory_files import SECTOR_BYTES
 
 MACHINES_MAX = 14  # in one history, replaced machines included
 LOOK_S = 0.05
 BACK_S = 10.0  # the time within which a machine that came back is refused, or has caught up
-PUT_BACK = 0.7  # how often the operator puts back an older data file, if there is a good one
-CURRENT = DIRECTORY / DATA_FILE
 
 
 class Leading(NamedTuple):
@@ -135,7 +130,7 @@ class DiskDamage:
             self._after(DOWN_S, self._start, machine)
 
     def _start(self, machine: Machine) -> None:
-        """If the machine starts, the damaged byte is no longer in use: a start reads every file in use."""
+        """If the machine starts, the damaged byte is no longer in use: a start reads or repairs every file in use."""
         if machine.retired or not machine.damage or machine not in self._cluster.machines:
             return
         machine.start()
@@ -233,23 +228,9 @@ class DiskDamage:
 
     # -- the operator ------------------------------------------------------------------------------------------------
     def _refused(self, machine: Machine, error: Exception) -> None:
-        """The operator puts back an older data file if the journal continues it; otherwise replaces the machine."""
+        """The operator replaces the machine."""
         if machine not in self._cluster.machines:
-            return
-        examined = examine(machine.files, DIRECTORY, OpeningKeys(machine.keks))
-        good = next((copy for copy in examined.copies if copy.goes_on and copy.path != CURRENT), None)
-        if machine.damage == "bit_rot" and good is not None and self._random.random() < PUT_BACK:
-            self._put_back(machine, good)
             return
         self._world.counts["replaced"] += 1
         machine.retired, machine.damage = True, machine.damage or "older_copy"
         self._rebuilding.keep(len(self._operator.members()))
-
-    def _put_back(self, machine: Machine, good: Copy) -> None:
-        files = machine.files
-        if files.exists(str(CURRENT)):
-            files.replace(str(CURRENT), f"{CURRENT}{aside_suffix(machine.clock.wall_ms())}")
-        files.replace(str(good.path), str(CURRENT))
-        files.sync_directory(str(DIRECTORY))
-        self._is_sound(machine, "last known good put back")
-        self._after(DOWN_S, machine.start)

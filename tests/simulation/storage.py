@@ -6,11 +6,13 @@ The code that opens and writes the files is the product's own; only the disk is 
 from collections import deque
 from collections.abc import Callable
 from copy import copy
+from functools import partial
 from pathlib import Path
 from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from cluster.node.directory import DATA_FILE, journal_directory
+from cluster.node.repair_at_start import open_repairing
 from cluster.node.storage.opened_node import OpenedNode, open_node
 from cluster.state.apply import State, client_prefix
 from cluster.state.clients.records import IssuingKey
@@ -24,8 +26,10 @@ from datastore.errors import DatastoreError
 from datastore.header import Identity
 from datastore.journal import Journal, JournalLimits
 from datastore.keys import KeyEncryptionKey, KeyRing, new_kek
+from datastore.recipients import OpeningKeys
 from tests.simulation.clocks import EPOCH_MS
 from tests.simulation.faults import CALLERS, EDITORS, RELAYS, Odds
+from tests.simulation.world import Violation
 
 if TYPE_CHECKING:
     from tests.simulation.machine import Machine
@@ -142,7 +146,8 @@ def open_again(machine: "Machine") -> OpenedNode:
     """Opens the node's directory, as the product does at each start."""
     founding = machine.founding
     kek, others = machine.keks[0], machine.keks[1:]
-    return open_node(
+    open_files = partial(
+        open_node,
         machine.files,
         DIRECTORY,
         kek,
@@ -152,6 +157,13 @@ def open_again(machine: "Machine") -> OpenedNode:
         machine.vocabulary,
         others,
     )
+    keys = OpeningKeys(machine.keks)
+    opened, copy = open_repairing(open_files, machine.files, DIRECTORY, keys, machine.clock.wall_ms())
+    if copy is not None:
+        if not machine.damage:
+            raise Violation(f"{machine.name} has replaced its data file, which no fault had damaged")
+        machine.world.counts["last known good put back"] += 1
+    return opened
 
 
 class Worker:

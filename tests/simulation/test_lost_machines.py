@@ -9,6 +9,7 @@ from cluster.raft.rollback_detection import PeerHistory
 from cluster.state.members import reads as member_reads
 from cluster.state.members.commands import RemoveMember
 from cluster.state.users.commands import AddUser
+from datastore.generations import Generations
 from tests.simulation import disk_damage
 from tests.simulation.clients import Call, Client
 from tests.simulation.history import History, run_seed
@@ -117,6 +118,25 @@ def test_drawn_damage_is_refused_by_name_and_the_cluster_has_its_members_again(f
     assert outcome.failure is None, report(outcome)
     assert outcome.counts[fault] > 0
     assert outcome.counts.get("replaced", 0) + outcome.counts.get("last known good put back", 0) > 0
+
+
+@pytest.mark.parametrize("seed", long_except([1, 2, 3], 2))
+def test_machines_repair_their_data_files_and_no_code_works_twice_after_a_restore(monkeypatch, seed: int) -> None:
+    def end_of_the_data_file(_self: object, machine: Machine, _size: int) -> tuple[str, int]:
+        return str(DIRECTORY / DATA_FILE), machine.files.synced_sizes()[str(DIRECTORY / DATA_FILE)] - 1
+
+    def once_there_are_copies(self: disk_damage.DiskDamage, rot=disk_damage.DiskDamage.rot) -> bool:
+        disks = [each.files for each in self._cluster.active if each.holds_something]
+        return all(Generations(each, str(DIRECTORY)).older() for each in disks) and rot(self)
+
+    monkeypatch.setattr(disk_damage.DiskDamage, "rot", once_there_are_copies)
+    monkeypatch.setattr(disk_damage.DiskDamage, "_somewhere", end_of_the_data_file)
+    monkeypatch.setattr(disk_damage, "UNNOTICED_S", (0.0, 0.0))  # before the next data file replaces it
+    outcome = run_seed(seed, nodes=3, severity=0.0, emphasis={"bit_rot": 3.0}, source="copy")
+    assert outcome.failure is None, report(outcome)
+    assert min(outcome.counts.get(each, 0) for each in ("last known good put back", "codes replayed")) > 0, (
+        outcome.counts
+    )
 
 
 def test_an_older_copy_is_a_failure_if_peers_do_not_remember_what_it_had(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -173,7 +173,8 @@ class Container:
         """Returns the node's exit code. The agent stops first, so that its services can finish their requests."""
         if (root_key := self._options.directory / joining.ROOT_KEY_FILE).exists():
             self._log.warning("root_key_on_volume", file=str(root_key))
-        async with _child("serve", "--config", str(self._layout.config)) as node, asyncio.TaskGroup() as group:
+        serve = ("serve", "--config", str(self._layout.config), "--repair")
+        async with _child(*serve) as node, asyncio.TaskGroup() as group:
             tasks = group.create_task(self._keep_agent()), group.create_task(self._write_profile())
             code = await node.wait()
             for task in tasks:

@@ -101,6 +101,13 @@ def serve(
             help="Start a single node whose clock is more than 30 days ahead of its data. Check the clock first.",
         ),
     ] = False,
+    repair: Annotated[
+        bool,
+        typer.Option(
+            "--repair",
+            help="If the data file is damaged, use the last known good copy, provided that nothing is lost.",
+        ),
+    ] = False,
 ) -> int:
     """Run one node in the foreground.
 
@@ -118,7 +125,7 @@ def serve(
     load_node()
     from tools.nodes.serve import serve_command
 
-    return serve_command(config, output=session.output, accept_clock=accept_clock)
+    return serve_command(config, output=session.output, accept_clock=accept_clock, repair=repair)
 
 
 def init(
@@ -355,6 +362,7 @@ async def remove(session: Session, node: NodeArgument) -> ExitCode:
 
     With --json: {"member_id"}
     """
+    from agent.machine.host import this_host
     from tools.nodes.node_operator import remove_node
 
     async with session.client(timeout_s=WAIT_S) as client:
@@ -363,7 +371,8 @@ async def remove(session: Session, node: NodeArgument) -> ExitCode:
     if any(
         status.quorum and status.HasField("failure_tolerance") and not status.failure_tolerance for status in statuses
     ):
-        session.output.note("sign-ins now stop if one more node fails: add a replacement with `watchword node invite`")
+        adding = "machine code" if this_host().agent.exists() else "node invite"
+        session.output.note(f"sign-ins now stop if one more node fails: add a replacement with `watchword {adding}`")
     return ExitCode.OK
 
 

@@ -164,9 +164,10 @@ async def _become_a_new_member(recovery: Recovery) -> str | None:
     keks = load_keks(configuration, recovery.files)
     examined = examine(recovery.files, recovery.directory, KeyRing(keks[0], new_data_key(os.urandom), held=keks[1:]))
     if examined.is_good and not recovery.although_good and not older_copy(configuration):
+        start = service.start_command(configuration.kek) or f"watchword serve --config {configuration.path}"
         raise FailedPrecondition(
             "the node's data is good, and nothing was changed",
-            advice=f"start it: watchword serve --config {configuration.path}; if its IP address has changed, or the"
+            advice=f"start it: {start}; if its IP address has changed, or the"
             " others refuse it, repeat this command with --although-good",
         )
     async with session.client(timeout_s=WAIT_S) as client:
@@ -193,9 +194,8 @@ async def _view(client: Client, examined: Examined, configuration: LoadedConfigu
     if refusal is not None:
         raise refusal
     statuses = [answer for answer in answers.values() if not isinstance(answer, WatchwordError)]
-    ways = "; or: ".join(
-        each for each in recovery_options(examined, configuration.path, system_wall_ms()) if "node recover" not in each
-    )
+    options = recovery_options(examined, configuration.path, system_wall_ms(), is_service=configuration.is_service)
+    ways = "; or: ".join(each for each in options if "node recover" not in each)
     if not statuses and examined.is_alone:
         raise FailedPrecondition(
             "this is the only node of its cluster: there is no other that could fill it; nothing was changed",

@@ -19,16 +19,19 @@ from cluster.node.errors import (
     EXIT_STORAGE_FAILED,
     EXIT_UNEXPECTED,
     NodeError,
+    errno_of,
 )
 from cluster.node.logs import Threshold, make_logger, open_log, take_standard_logs
 from cluster.node.node import run
 from cluster.node.recovery_advice import mark_older_copy, older_copy_error
+from cluster.node.service_manager import ServiceManager
 from cluster.node.signals import ignore_sighup, reopen_on_reload
 from cluster.node.startup import prepare
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 from tools.nodes.errors import print_node_error
 from tools.output import Output, shown_path
+from watchword.errors import one_line
 
 REASONS = {
     EXIT_STORAGE_FAILED: "storage failed",
@@ -37,7 +40,9 @@ REASONS = {
 }
 
 
-def serve_command(config: Path, *, output: Output, accept_clock: bool = False, is_alone: bool = True) -> int:
+def serve_command(
+    config: Path, *, output: Output, accept_clock: bool = False, repair: bool = False, is_alone: bool = True
+) -> int:
     """Run a node and return its exit code. `is_alone` is false if another command reports on it in this terminal."""
     ignore_sighup()
     try:
@@ -49,26 +54,35 @@ def serve_command(config: Path, *, output: Output, accept_clock: bool = False, i
             threshold = Threshold(configuration.options.log.level)
             log = make_logger(log_file or sys.stderr, threshold, node=configuration.options.name)
             take_standard_logs(log)
-            prepared = prepare(configuration, accept_clock=accept_clock)
+            prepared = prepare(configuration, accept_clock=accept_clock, repair=repair)
+            if prepared.repaired_from:
+                log.warning("last_known_good_used", file=str(prepared.repaired_from))
             if is_alone:
                 _say_that_it_runs(configuration)
-            code, storage_error = run(prepared, log, threshold)
+            code, storage_error, number = run(prepared, log, threshold)
             if code == EXIT_DATA_REFUSED:
                 mark_older_copy(RealFiles(), configuration.directory)
     except (NodeError, DatastoreError) as error:
+        _tell_systemd(str(error), errno_of(error))
         return print_node_error(error, output)
     if code == EXIT_STOPPED:
         return code
     # Printed here too: the log may be on the very disk that failed.
     reason = REASONS.get(code, "an internal error occurred")
-    where = f"see {configuration.log_file or 'the lines above'}"
+    where = f"see {configuration.log_file or 'its log'}"
     message = f"{reason}: {storage_error}" if code == EXIT_STORAGE_FAILED and storage_error else reason
     text = f"the node stopped: {message} ({where})"
     if code == EXIT_DATA_REFUSED:
         refusal = older_copy_error(configuration.path.absolute().parent)
         text, message, where = f"the node stopped: {refusal}", refusal.problem, refusal.advice
+    _tell_systemd(text.removeprefix("the node stopped: "), number)
     output.write_error({"error": "STOPPED", "message": message, "advice": where, "exit_code": code}, text)
     return _exit_at_once(code)
+
+
+def _tell_systemd(why: str, number: int) -> None:
+    """systemd keeps the cause after the process has ended, and the agent reports it."""
+    ServiceManager.of(os.environ, os.getpid()).tell(f"STATUS={one_line(why)}", f"ERRNO={number}")
 
 
 def _say_that_it_runs(configuration: LoadedConfiguration) -> None:

@@ -19,7 +19,7 @@ from structlog.typing import FilteringBoundLogger
 from cluster.node.backup.directory import BackupDirectory
 from cluster.node.backup.directory_contents import DirectoryContents, seconds_behind, start_after
 from cluster.node.backup.idle_entries import IdleEntries
-from cluster.node.backup.problems import WorkProblems, defect, describe
+from cluster.node.backup.problems import WorkProblems, defect, describe, not_responding
 from cluster.node.offload import SingleTaskWorker
 from cluster.state.apply import State
 from datastore.archive import ArchiveSummary
@@ -121,9 +121,7 @@ class Archiver:
     def tick(self) -> None:
         if self._work.busy:
             if self._work.hangs:
-                self._problems.set(
-                    HANGING, f"{self._directory.path} is not responding: check the mount; the node continues without it"
-                )
+                self._problems.set(HANGING, not_responding(self._directory.path))
             return
         now = self._monotonic()
         self._check_ahead(now)

@@ -54,6 +54,13 @@ class WorkProblems:
             self._problems.clear(self._logged_at.popitem()[0])
 
 
+def not_responding(folder: str) -> str:
+    return (
+        f"the backup folder {folder} is not responding: bring back its file server, or the network to it; sign-ins"
+        " continue, and backups resume by themselves"
+    )
+
+
 def describe(error: Exception) -> str:
     """One line for the operator: the error and what to do. The node needs no restart for it."""
     if isinstance(error, StorageFailed):

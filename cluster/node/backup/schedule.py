@@ -18,7 +18,7 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node.backup.directory import BackupDirectory, Merged, Pruned
 from cluster.node.backup.directory_contents import DirectoryContents
-from cluster.node.backup.problems import WorkProblems, defect, describe
+from cluster.node.backup.problems import WorkProblems, defect, describe, not_responding
 from cluster.node.offload import SingleTaskWorker
 from cluster.state.apply import Snapshot
 from datastore.errors import DatastoreError
@@ -105,7 +105,7 @@ class BackupSchedule:
         if self._work.busy:
             if self._work.hangs:
                 path = self._directory.path
-                self._problems.set(HANGING, f"{path} is not responding: check the mount; the node continues without it")
+                self._problems.set(HANGING, not_responding(path))
             self._hold_lease(now)
             return
         if seen is None:

@@ -277,6 +277,11 @@ class LoadedConfiguration(NamedTuple):
         return Address(self.options.listen or advertised.host, advertised.port)
 
     @property
+    def is_service(self) -> bool:
+        """Whether systemd provides the node's key, so that `watchword serve` can't be run by hand."""
+        return self.kek.startswith("credential:")
+
+    @property
     def ports(self) -> dict[str, Address]:
         """The addresses that the node always listens on, by the option that names each."""
         named = {"client_address": self.client, "peer_address": self.peer, "metrics_address": self.metrics}

@@ -49,6 +49,7 @@ class Examined:
     copies: tuple[Copy, ...]
     problems: tuple[str, ...]
     is_alone: bool = False
+    last_index: int = 0  # of the journal, if that is intact
 
     @property
     def is_good(self) -> bool:
@@ -71,8 +72,9 @@ def examine(files: Files, directory: Path, keys: Opens) -> Examined:
     problems = [each for each in (read[first],) if isinstance(each, str)]
     copies.sort(key=lambda copy: -copy.index)
     log = _log(files, directory, keys, copies, problems)
-    is_alone = False
+    is_alone, last_index = False, 0
     if log is not None:
+        last_index = log.base_index + len(log.entries)
         copies = [_with_log(copy, log) for copy in copies]
         is_alone = _is_alone(copies[0], log)
         starts = [copy.goes_on for copy in copies if copy.path in (first, *received)]
@@ -80,7 +82,7 @@ def examine(files: Files, directory: Path, keys: Opens) -> Examined:
             problems.append(f"{first} and the journal do not belong together")
     if problems:  # the empty state with which a node joined is of no use for recovery
         copies = [copy for copy in copies if copy.index]
-    return Examined(directory, tuple(copies), tuple(problems), is_alone)
+    return Examined(directory, tuple(copies), tuple(problems), is_alone, last_index)
 
 
 def _read(files: Files, path: Path, keys: Opens) -> Copy | str:
@@ -127,8 +129,12 @@ def _is_alone(copy: Copy, log: RecoveredLog) -> bool:
     return members == 1
 
 
-def recovery_options(examined: Examined, configuration: Path, now_ms: int) -> list[str]:
-    """Return the recovery options, best first. Each says what is lost and includes its command."""
+def recovery_options(examined: Examined, configuration: Path, now_ms: int, *, is_service: bool = False) -> list[str]:
+    """Return the recovery options, best first. Each says what is lost and includes its command.
+
+    `is_service`: only systemd can start the node.
+    """
+    start = "systemctl start watchword" if is_service else f"watchword serve --config {configuration}"
     if not examined.copies:
         return [_from_others(configuration), "if no other node is left: watchword restore BACKUP --dir NEW_DIR"]
     directory, newest = examined.directory, examined.copies[0]
@@ -139,7 +145,7 @@ def recovery_options(examined: Examined, configuration: Path, now_ms: int) -> li
         set_aside = f"mv {current} {current}{aside_suffix(now_ms)} && " if current.exists() else ""
         options.append(
             f"nothing is lost with {newest.path} (entry {newest.index}), since the journal holds all later entries:"
-            f" {set_aside}mv {newest.path} {current} && watchword serve --config {configuration}"
+            f" {set_aside}mv {newest.path} {current} && {start}"
         )
     if not examined.is_alone:
         options.append(_from_others(configuration))
