@@ -91,6 +91,8 @@ def test_machines_join_restart_and_leave(new_host, tmp_path):
     first.systemctl("stop", NODE)
     wait_for(lambda: first.run("status", "--json").code == 0, "root's profile to reach the other nodes")
     assert third.run("leave", "--yes").code == 1
+    assert second.run("machine", "remove", "vpn-3", "--with-node").code == 1
+    assert "vpn-3" in second.run("machine", "list").stdout, "a refused removal has revoked the agent"
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("tools.install.maintenance.OTHERS_S", 1)
         assert "nothing was restarted" in second.run("restart").stderr
@@ -107,6 +109,12 @@ def test_machines_join_restart_and_leave(new_host, tmp_path):
     outside = first.run("machine", "code", "--without-node", "--services", "mail", "--json").document["code"]
     assert fourth.run("join", server, outside, "--location", "dmz").code == 0
     wait_for(lambda: "dmz" in first.run("machine", "list").stdout, "the location of a machine without a node")
+
+    assert "watchword leave" in third.run("machine", "remove", "vpn-3", "--with-node").stderr
+    for unit in (AGENT, NODE):
+        third.systemctl("stop", unit)
+    assert first.run("machine", "remove", "vpn-3", "--with-node", "--json").document["node_removed"]
+    wait_for(lambda: "vpn-3" not in first.run("machine", "list").stdout + first.run("node", "list").stdout, "its end")
 
 
 @pytest.mark.long

@@ -107,15 +107,15 @@ async def leave(host: Host, output: Output, *, force: bool) -> ExitCode:
     elif not host.is_member:
         output.answer({"name": name, "removed": False, "kept": []}, "This machine belongs to no cluster.")
         return ExitCode.OK
-    for unit in (DRILL_TIMER, AGENT, NODE):
+    for unit in (AGENT, DRILL_TIMER, NODE):
         host.systemctl("disable", "--now", unit)
     had_node = host.config.exists()
     kept = [str(moved) for each in (host.node, host.agent, host.profile.parent) if (moved := set_aside(each))]
     host.finish()
     lines = [f"{name} has left the cluster." if is_removed else f"Watchword is stopped on {name}."]
     if not is_removed:
-        commands = [f"  watchword node remove {name}"] * had_node + [f"  watchword machine remove {name}"]
-        lines += ["If other machines of the cluster are left, run on one of them:", *commands]
+        removal = f"  watchword machine remove {name}" + " --with-node" * had_node
+        lines += ["If other machines of the cluster are left, run on one of them:", removal]
     lines += [
         "Data and keys are kept. Delete them when you no longer need them:",
         *(f"  {e}" for e in (*kept, host.etc)),

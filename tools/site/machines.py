@@ -12,7 +12,7 @@ from tools.nodes.commands import LocationOption
 from tools.output import ExitCode, Output, continued, shown_path
 from tools.session import Session, command, group
 from tools.times import moment
-from watchword.errors import FailedPrecondition, InvalidArgument
+from watchword.errors import FailedPrecondition, InvalidArgument, NotFound
 
 if TYPE_CHECKING:
     from watchword.client import Client
@@ -311,14 +311,42 @@ def on_console_name(found: "ListMachinesResponse") -> dict[str, list[str]]:
 
 
 @command(machine, "remove")
-async def remove(session: Session, name: NameArgument) -> ExitCode:
+async def remove(
+    session: Session,
+    name: NameArgument,
+    with_node: Annotated[bool, typer.Option("--with-node", help="Remove its node too, as for a dead machine.")] = False,
+) -> ExitCode:
     """Remove a machine, and revoke its certificates.
 
-    Its node, if it has one, stays: see `watchword node remove`.
+    Without --with-node, its node stays, and still counts toward the majority.
 
-    With --json: {"name"}
+    Exit codes: 1 if the remaining nodes that respond would not form a majority; nothing was changed.
+
+    With --json: {"name", "node_removed"}
+
+    For example: watchword machine remove vpn-3 --with-node
     """
-    async with session.client() as client:
-        await client.remove_machine(name)
-    session.output.answer({"name": name}, f"{name} is removed. If it was stolen, replace the secrets of its services.")
+    from tools.nodes.node_operator import WAIT_S, is_operator_of
+
+    if with_node and is_operator_of(session.profile(), name):
+        raise FailedPrecondition(f"{name} is this machine", advice="to remove it, run `watchword leave`")
+    async with session.client(timeout_s=WAIT_S) as client:
+        status = await client.get_status()
+        has_node = any(each.id == name for each in (status.node, *status.peers))
+        if removes_node := with_node and has_node:
+            await client.remove_member(name)  # first, since the cluster may refuse it
+        try:
+            await client.remove_machine(name)
+        except NotFound:
+            if not removes_node:
+                raise
+    lines = [f"{name} is removed. If it was stolen, replace the secrets of its services."]
+    if removes_node:
+        lines = [
+            f"{name} and its node are removed. If it was stolen, see docs/stolen-disk.md.",
+            "To add a replacement, run: watchword machine code",
+        ]
+    elif has_node:
+        lines.append("Its node stays. To remove that too, repeat this command with --with-node.")
+    session.output.answer({"name": name, "node_removed": removes_node}, *lines)
     return ExitCode.OK
