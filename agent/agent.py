@@ -26,6 +26,7 @@ from agent.directory import Kept, load_kept, save_kept
 from agent.floating import Floating
 from agent.leases import holding
 from agent.maintenance import Maintenance, is_drained
+from agent.node_units import NodeUnits
 from agent.offsite.watch import OffsiteWatch
 from agent.plans import Plan, fallback, plans_of
 from agent.processes import Launcher, Supervised, short
@@ -74,6 +75,7 @@ class Agent:
         self._floating = Floating(launcher, options, lambda: self._good, partial(is_drained, directory), log)
         name = certificates.machine_name(profile)
         self._maintenance = Maintenance(directory, name, self._is_back, log, may_inhibit=launcher.has_units)
+        self._node_units = NodeUnits(name, Path(options.node).parent, log)
         self._authority = AuthorityFollower(profile, log)
         self._progress: SiteProgress | None = None  # as the nodes last told it
         self._dealt_with: SiteProgress | None = None
@@ -88,6 +90,7 @@ class Agent:
         following, renewing = asyncio.create_task(self._follow()), asyncio.create_task(self._renewal.run())
         reporting, floating = asyncio.create_task(self._report_problems()), asyncio.create_task(self._floating.run())
         guarding = asyncio.create_task(self._maintenance.run(self._client))
+        watching = asyncio.create_task(self._watch_node())
         try:
             with suppress(SiteError):  # such as an option that this release doesn't have; the cluster's file decides
                 await self._switch(await self._plans(self._good, None))
@@ -102,7 +105,7 @@ class Agent:
                     await asyncio.sleep(FOLLOW_S)
                 await asyncio.sleep(FOLLOW_S / 10)
         finally:
-            for task in (following, reporting, renewing, floating, guarding):
+            for task in (following, reporting, renewing, floating, guarding, watching):
                 task.cancel()
             await asyncio.wait({renewing, floating, guarding})  # so the floating address leaves before the pages stop
             await asyncio.gather(*(each.stop() for each in self._running.values()))
@@ -127,10 +130,14 @@ class Agent:
     async def _ask_for_progress(self) -> SiteProgress:
         return self._checks.noted(await self._client.follow_site(self._offsite.copy(), self._floating.held()))
 
+    async def _watch_node(self) -> None:
+        if self._launcher.has_units and self._options.node:
+            await self._node_units.run(self._client)
+
     async def _report_problems(self) -> None:
         reports = problems.ProblemReports(self._directory)
         while True:
-            await reports.send(self._client, self._floating.problems())
+            await reports.send(self._client, [*self._node_units.problems(), *self._floating.problems()])
             await asyncio.sleep(problems.REPORT_S)
 
     async def _forget(self) -> None:

@@ -7,7 +7,6 @@ directory that only root can enter. The paths here are those in `packaging/`.
 import asyncio
 import os
 import re
-from asyncio.subprocess import DEVNULL, PIPE, STDOUT
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
@@ -17,6 +16,7 @@ from typing import Final
 
 import msgspec
 
+from agent import systemd
 from agent.plans import Plan
 from agent.processes import OUTPUT_BYTES_MAX, TOO_SLOW, cause_in, short
 from agent.program_files import SOCKETS, Order
@@ -24,7 +24,6 @@ from datastore.private_files import replace_file
 from frontends.site import offsite
 from frontends.site.keepalived import KEEPALIVED
 from frontends.site.services import HAPROXY, PROFILE
-from watchword.linux import pidfd_open
 
 RUNTIME: Final = Path("/run/watchword-agent")
 PROGRAMS: Final = Path("/run/watchword-services")  # has each unit's RuntimeDirectory
@@ -92,10 +91,10 @@ class Unit:
             self.publish(PROFILE, self._plan.files[PROFILE])
         self._is_started = True
         self._order(self._instance, "run")
-        refusal = await _systemctl("start", self._unit)
-        if not refusal and (pid := int((await _properties(self._unit)).get("MainPID", 0))):
+        refusal = await systemd.systemctl("start", self._unit)
+        if not refusal and (pid := int((await systemd.properties(self._unit)).get("MainPID", 0))):
             on_ready(pid)
-            await _ended(pid)
+            await systemd.ended(pid)
         return await _cause(self._unit, self._instance, refusal)
 
     async def run_job(self, mode: str, timeout_s: float) -> tuple[list[bytes], str]:
@@ -104,7 +103,7 @@ class Unit:
         self._order(instance, mode)
         try:
             try:
-                refusal = await asyncio.wait_for(_systemctl("start", unit), timeout_s)
+                refusal = await asyncio.wait_for(systemd.systemctl("start", unit), timeout_s)
                 problem = refusal and await _cause(unit, instance, refusal)
             except TimeoutError:
                 problem = f"it took longer than {timeout_s:.0f} s"
@@ -113,7 +112,7 @@ class Unit:
             await _remove(unit, instance)
 
     async def status(self) -> str:
-        return (await _properties(self._unit)).get("StatusText", "")
+        return (await systemd.properties(self._unit)).get("StatusText", "")
 
     async def close(self) -> None:
         if self._is_started:  # otherwise the unit may belong to another version
@@ -127,8 +126,8 @@ class Unit:
 
 
 async def _remove(unit: str, instance: str) -> None:
-    await _systemctl("stop", unit)
-    await _systemctl("reset-failed", unit)
+    await systemd.systemctl("stop", unit)
+    await systemd.systemctl("reset-failed", unit)
     for ending in ("in", "out"):
         (RUNTIME / f"{instance}.{ending}").unlink(missing_ok=True)
 
@@ -140,7 +139,7 @@ def _output(instance: str) -> list[bytes]:
 
 
 async def _cause(unit: str, instance: str, refusal: str) -> str:
-    found = await _properties(unit)
+    found = await systemd.properties(unit)
     status = int(found.get("ExecMainStatus", 0))
     if found.get("Result") == "timeout":
         return TOO_SLOW
@@ -148,38 +147,3 @@ async def _cause(unit: str, instance: str, refusal: str) -> str:
         return short(refusal)
     code = status if found.get("ExecMainCode") == str(os.CLD_EXITED) else -status
     return cause_in(_output(instance), PROGRAMS / instance, code)
-
-
-async def _ended(pid: int) -> None:
-    loop, ended = asyncio.get_running_loop(), asyncio.Event()
-    with suppress(ProcessLookupError):
-        descriptor = pidfd_open(pid)
-        loop.add_reader(descriptor, ended.set)
-        try:
-            await ended.wait()
-        finally:
-            loop.remove_reader(descriptor)
-            os.close(descriptor)
-
-
-async def _properties(unit: str) -> dict[str, str]:
-    _, text = await _ask("show", "--property=MainPID,Result,ExecMainCode,ExecMainStatus,StatusText", unit)
-    return dict(line.split("=", 1) for line in text.splitlines() if "=" in line)
-
-
-async def _systemctl(verb: str, unit: str) -> str:
-    """Returns why it has failed, or ""."""
-    code, text = await _ask(verb, unit)
-    return (text.strip() or f"systemctl {verb} {unit} has failed") if code else ""
-
-
-async def _ask(*arguments: str) -> tuple[int, str]:
-    process = await asyncio.create_subprocess_exec(
-        "/usr/bin/systemctl", "--no-ask-password", *arguments, stdin=DEVNULL, stdout=PIPE, stderr=STDOUT, env={}
-    )
-    try:
-        text, _ = await process.communicate()
-    finally:
-        with suppress(ProcessLookupError):
-            process.kill()
-    return process.returncode or 0, text.decode(errors="replace")

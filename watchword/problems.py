@@ -4,9 +4,11 @@ Both nodes and clients use this module, since only a client can tell that no nod
 """
 
 from collections.abc import Iterable, Iterator, Mapping
+from copy import copy
 from functools import partial
 from typing import Any, Final
 
+from watchword.causes import mark_consequences
 from watchword.errors import NoConnection, WatchwordError
 from watchword.v1.cluster_pb2 import NODE_ROLE_LEADER, NODE_ROLE_UNREACHABLE, GetStatusResponse, NodeStatus
 from watchword.v1.problems_pb2 import (
@@ -58,13 +60,14 @@ def line_of(problem: SiteProblem) -> str:
 
 
 def listed(problems: Iterable[SiteProblem], acknowledgments: Iterable[Acknowledgment]) -> list[SiteProblem]:
-    """Keep the first problem with each ID, mark the acknowledged ones, and put the most severe first."""
+    """Keep the first problem with each ID, mark acknowledged ones and consequences, and put the most severe first."""
     at_ms = {each.id: each.at_ms for each in acknowledgments}
     found: dict[str, SiteProblem] = {}
     for each in problems:
-        found.setdefault(id_of(each), each)
+        found.setdefault(id_of(each), copy(each))
     for key, each in found.items():
         each.acknowledged = key in at_ms and each.severity != SEVERITY_CRITICAL and each.since_ms <= at_ms[key]
+    mark_consequences(found)
     return sorted(found.values(), key=lambda each: (each.acknowledged, -each.severity, id_of(each)))
 
 
@@ -94,7 +97,10 @@ def of_cluster(answers: Answers) -> Iterator[SiteProblem]:
     statuses = current_statuses(answers)
     best = next(iter(statuses.values()), GetStatusResponse())
     if not best.quorum:
-        text = "a majority of the nodes is unreachable, so no user can sign in: start the nodes that are offline"
+        text = (
+            "a majority of the nodes is unreachable, so no user can sign in: start the nodes that are offline; only if"
+            " they are lost, run `watchword failover` on a remaining machine"
+        )
         yield critical(NO_QUORUM, text)
     found = [each for status in statuses.values() for node in (status.node, *status.peers) for each in of_node(node)]
     yield from found
@@ -119,9 +125,9 @@ def _why_away(peer: NodeStatus, answer: GetStatusResponse | WatchwordError | Non
         return f"{peer.id} ({peer.address}) is out of service: see its other problem"
     if isinstance(answer, NoConnection) and answer.refused:
         return f"{peer.id} ({peer.address}) does not answer: start it"
-    if isinstance(answer, WatchwordError):
+    if isinstance(answer, WatchwordError) and peer.role != NODE_ROLE_UNREACHABLE:
         return f"{peer.id}: {answer}"
-    return f"{peer.id} is unreachable: check that it is running, and check its log and its network"
+    return f"{peer.id} is unreachable: start its machine, or repair the network to it"
 
 
 def _of_servers(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:

@@ -1,7 +1,8 @@
 """Decides when one channel gets a message, and what is in it. It is pure.
 
 Problems, lockouts and other events each have their own share of the hourly cap, so that an attacker who causes lockouts
-can't delay anything else. What exceeds a share waits, and goes with the next message of any topic.
+can't delay anything else. What exceeds a share waits, and goes with the next message of any topic. A problem that
+another one explains causes no message of its own.
 """
 
 from collections import Counter, defaultdict
@@ -102,18 +103,20 @@ class Collector:
         """Compare the list with what was announced. On `standby`, only the ends of `unshared` problems count."""
         announced = self.delivered.problems
         changes = {
-            key: alert
-            for key, alert in problems.current.items()
-            if not standby and (key not in announced or announced[key].severity != alert.severity)
+            key: alert for key, alert in problems.current.items() if not standby and _is_news(alert, announced.get(key))
         }
         if problems.is_complete:
             ended = {*(self.unshared if standby else announced)} - {*problems.current, *problems.acknowledged}
             changes |= {key: announced[key] for key in sorted(ended) if announced[key].machine not in problems.silent}
-        self._changes = {key: (self._changes.get(key, (now_ms,))[0], alert) for key, alert in changes.items()}
+        # A consequence may last a little longer than its cause, so its time begins when that has ended.
+        since_ms = {key: at_ms for key, (at_ms, alert) in self._changes.items() if not alert.caused_by}
+        self._changes = {key: (since_ms.get(key, now_ms), alert) for key, alert in changes.items()}
 
     def due(self, now_ms: int) -> Batch | None:
         """Return the message to send now, if any. It stays due until `sent` is called."""
-        waiting: list[tuple[Topic, int]] = [("problems", since_ms) for since_ms, _ in self._changes.values()]
+        waiting: list[tuple[Topic, int]] = [
+            ("problems", at) for at, each in self._changes.values() if not each.caused_by
+        ]
         waiting += [("lockouts" if kind == LOCKOUT else "events", first) for kind, first in self._first_ms.items()]
         ready = {topic for topic, since_ms in waiting if abs(now_ms - since_ms) >= self._collect_ms}
         used = Counter(topic for _, topic in self._recent(now_ms))
@@ -121,7 +124,11 @@ class Collector:
         if topic is None:
             return None
         # A change that has only just appeared may be a restart or an election, so it waits for a message of its own.
-        changes = {key: each for key, (at, each) in self._changes.items() if 2 * abs(now_ms - at) >= self._collect_ms}
+        changes = {
+            key: each
+            for key, (at, each) in self._changes.items()
+            if each.caused_by or 2 * abs(now_ms - at) >= self._collect_ms
+        }
         listed = [each for alerts in self._listed.values() for each in alerts]
         return Batch(topic, changes, listed, self._counts.copy(), self.place)
 
@@ -143,6 +150,13 @@ class Collector:
 
     def _recent(self, now_ms: int) -> list[tuple[int, Topic]]:
         return [each for each in self.delivered.messages if abs(now_ms - each[0]) < HOUR_MS]  # clocks may be set back
+
+
+def _is_news(problem: Alert, announced: Alert | None) -> bool:
+    """A problem that people were told of is never hidden afterward, so that they also get its all-clear."""
+    if announced is None:
+        return True
+    return not problem.caused_by and (bool(announced.caused_by) or announced.severity != problem.severity)
 
 
 def _all_clear(problem: Alert) -> Alert:

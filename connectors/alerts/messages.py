@@ -38,6 +38,7 @@ class Alert(Struct, frozen=True, omit_defaults=True):
     severity: str = ""
     user: str = ""
     count: int = 1  # more if the line stands for events that are not listed
+    caused_by: str = ""  # the ID of the problem that explains this one, which is then only in the JSON
 
 
 class Message(Struct, frozen=True):
@@ -58,9 +59,9 @@ def alert_of(event: AuditEvent) -> Alert:
 
 def message_of(alerts: Sequence[Alert], organization: str, machine: str) -> Message:
     """Word the alerts, with the most urgent kind first. `machine` is the one that sends them."""
-    counts = _counts(alerts)
+    counts, shown = _counts(alerts), [each for each in alerts if not each.caused_by]
     titles = {kind: f"{heading} ({counts[kind]:,})" for kind, heading in HEADINGS.items() if counts[kind]}
-    lines = {title: [f"- {_one_line(e.text)}" for e in alerts if e.kind == kind] for kind, title in titles.items()}
+    lines = {title: [f"- {_one_line(e.text)}" for e in shown if e.kind == kind] for kind, title in titles.items()}
     summary = ", ".join([*titles.values()][:HEADINGS_IN_SUBJECT]) + (", …" if len(titles) > HEADINGS_IN_SUBJECT else "")
     footer = f"Sent by {machine}. For details, run `watchword status` or `watchword events search`."
     subject = _one_line(f"Watchword at {organization}: {summary}" if organization else f"Watchword: {summary}")
@@ -76,7 +77,8 @@ def without_details(alerts: Sequence[Alert]) -> list[Alert]:
 def _counts(alerts: Sequence[Alert]) -> Counter[str]:
     counts = Counter[str]()
     for each in alerts:
-        counts[each.kind] += each.count
+        if not each.caused_by:
+            counts[each.kind] += each.count
     return counts
 
 

@@ -103,7 +103,7 @@ class Checklist:
             was_tested=site is not None and check_ms > site.changed_ms and not is_awaited,
             enrollment=enrollment,
             unenrolled=address(USERS, state=console.PERSON_STATE_NO_FACTOR),
-            problem_count=sum(not each.notice for each in overview.problems) if overview else 0,
+            problem_count=sum(not (each.notice or each.consequence) for each in overview.problems) if overview else 0,
         )
 
     @signed_in

@@ -47,7 +47,7 @@ class Overview:
         return self.console.page(
             "overview",
             staff,
-            problems=[problems.shown(each, staff.clock) for each in found.problems],
+            problems=[problems.shown(each, staff.clock) for each in found.problems if not each.consequence],
             is_unfinished=staff.is_operator and await checklist.is_unfinished(staff),
             people=found.people,
             states=STATES,

@@ -178,8 +178,10 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     ),
     "service_unassigned": Plain(said("No machine runs the service %(subject)s.")),
     "service_failed": Plain(said("The service %(subject)s has failed.")),
-    "machine_silent": Plain(
-        said("The agent of %(subject)s is offline."), said("Start it, or run “watchword machine remove”.")
+    "machine_silent": Plain(said("The agent of %(subject)s is offline."), said("Start that machine, or its agent.")),
+    "node_stopped": Plain(said("%(subject)s is offline.")),
+    "disk_full": Plain(
+        said("The disk of %(subject)s is full."), said("Free up space there. The server then starts by itself.")
     ),
     **dict.fromkeys(
         ("change_failed", "configuration_refused", "key_refused"),
@@ -227,18 +229,15 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("The backups may be lost with the disk of %(subject)s."),
         said("Mount the same share on all machines and run “watchword setup backups”, or copy the backups off site."),
     ),
-    **dict.fromkeys(
-        ("share_unmounted", "share_unwritable"),
-        Plain(said("%(subject)s can’t write to the backup folder."), said("Check its mount, owner and free space.")),
+    "share_unmounted": Plain(said("The backup share is not mounted on %(subject)s."), said("Run “mount -a” there.")),
+    "share_unwritable": Plain(
+        said("%(subject)s can’t write to the backup folder."), said("Check its mount, owner and free space.")
     ),
     **dict.fromkeys(
         ("drill_failed", "offsite_drill_failed"),
         Plain(said("The restore drill has failed, so a restore may fail too.")),
     ),
-    "drill_overdue": Plain(
-        said("No restore drill has run for two days."),
-        said("On one machine, run “systemctl enable --now watchword-drill.timer”."),
-    ),
+    "drill_overdue": Plain(said("No restore drill has run for two days.")),
     "offsite_drill_overdue": Plain(
         said("Only the off-site copies would survive the machines, and they have not been tested recently."),
         said("Run “watchword drill --kit KIT”."),

@@ -11,7 +11,7 @@ from tests.install import domain
 from tests.install.gateway import Token
 from tests.install.machines import Machine, wait_for
 from tests.support.chromium import chromium
-from tests.support.web.browsing import press
+from tests.support.web.browsing import authenticator, press, sees
 
 
 class App:
@@ -62,6 +62,24 @@ class Browser:
             press(page, "Continue")
             press(page, "Create recovery codes")
         return app
+
+    def create_passkey(self, link: str) -> dict:
+        with self.visit(link) as page:
+            key = authenticator(page.context, page)
+            press(page, "Get started")
+            enter(page, password=domain.PASSWORD)
+            press(page, "Create a passkey")
+            sees(page, "Add a backup method")
+            return key("getCredentials")["credentials"][0]
+
+    def use_passkey(self, url: str, user: str, passkey: dict, ends_at: str) -> str:
+        """Signs in with the password and a passkey, and returns the text of the application's page."""
+        with self.visit(url) as page:
+            enter(page, user=user, password=domain.PASSWORD)
+            authenticator(page.context, page)("addCredential", credential=passkey)
+            press(page, "Sign in with a passkey")
+            page.wait_for_url(ends_at)
+            return page.inner_text("body")
 
     def sign_in(self, url: str, user: str, app: App | Token, ends_at: str) -> str:
         """Signs in with the password and a code, and returns the text of the application's page."""

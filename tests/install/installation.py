@@ -70,11 +70,15 @@ class Site:
     def install_new_machines(self, release: int, package: Path | None = None, count: int = 3) -> None:
         base, package = bases.server(release), package or packages.built(release)
         self.machines = [domain.member(self.lab, f"vpn-{number}", number, base) for number in range(1, count + 1)]
-        install = from_manual("install.md", "install").replace("watchword_VERSION_debian12_amd64.deb", package.name)
         for machine in self.machines:
-            machine.run("mkdir /mnt/backups; echo '/share/backups /mnt/backups none bind' >> /etc/fstab; mount -a")
-            shutil.copy(package, machine.path("/root"))
-            self.follow(machine, install)
+            self.install_on(machine, package)
+
+    def install_on(self, machine: Machine, package: Path) -> Machine:
+        install = from_manual("install.md", "install").replace("watchword_VERSION_debian12_amd64.deb", package.name)
+        machine.run("mkdir /mnt/backups; echo '/share/backups /mnt/backups none bind' >> /etc/fstab; mount -a")
+        shutil.copy(package, machine.path("/root"))
+        self.follow(machine, install)
+        return machine
 
     def verify_kit(self) -> None:
         self.machines[0].run(f"cp {KIT} /share")

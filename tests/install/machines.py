@@ -137,6 +137,11 @@ class Machine:
     def address(self) -> str:
         return (self.home / "address").read_text()
 
+    def limit_disk(self, size: str) -> None:
+        """Gives a machine that is not created yet a disk that a test can fill."""
+        self.home.mkdir(parents=True)
+        call("mount", "-t", "tmpfs", "-o", f"size={size}", "none", self.home)
+
     def start(self, *, wait: bool = True) -> None:
         """Boots the machine. Waits until systemd has started all units, or with `wait=False` until it answers."""
         assert self._supervisor() is None, f"{self.name} runs already"
@@ -247,6 +252,8 @@ class Machine:
         if Path("/run/netns", self.namespace).exists():
             call("ip", "-n", self.lab.name, "link", "delete", self.name)
             call("ip", "netns", "delete", self.namespace)
+        if self.home.is_mount():
+            call("umount", "--lazy", self.home)
         shutil.rmtree(self.home)
 
     def _end(self, number: int) -> None:

@@ -150,7 +150,8 @@ def test_backups_go_to_a_folder_that_was_made_after_the_nodes_start(machine: Mac
 
 
 def test_the_drill_needs_no_profile_of_its_own(machine: Machine) -> None:
-    machine.run("systemctl is-enabled watchword-drill.timer; systemctl start watchword-drill")
+    wait_for(lambda: machine.attempt("systemctl is-active watchword-drill.timer").returncode == 0, "the timer")
+    machine.run("systemctl start watchword-drill")
     wait_for(lambda: '"digest_equal": true' in machine.run("journalctl -o cat -u watchword-drill"), "the result")
 
 

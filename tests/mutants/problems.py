@@ -1,5 +1,6 @@
 """Mutants for the list of problems, and for what counts as a backup."""
 
+from cluster.node import repair_at_start
 from cluster.node.backup.idle_entries import IdleEntries
 from cluster.node.backup.mounts import Mounts
 from cluster.node.backup.sharing import has_mark
@@ -10,6 +11,7 @@ from cluster.state.site.acknowledgments import in_effect
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tools.restore.drill_stored import recovered_from, stored_in
+from watchword.causes import mark_consequences
 from watchword.problems import listed
 
 _LIST, _SHARING, _DRILL = "services/test_problems", "node/test_sharing", "tools/test_drill_stored"
@@ -19,6 +21,14 @@ _RAISES = "DID NOT RAISE"
 
 # The name, the function with the text to replace, and the test's file, name and complaint.
 _ROWS = (
+    (
+        ("repair_with_an_older_journal", repair_at_start._lossless_copy, " <= examined.last_index", ""),
+        ("node/test_last_known_good", "an_older_journal_proves_nothing", "an entry is lost"),
+    ),
+    (
+        ("hide_behind_an_acknowledgment", mark_consequences, " and not each.acknowledged", ""),
+        ("site/test_causes", "whatever_needs_attention_is_shown_or_has_a_cause_that_is", "is hidden for good"),
+    ),
     (("hide_for_good", in_effect, "now_ms < found.until_ms", "found.until_ms"), (_LIST, _EXPIRES, "lasts for good")),
     (("hide_a_later_one", listed, "each.since_ms <= at_ms[key]", "True"), (_LIST, _EXPIRES, "later failure is hidden")),
     (

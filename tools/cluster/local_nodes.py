@@ -5,6 +5,9 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import Final
 
+from agent import systemd
+from agent.machine.host import NODE
+from agent.node_units import why_stopped
 from cluster.node.bootstrap import CONFIGURATION_FILE
 from cluster.node.configuration.options import load_configuration
 from cluster.node.errors import NodeError
@@ -15,7 +18,7 @@ from watchword.profile import Profile
 PACKAGED_NODE: Final = Path("/var/lib/watchword/node")
 
 
-def local_problems(profile: Profile, answered: Collection[str], now_ms: int) -> dict[str, str]:
+async def local_problems(profile: Profile, answered: Collection[str], now_ms: int) -> dict[str, str]:
     """By node name, what is wrong with this cluster's nodes on this machine, except those in `answered`.
 
     Nodes are searched for where the package, `watchword init` and `watchword up` put them. Unreadable ones are skipped.
@@ -30,4 +33,8 @@ def local_problems(profile: Profile, answered: Collection[str], now_ms: int) -> 
             fenced = fence_advice(node.directory)
             if problem := fenced or older_copy(node) or expired_certificate(node, now_ms) or changed_address(node):
                 found[node.options.name] = problem
+            elif directory == PACKAGED_NODE and (
+                stopped := why_stopped(await systemd.properties(NODE), node.options.name, directory)
+            ):
+                found[node.options.name] = stopped.text
     return found

@@ -69,7 +69,8 @@ async def status(
 ) -> int:
     """Show the health of the cluster and of each node and service.
 
-    A terminal gets a summary and the list of problems; --verbose adds every service, archive, lease and notice.
+    A terminal gets a summary and the list of problems; --verbose adds every service, archive, lease and notice, and
+    the problems that only follow from others.
 
     LAG is the number of log entries that a node is behind the leader. DATA FILE is the age of its last snapshot. CLOCK
     is its offset from the median clock of a majority of nodes. --wide adds DIGEST: nodes with the same digest at the
@@ -96,7 +97,7 @@ async def status(
         raise
     refusal = refusal_of(answers)
     if refusal is not None:
-        raise refusal
+        raise await with_local_cause(refusal, session)
     view = view_of(answers)
     site = await ask_for_services(session, answers)
     services = services_view.services_of(site)
@@ -117,10 +118,21 @@ async def status(
             *services_view.offsite_lines(site),
         ):
             session.output.answer({}, line)
-    for line in problem_lines(problems, is_brief=is_brief):
+    shown = [each for each in problems if session.output.verbose or not each.caused_by]
+    for line in problem_lines(shown, is_brief=is_brief):
         session.output.note(line)
     update_root_profile(session, view)
     return ExitCode.OK if view.quorum else ExitCode.NO_ANSWER
+
+
+async def with_local_cause(refusal: WatchwordError, session: Session) -> WatchwordError:
+    """A failover revokes root's certificate on the machines that it leaves out. Their nodes know what to do."""
+    from tools.cluster.local_nodes import local_problems
+
+    if refusal.reason == "CERTIFICATE_REVOKED":
+        causes = await local_problems(session.profile(), (), now_ms())
+        refusal.advice = next(iter(causes.values()), refusal.advice)
+    return refusal
 
 
 def first_line(view: "ClusterView", problems: "Sequence[SiteProblem]") -> str:
@@ -232,8 +244,8 @@ async def ask_for_problems(session: Session, answers: "dict[str, Answer]") -> "l
     from tools.cluster.local_nodes import local_problems
 
     statuses = current_statuses(answers).values()
-    explained = {peer.id for each in statuses for peer in each.peers if peer.problems}
-    causes = local_problems(session.profile(), explained | {each.node.id for each in statuses}, now_ms())
+    explained = {each.machine for each in found if each.name == NODE_AWAY and each.caused_by}
+    causes = await local_problems(session.profile(), explained | {each.node.id for each in statuses}, now_ms())
     for name, cause in causes.items():
         away = next((each for each in found if (each.name, each.machine) == (NODE_AWAY, name)), None)
         if away is None:
@@ -257,16 +269,19 @@ async def print_check(session: Session) -> int:
             raise refusal
     except WatchwordError as error:
         verdict, lines, problems = Verdict.UNKNOWN, [str(error)], None
+        said = lines
     else:
         view = view_of(answers)
         problems = await ask_for_problems(session, answers)
-        lines = [view.check_line(), *(f"{each.text} ({each.name})" for each in problems if needs_attention(each))]
+        worded = [(f"{each.text} ({each.name})", each.caused_by) for each in problems if needs_attention(each)]
+        lines = [view.check_line(), *(line for line, _ in worded)]
+        said = [view.check_line(), *(line for line, cause in worded if not cause)]
         verdict = (
             Verdict.CRITICAL if not view.quorum else Verdict.WARNING if needs_repair(view, problems) else Verdict.OK
         )
     shown = None if problems is None else [*map(document_of, problems)]
     document = {"verdict": verdict.name, "lines": lines, "problems": shown}
-    session.output.answer(document, f"{verdict.name}: {'. '.join(line.replace('|', ' ') for line in lines)}")
+    session.output.answer(document, f"{verdict.name}: {'. '.join(line.replace('|', ' ') for line in said)}")
     return verdict
 
 

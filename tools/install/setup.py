@@ -8,7 +8,7 @@ import copy
 from contextlib import suppress
 from typing import Any, Final
 
-from agent.machine.host import DRILL_TIMER, Host
+from agent.machine.host import Host
 from cluster.node.configuration.options import load_configuration
 from cluster.state.site.upgrades import FIRST_WITH_AGENTS
 from frontends.site import reading, services, texts
@@ -72,8 +72,6 @@ async def _start(host: Host, draft: Draft, output: Output) -> None:
         await starting.until_enrolled(host, client, name)
         kit = await kits.create(client, host, None)
         await _apply(client, draft, output, is_first=True)
-        if "backups" in draft.tables:
-            host.start(DRILL_TIMER)
         document, lines = await _results(client, draft, output)
         join = await starting.join_command(host, client, draft.machines - 1) if draft.machines > 1 else None
     document |= {"kit": str(kit.file), "passphrase": kit.passphrase, "join": join}
@@ -194,8 +192,6 @@ async def add_topic(session: Session, host: Host, dialog: Dialog, topic: str) ->
             await _apply(client, draft, session.output, is_first=False)
         except FailedPrecondition as error:  # a gateway's secret must be shown all the same
             failure = error
-        if topic == "backups" and "backups" in draft.tables and host.config.exists():
-            host.start(DRILL_TIMER)
         document, lines = await _results(client, draft, session.output)
     session.output.answer(document, *(lines[:-1] or ([] if failure else ["Done."])))
     if failure is not None:

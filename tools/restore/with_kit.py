@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from agent.machine import host as hosts
 from agent.machine import sealing
-from agent.machine.host import DRILL_TIMER, Host
+from agent.machine.host import Host
 from agent.machine.ownership import hand_over
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import load_configuration
@@ -108,7 +108,5 @@ async def _start(host: Host, output: Output) -> tuple[list[str], str]:
     node = load_configuration(host.config)
     await starting.start_node(host, node.options.name)
     running = await starting.start_services(host, node.options.name, node.client.host, output)
-    if "backups" in running:
-        host.start(DRILL_TIMER)
     async with starting.client_of(host) as client:
         return running, await starting.join_command(host, client)

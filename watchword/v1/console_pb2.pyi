@@ -1165,6 +1165,7 @@ class OverviewProblem(_message.Message):
     TEXT_FIELD_NUMBER: _builtins.int
     RUN_FIELD_NUMBER: _builtins.int
     NOTICE_FIELD_NUMBER: _builtins.int
+    CONSEQUENCE_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     """A stable identifier: the name of a node's problem, or node_away, no_quorum, connector_away, mail_failed,
     mail_waits, run_waits, certificate_ends, archive_lags, no_backup, route_failed, country_closed_itself,
@@ -1184,6 +1185,8 @@ class OverviewProblem(_message.Message):
     """For run_waits: the run to pass to People.ApproveConnector."""
     notice: _builtins.bool
     """It is only a recommendation."""
+    consequence: _builtins.bool
+    """Another listed problem explains this one."""
     def __init__(
         self,
         *,
@@ -1196,10 +1199,11 @@ class OverviewProblem(_message.Message):
         text: _builtins.str = ...,
         run: _builtins.str = ...,
         notice: _builtins.bool = ...,
+        consequence: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["count", b"count", "name", b"name", "notice", b"notice", "run", b"run", "since_ms", b"since_ms", "subject", b"subject", "text", b"text", "until_ms", b"until_ms", "urgent", b"urgent"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["consequence", b"consequence", "count", b"count", "name", b"name", "notice", b"notice", "run", b"run", "since_ms", b"since_ms", "subject", b"subject", "text", b"text", "until_ms", b"until_ms", "urgent", b"urgent"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -1,7 +1,7 @@
 """Puts together the list of problems as one node knows it. It is pure.
 
 To add a problem, yield it from a function in `nodes`, `site` or `services`. What only one machine can see is set in the
-node's `Problems`, or yielded in `agent/problems.py`.
+node's `Problems`, or yielded in `agent/problems.py`. If it explains other problems, add it to `watchword/causes.py`.
 """
 
 from collections.abc import Generator, Iterable

@@ -38,7 +38,7 @@ def of_site(found: ListMachinesResponse) -> Iterator[SiteProblem]:
 def _of_machine(machine: Machine) -> Iterator[SiteProblem]:
     name, report = machine.name, machine.report
     if is_silent(machine):
-        text = f"the agent of {name} is offline: start it, or run `watchword machine remove`"
+        text = f"the agent of {name} is offline: start that machine, or its agent"
         yield (warning if machine.services else notice)("machine_silent", text, machine=name)
         return
     if report.problem:
@@ -119,9 +119,11 @@ def of_drill(found: ListMachinesResponse, created_ms: int, now_ms: int) -> Itera
         yield warning("drill_failed", text, since_ms=drill.at_ms)
     due_ms = (drill.at_ms or created_ms) + DRILL_OVERDUE_MS
     if "backups" in found.services and due_ms < now_ms:
-        text = (
-            "no restore drill has run for two days; on one machine, run: systemctl enable --now watchword-drill.timer"
+        # Only `setup` makes a recovery kit, so such a site has the packaged units.
+        advice = (
+            "run `systemctl start watchword-drill`" if found.HasField("kit") else "schedule `watchword drill --stored`"
         )
+        text = f"no restore drill has run for two days: {advice}"
         yield warning("drill_overdue", text, since_ms=due_ms)
 
 

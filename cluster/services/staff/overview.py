@@ -35,6 +35,7 @@ def problems(found: Iterable[SiteProblem]) -> list[messages.OverviewProblem]:
             count=each.count,
             text=each.cause or each.text.removeprefix(f"{each.machine}: "),
             run=each.run,
+            consequence=bool(each.caused_by),
         )
         for each in found
         if not each.acknowledged

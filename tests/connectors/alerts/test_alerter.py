@@ -17,7 +17,7 @@ from connectors.alerts.options import Options
 from connectors.alerts.running import LEASE, Alerter
 from connectors.outgoing import reported_failures
 from watchword.errors import Unavailable
-from watchword.problems import critical, notice, warning
+from watchword.problems import critical, listed, notice, warning
 from watchword.v1.events_pb2 import AuditEvent, ReadEventsResponse
 from watchword.v1.people_pb2 import HeldLease
 
@@ -289,3 +289,23 @@ async def test_each_event_arrives_once_and_no_hour_exceeds_the_cap(site, seed):
         assert inbox.count("problem") == inbox.count("resolved")
         times = [at_ms for at_ms, _ in inbox.messages]
         assert all(later - first >= HOUR_MS for first, later in zip(times, times[PER_HOUR:], strict=False))
+
+
+@pytest.mark.parametrize(("outlasts_s", "is_told"), [(0, False), (20, False), (200, True)])
+async def test_a_consequence_is_only_in_the_json_unless_it_outlasts_its_cause(site, outlasts_s, is_told):
+    failing = warning("archive_failing", "grant access", machine="vpn-2")
+    late = warning("archive_lags", "it lags", machine="vpn-2")
+    for found, seconds in (([failing], 20), ([failing, BACKUPS], 200), ([failing, BACKUPS, late], 200)):
+        site.problems = listed(found, ())
+        await site.run(seconds)
+    ((_, first),) = site.email.messages
+    assert (first.subject, "grant access" in first.text) == ("Watchword: Problem (1)", False), "a consequence is shown"
+    assert {each.name: each.caused_by for each in first.alerts} == {
+        "share_unmounted": "",
+        "archive_failing": "share_unmounted@vpn-2",
+    }
+    for found, seconds in (([failing if is_told else late], outlasts_s), ([], 200)):
+        site.problems = listed(found, ())
+        await site.run(seconds)
+    assert [("grant access" in each.text) for _, each in site.email.messages[1:]] == [is_told] * (1 + is_told)
+    assert site.webhook.count("resolved") == 2

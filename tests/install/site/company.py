@@ -76,7 +76,7 @@ class Company:
     """
 
     def __init__(self, lab: Lab) -> None:
-        (lab.share / "backups").mkdir()
+        (lab.share / "backups").mkdir(exist_ok=True)
         self.site = site = new_site(lab, ANSWERS, IN_DOMAIN)
         first = site.machines[0]
         site.dc.write("/srv/outside.py", Path(outside.__file__).read_text())

@@ -60,7 +60,7 @@ def test_the_holder_goes_silent_and_returns(company: Company) -> None:
 
 
 def status_at(machine: Machine) -> str:
-    done = machine.attempt("watchword status")
+    done = machine.attempt("watchword status --verbose")
     return done.stdout + done.stderr
 
 

@@ -9,7 +9,7 @@ import re
 import signal
 import subprocess
 import threading
-from collections.abc import Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
@@ -208,7 +208,8 @@ def kill(process: Process) -> None:
     process.end(signal.SIGKILL)
 
 
-def authenticator(browser: BrowserContext, page: Page) -> None:
+def authenticator(browser: BrowserContext, page: Page) -> Callable[..., dict]:
+    """Gives the page a virtual authenticator. Returns a function that sends WebAuthn commands for it."""
     session = browser.new_cdp_session(page)
     session.send("WebAuthn.enable")
     options = {
@@ -219,7 +220,8 @@ def authenticator(browser: BrowserContext, page: Page) -> None:
         "isUserVerified": True,
         "automaticPresenceSimulation": True,
     }
-    session.send("WebAuthn.addVirtualAuthenticator", {"options": options})
+    added = session.send("WebAuthn.addVirtualAuthenticator", {"options": options})
+    return lambda command, **more: session.send(f"WebAuthn.{command}", added | more)
 
 
 def press(page: Page, name: str) -> None:

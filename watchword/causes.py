@@ -1,0 +1,53 @@
+"""Which problems of the site explain which others. It is pure."""
+
+from collections.abc import Mapping
+from typing import Final
+
+from watchword.v1.problems_pb2 import SEVERITY_NOTICE, SiteProblem
+
+
+def _here(*names: str) -> tuple[str, ...]:
+    return tuple(f"{each}@{{machine}}" for each in names)
+
+
+_SERVICE: Final = _here("service_failed:backups")  # the agent repeats there what its node has reported
+_LATE: Final = (*_SERVICE, *_here("archive_behind", "archive_lags", "backup_overdue"))
+_FOLDER: Final = (*_LATE, *_here("backup_failing", "pruning_failing", "service_failed:offsite"), "backups_not_shared")
+_UNUSABLE: Final = (*_FOLDER, *_here("share_unwritable", "backup_hanging"))
+# The consequences of each cause: their IDs, or a name for all problems that have it. A cause stands before its
+# consequences, so no problems can hide each other.
+CONSEQUENCES: Final[Mapping[str, tuple[str, ...]]] = {
+    "no_quorum": ("problems_unknown", "connector_away", "mail_waits"),
+    "disk_full": _here("node_away", "change_failed"),
+    "node_stopped": _here("node_away", "older_copy"),
+    **dict.fromkeys(("older_copy", "address_unreachable"), _here("node_away")),
+    "node_away": (*_SERVICE, *_here("machine_silent", "service_failed:offsite", "records_not_compared")),
+    "disk_nearly_full": _here("events_failing"),
+    "share_unmounted": (*_UNUSABLE, *_here("archive_failing", "archive_hanging")),
+    "archive_hanging": (*_UNUSABLE, *_here("archive_failing")),
+    "archive_failing": _UNUSABLE,
+    "share_unwritable": (*_FOLDER, *_here("backup_hanging")),
+    "archive_ahead": _LATE,
+    **dict.fromkeys(("backup_hanging", "backup_failing"), (*_SERVICE, *_here("backup_overdue"))),
+    "archive_behind": (*_SERVICE, *_here("archive_lags")),
+    **dict.fromkeys(
+        ("archive_damaged", "archive_doubted", "backup_overdue", "pruning_failing", "configuration_refused"), _SERVICE
+    ),
+    "service_failed": ("connector_away:{subject}",),
+}
+_ORDER: Final = {name: place for place, name in enumerate(CONSEQUENCES)}
+
+
+def mark_consequences(problems: Mapping[str, SiteProblem]) -> None:
+    """Set `caused_by` in the problems, which are given by ID. A cause becomes as severe as its worst consequence.
+
+    A notice or an acknowledged problem hides nothing, since it is not reported itself.
+    """
+    causes: dict[str, str] = {}
+    for key, each in sorted(problems.items(), key=lambda item: (_ORDER.get(item[1].name, len(_ORDER)), item[0])):
+        each.caused_by = causes.get(key) or causes.get(each.name, "")
+        if each.caused_by:
+            problems[each.caused_by].severity = max(problems[each.caused_by].severity, each.severity)
+        if each.severity != SEVERITY_NOTICE and not each.acknowledged:
+            for pattern in CONSEQUENCES.get(each.name, ()):
+                causes.setdefault(pattern.format(machine=each.machine, subject=each.subject), each.caused_by or key)
