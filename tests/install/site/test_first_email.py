@@ -76,7 +76,7 @@ def test_a_hanging_share(company: Company, file_server: subprocess.Popen) -> Non
     try:
         with first_email(company) as problems:
             file_server.send_signal(signal.SIGSTOP)
-            site.add_options(web={"organization": "Example Group"})
+            site.machines[0].run("watchword application add vpn2 --radius 192.0.2.77")
             assert site.signs_in_everywhere()
         assert len(problems) == len(site.machines)
         assert all("/mnt/backups is not responding: bring back its file server" in each for each in problems)
