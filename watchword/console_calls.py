@@ -2,6 +2,7 @@
 
 import asyncio
 import copy
+from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any, Final, Self, TypeVar
@@ -17,7 +18,8 @@ from watchword.v1 import console_pb2 as console
 from watchword.verification import describe_client, text
 
 OTHER_NODE_S: Final = 1.0
-_Page = TypeVar("_Page", console.ListSignInsResponse, console.ListChangesResponse)
+REPORT_ROWS: Final = 100  # on a page, unless the request has a size
+_Page = TypeVar("_Page", console.ListSignInsResponse, console.ListChangesResponse, console.GetReportResponse)
 
 
 class ConsoleCalls(ScopeCalls):
@@ -125,8 +127,11 @@ class ConsoleCalls(ScopeCalls):
 
     async def _most_complete(self, page: _Page, method: Callable[[Stubs], Any], request: object) -> _Page:
         """If a page has gaps, ask all nodes once, and return the page that lacks the least time."""
+        return min(await self._of_all_nodes(page, method, request), key=_lacking_ms)
+
+    async def _of_all_nodes(self, page: _Page, method: Callable[[Stubs], Any], request: object) -> list[_Page]:
         if not page.coverage.gaps:
-            return page
+            return [page]
 
         async def ask(endpoint: str, stubs: Stubs) -> _Page:
             with suppress(grpc.aio.AioRpcError, errors.OlderIncarnation):
@@ -138,10 +143,26 @@ class ConsoleCalls(ScopeCalls):
             return page
 
         others: list[Any] = await asyncio.gather(*(ask(*each) for each in self._in_turn()))
-        pages: list[_Page] = [page, *others]
-        return min(
-            pages, key=lambda each: sum(abs((gap.until_ms or 2**63) - gap.since_ms) + 1 for gap in each.coverage.gaps)
-        )
+        return [page, *others]
 
     async def get_report(self, request: console.GetReportRequest) -> console.GetReportResponse:
-        return await self._call(lambda stubs: stubs.console.GetReport, request)
+        """Return a page of a report. One from the audit trail comes from the same node as in `list_sign_ins`.
+
+        If that report has gaps and fits on one page, it also gets the rows that only other nodes have.
+        """
+        first = await self._call(lambda stubs: stubs.console.GetReport, request)
+        pages = await self._of_all_nodes(first, lambda stubs: stubs.console.GetReport, request)
+        best = min(pages, key=_lacking_ms)
+        if best.coverage.gaps and not request.page_token and not best.next_page_token:
+            rows = Counter[tuple[str, ...]]()
+            for page in pages:
+                rows |= Counter(tuple(row.cells) for row in page.rows if page.columns == best.columns)
+            if len(best.rows) < rows.total() <= (request.page_size or REPORT_ROWS):
+                del best.rows[:]
+                for cells in sorted(rows.elements(), key=lambda cells: -int(cells[0])):  # they begin with their time
+                    best.rows.add(cells=cells)
+        return best
+
+
+def _lacking_ms(page: console.ListSignInsResponse | console.ListChangesResponse | console.GetReportResponse) -> int:
+    return sum(abs((gap.until_ms or 2**63) - gap.since_ms) + 1 for gap in page.coverage.gaps)

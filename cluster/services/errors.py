@@ -91,7 +91,10 @@ class ErrorKind(Enum):
     NO_IDENTITY = _unauthenticated(
         "the certificate {belongs to another cluster}", "use a certificate that this cluster issued"
     )
-    CERTIFICATE_REVOKED = _unauthenticated("the certificate of {client} is revoked", "ask an operator for a new one")
+    CERTIFICATE_REVOKED = _unauthenticated(
+        "the certificate of {client} is revoked",
+        "ask an operator for a new one; on a machine that a failover has replaced, run `watchword rejoin`",
+    )
     API_KEY_UNKNOWN = _unauthenticated("this cluster does not know the API key", _NEW_KEY)
     API_KEY_EXPIRED = _unauthenticated("the API key {name} has expired", _NEW_KEY)
     API_KEY_REVOKED = _unauthenticated("the API key {name} is revoked", _NEW_KEY)

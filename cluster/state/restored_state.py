@@ -27,6 +27,7 @@ from cluster.state.core.requests import CLIENTS, GENERATION_MS, REQUESTS
 from cluster.state.core.store import IDENTITY, SINGLE, Table
 from cluster.state.first_factor.records import TRIES
 from cluster.state.mail.records import LOCKOUT_NOTICES
+from cluster.state.members import origins
 from cluster.state.members.failovers import new_failover
 from cluster.state.members.records import (
     COMPARED,
@@ -39,9 +40,11 @@ from cluster.state.members.records import (
     KEY_ROTATIONS,
     MEMBER_REPORTS,
     MEMBERS,
+    ORIGINS,
     TRANSFERS,
     FormerMember,
     Member,
+    Origin,
 )
 from cluster.state.sessions.records import LINKS, OWN_ACCESS, SESSIONS, SPENT
 from cluster.state.sign_in.records import (
@@ -241,6 +244,9 @@ class _Work:
             command_version=max(before.command_version, VERSION),  # the only member runs this program
         )
         yield IDENTITY.name, key, _encode(after)
+        at, earlier = self._state.position, (before.incarnation_counter, before.incarnation_id)
+        origin = Origin(self.now_ms, self._options.failover, at.index, at.stamp_ms, *earlier)
+        yield ORIGINS.name, origins.key_of(successor.incarnation_counter), _encode(origin)
 
     def _member(self, key: bytes, packed: bytes) -> Iterator[Record]:
         name = MEMBERS.decode(packed).name

@@ -131,6 +131,8 @@ KINDS: Final = {
         "join_code_redeemed": said("Join code used"),
         "join_code_revoked": said("Join code revoked"),
         "node_invited": said("Node invited"),
+        "cluster_failed_over": said("Failover performed"),
+        "cluster_restored": said("Cluster restored"),
         "member_added": said("Node added"),
         "member_removed": said("Node removed"),
         "member_kept": said("Node removal failed"),

@@ -14,6 +14,7 @@ from starlette.routing import Route
 
 from frontends.console.clock import Clock
 from frontends.console.pages import Console, Staff, address, signed_in
+from frontends.console.trail_search import gap_text
 from frontends.console.workbook import ROWS_MAX, Cell, download, workbook
 from frontends.report_columns import for_reading
 from frontends.web.languages import said, translated
@@ -115,7 +116,7 @@ class Reports:
             columns=[heading(each) for each in columns],
             rows=[_shown(columns, row, staff.clock) for row in rows],
             people=[place for place, each in enumerate(columns) if each == "user"],
-            complete_since_ms=found.complete_since_ms,
+            gaps=_gaps(found, staff.clock),
             following=address(REPORTS, **chosen, page=found.next_page_token) if found.next_page_token else "",
             table=address(f"{REPORTS}/table", **chosen),
             refusal=problem,
@@ -130,15 +131,24 @@ class Reports:
         wanted = request_of(kind, *period(query, staff.clock), staff.clock)
         wanted.page_size = PAGE_MAX
         rows: list[list[Cell]] = []
+        gaps: list[str] = []
         while True:
             found = await staff.client.get_report(wanted)
             columns, page = for_reading(found.columns, (row.cells for row in found.rows))
             rows += [_cells(columns, row, staff.clock) for row in page]
+            gaps += _gaps(found, staff.clock)
             wanted.page_token = found.next_page_token
             if not found.next_page_token or len(rows) >= ROWS_MAX:
                 break
+        rows += [[each] for each in dict.fromkeys(gaps)]
         table = await asyncio.to_thread(workbook, [heading(each) for each in columns], rows)
         return download(table, kind)
+
+
+def _gaps(page: console.GetReportResponse, clock: Clock) -> list[str]:
+    """Describe the missing periods. A node before release 0.5.0 only says when the last one ends."""
+    last = [console.TrailGap(until_ms=page.complete_since_ms)] if page.complete_since_ms else []
+    return [gap_text(each, clock) for each in page.coverage.gaps or last]
 
 
 def period(query: QueryParams, clock: Clock) -> tuple[date, date]:

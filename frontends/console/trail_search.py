@@ -171,7 +171,7 @@ class Search:
 
     def warnings(self, *pages: Found[Any]) -> list[str]:
         """Say why these pages may be incomplete."""
-        gaps = [_missing(gap, self.staff.clock) for page in pages if page.coverage for gap in page.coverage.gaps]
+        gaps = [gap_text(gap, self.staff.clock) for page in pages if page.coverage for gap in page.coverage.gaps]
         problems = [translated(page.problem) for page in pages if page.problem]
         if not problems and not any(page.rows for page in pages):
             problems = [translated(self._why_unknown(each)) % {"text": self.asked[each]} for each in self._unknown()]
@@ -206,7 +206,7 @@ async def _meant(staff: Staff, name: str, text: str) -> Meant:
     return Meant()
 
 
-def _missing(gap: TrailGap, clock: Clock) -> str:
+def gap_text(gap: TrailGap, clock: Clock) -> str:
     since, until = (f"{clock.day(at)} {at:%H:%M}" for at in map(clock.at, (gap.since_ms, gap.until_ms)))
     text = MISSING_AFTER if not gap.until_ms else MISSING_BETWEEN if gap.since_ms else MISSING_BEFORE
     return translated(text) % {"since": since, "until": until}

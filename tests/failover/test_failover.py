@@ -84,6 +84,9 @@ async def test_a_failover_fences_the_old_side_and_rejoin_repeats_its_revocations
     async with cluster.client() as client:
         assert [(await client.verify("bob", code(each))).accepted for each in (0, 20)] == [False, True]
         await client.add_user("newcomer")
+    added = run(cluster, "events", "search", "--kind", "user_added", "--user", "alice")
+    assert (len(added["events"]), added["gaps"], len(added["missing"])) == (1, [], 1)
+    assert added["missing"][0]["since_ms"] >= added["events"][0]["at_ms"]
     assert "watchword rejoin" in command(cluster, "status").stderr
     cluster.kill(1)
     joined = run(cluster, "rejoin", "--dir", cluster.node(1))
@@ -92,6 +95,9 @@ async def test_a_failover_fences_the_old_side_and_rejoin_repeats_its_revocations
     assert {"kind": "user_disabled", "subject": "alice", "repeated": False, "file": None} in joined["revocations"]
     cluster.restart(1)
     until(cluster, "serving", 1)
+    both = run(cluster, "events", "search", "--kind", "user_disabled", "--kind", "cluster_failed_over")["events"]
+    assert [each["kind"] for each in both] == ["user_disabled", "cluster_failed_over"]
+    assert [each["user"] for each in run(cluster, "report", "leavers")["rows"]] == ["alice"]
     repeated = run(cluster, "rejoin", "--dir", cluster.node(1), "--compare", "--yes")["revocations"]
     assert [each["repeated"] for each in repeated] == [True] * 7
     assert run(cluster, "rejoin", "--dir", cluster.node(1), "--compare")["revocations"] == []

@@ -81,6 +81,7 @@ def test_search_sends_all_options(watchword: Run, node: FakeNode) -> None:
     (request,) = node.asked("Read")
     assert request == events.ReadEventsRequest(
         limit=5,
+        whole_history=True,
         user_id="alice",
         kinds=["verify", "user_locked"],
         decision=authentication.DECISION_REJECT,

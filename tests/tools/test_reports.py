@@ -45,7 +45,7 @@ def test_all_pages_of_a_period(watchword: Run, node: FakeNode) -> None:
 def test_a_table_tells_what_is_missing(watchword: Run) -> None:
     code, out, err = watchword("report", "bypasses")
     assert (code, out.splitlines()[1]) == (0, "2026-11-30 00:53:20Z\t=HYPERLINK(1)\tperson/anna\tINC-7")
-    assert "complete only since 2026-11-18" in err
+    assert "may be missing before 2026-11-18" in err
 
 
 def test_texts_stay_texts_in_a_spreadsheet(watchword: Run) -> None:

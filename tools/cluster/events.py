@@ -3,9 +3,10 @@
 import re
 import shlex
 import sys
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from datetime import UTC, datetime
 from enum import StrEnum
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -17,6 +18,7 @@ from tools.times import moment_ms
 from watchword.errors import InvalidArgument, NotFound, one_line
 
 if TYPE_CHECKING:
+    from tools.cluster.history import Found
     from watchword.client import Client
     from watchword.v1 import events_pb2
 
@@ -73,7 +75,7 @@ async def tail(
     """
     from watchword.v1 import events_pb2
 
-    request = events_pb2.ReadEventsRequest(limit=lines, follow=follow, only_new=lines == 0)
+    request = events_pb2.ReadEventsRequest(limit=lines, follow=follow, only_new=lines == 0, whole_history=True)
     async with session.client(endpoint=endpoint) as client:
         async for document in documents(client.read_events(request)):
             print(json_text(document, sys.stdout) if session.output.as_json else line_of(document), flush=True)
@@ -111,17 +113,19 @@ async def search(
 ) -> ExitCode:
     """Search the audit trail.
 
-    Shows the most recent events that match all options, oldest first. Times without a time zone are in UTC. If the node
-    was offline for a while, its audit trail may have a gap, which is reported. In that case, query another node with
-    --endpoint.
+    Shows the most recent events that match all options, oldest first. Times without a time zone are in UTC. The search
+    reaches across restores and failovers. If one node lacks a period, the others are asked too, unless you give
+    --endpoint. A period that all of them lack is reported.
 
     If nothing is found because --user or --address names nothing that is known, a warning says so. A deleted user is
     found only by the user name.
 
-    With --json: {"events": [EVENT], "gaps": [GAP]} and any "warnings"; docs/command-line.md describes them
+    With --json: {"events": [EVENT], "gaps": [GAP]} and any "warnings" and "missing": [{"since_ms", "until_ms"}];
+    docs/command-line.md describes the first two
 
     For example: watchword events search --user alice --since 1h
     """
+    from tools.cluster import history
     from watchword.v1 import authentication_pb2, events_pb2
 
     request = events_pb2.ReadEventsRequest(
@@ -139,31 +143,41 @@ async def search(
         subject=recorded_subject(subject),
         since_ms=moment_ms("since", since),
         until_ms=moment_ms("until", until),
+        whole_history=True,
     )
     async with session.client(endpoint=endpoint) as asked:
-        found, warnings = await searched(asked, request)
+        found, warnings = await searched(
+            asked, request, history.of_node if endpoint else partial(history.of_site, session)
+        )
     print_found(session, found, address, warnings)
     return ExitCode.OK
 
 
-def print_found(session: Session, found: list[dict[str, Any]], address: str, warnings: list[str]) -> None:
+def print_found(session: Session, found: "Found", address: str, warnings: list[str]) -> None:
+    from tools.cluster.history import missing_document, missing_line
     from watchword import addresses
 
     is_from = addresses.matcher(address)  # a node of an earlier release ignores the address in the request
-    events = [document for document in found if document["kind"] != "gap" and is_from(document["address"] or "")]
-    gaps = [document for document in found if document["kind"] == "gap"]
+    events = [document_of(each) for each in found.events if is_from(each.address)]
+    gaps = [gap_document(each) for each in found.gaps]
     if session.output.as_json:
-        session.output.answer({"events": events, "gaps": gaps} | ({"warnings": warnings} if warnings else {}))
+        more = {"warnings": warnings, "missing": [*map(missing_document, found.missing or ())]}
+        session.output.answer({"events": events, "gaps": gaps} | {name: each for name, each in more.items() if each})
         return
     if is_terminal() and not session.output.wide and terminal_width(sys.stdout) < WIDE:
         session.output.table(SHORT, [short_row(document) for document in events], empty="no events")
     else:
         session.output.table(COLUMNS, [event_row(document) for document in events], empty="no events")
-    for line in (*map(line_of, gaps), *(f"warning: {each}" for each in warnings)):
+    lacking = map(line_of, gaps) if found.missing is None else map(missing_line, found.missing)
+    for line in (*lacking, *(f"warning: {each}" for each in warnings)):
         session.output.note(line)
 
 
-async def searched(client: "Client", request: "events_pb2.ReadEventsRequest") -> tuple[list[dict[str, Any]], list[str]]:
+async def searched(
+    client: "Client",
+    request: "events_pb2.ReadEventsRequest",
+    read: "Callable[[Client, events_pb2.ReadEventsRequest], Awaitable[Found]]",
+) -> "tuple[Found, list[str]]":
     """Return the events and gaps, and warnings about the search.
 
     The texts are first taken as they are: the trail also has names that no user has, and addresses of other forms.
@@ -172,11 +186,8 @@ async def searched(client: "Client", request: "events_pb2.ReadEventsRequest") ->
     from watchword import addresses
     from watchword.user_search import user_meant
 
-    async def read() -> list[dict[str, Any]]:
-        return [document async for document in documents(client.read_events(request))]
-
-    found, warnings = await read(), []
-    if any(each["kind"] != "gap" for each in found):
+    found, warnings = await read(client, request), []
+    if found.events:
         return found, []
     if request.address and not addresses.is_address_or_network(request.address):
         warnings.append("--address is neither an IP address nor a network such as 192.0.2.0/24")
@@ -191,7 +202,7 @@ async def searched(client: "Client", request: "events_pb2.ReadEventsRequest") ->
             warnings.append(f"no user has the name or email address {name}; {advice}")
         elif meant.candidates:
             request.user_id = meant.user_id
-            found = await read()
+            found = await read(client, request)
     return found, warnings
 
 
@@ -262,9 +273,13 @@ async def documents(
     """Yield each event and each gap as a JSON document."""
     async for response in responses:
         for gap in response.gaps:
-            yield {"kind": "gap", "from_index": gap.from_index, "to_index": gap.to_index}
+            yield gap_document(gap)
         for event in response.events:
             yield document_of(event)
+
+
+def gap_document(gap: "events_pb2.EventGap") -> dict[str, Any]:
+    return {"kind": "gap", "from_index": gap.from_index, "to_index": gap.to_index}
 
 
 def document_of(event: "events_pb2.AuditEvent") -> dict[str, Any]:

@@ -2,6 +2,7 @@
 
 The new files are made in NODE_DIR/.recovering, as for `node recover`. Once they are complete, the old ones move to
 NODE_DIR/incarnation-N-ID, which is a valid source for `restore`. An interrupted command continues from there.
+Searches go on reading the audit trail in that directory.
 """
 
 import contextlib
@@ -18,6 +19,7 @@ from cluster.node import bootstrap
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
 from cluster.node.directory import DATA_FILE, FENCED, JOURNAL, RECOVERING, DirectoryLock, aside_suffix
+from cluster.node.events.earlier import KEPT_PREFIX, kept_name
 from cluster.node.events.trail import DIRECTORY as EVENTS
 from cluster.node.key_ring import load_keks
 from cluster.node.restore.source import from_node
@@ -30,8 +32,6 @@ from datastore.recipients import OpeningKeys
 from tools.install import starting
 from tools.nodes import recovery
 from tools.progress import Progress
-
-KEPT_PREFIX = "incarnation-"
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +65,7 @@ class Place:
 
     def kept(self) -> Path | None:
         """The latest directory with old files."""
-        found = (each for each in self.node.directory.glob(f"{KEPT_PREFIX}*") if each.is_dir())
+        found = (each for each in self.node.directory.glob(f"{KEPT_PREFIX}*") if (each / JOURNAL).is_dir())
         return max(found, key=lambda each: each.stat().st_mtime, default=None)
 
     @contextlib.contextmanager
@@ -78,7 +78,7 @@ class Place:
             lock.release()
 
     def mark_complete(self, old: Identity) -> None:
-        files, name = RealFiles(), f"{KEPT_PREFIX}{old.incarnation_counter}-{old.incarnation_id[:8]}"
+        files, name = RealFiles(), kept_name(old.incarnation_counter, old.incarnation_id)
         write_file(files, self.new_files / "kept", name.encode())
         write_file(files, self.new_files / recovery.READY, b"")
         files.sync_directory(str(self.new_files))

@@ -140,6 +140,7 @@ def _next_steps(place: Place, document: dict[str, Any]) -> Iterator[str]:
         yield f"{name} is the first node of incarnation {document['incarnation']}, with {document['users']} users."
         yield from closed_lines(document)
     yield f"The old files are kept in {document['kept']}."
+    yield "Keep its folder `events`: searches read the earlier audit trail there."
     if place.host is None:
         yield "Start the node:"
         yield f"    {start_command(place.node.kek) or command_line('serve', '--config', str(place.node.path))}"

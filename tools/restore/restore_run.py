@@ -37,6 +37,7 @@ from tools.nodes.joining import check_kek_place, checked_hosts, checked_location
 from tools.progress import Progress
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.report import document_of, lines_of
+from tools.restore.trails import carry_over
 from tools.session import Session
 from watchword.errors import InvalidArgument, ProfileError
 from watchword.incarnation import IncarnationMemory
@@ -132,10 +133,11 @@ def _restore(session: Session, asked: RestoreArguments) -> int:
     )
     with _written(kek, asked.write_kek):
         made = restore(RealFiles(), recovered, plan, os.urandom, now_ms)
+    trails = carry_over(directory, asked.source, made.state)
     hand_over(directory, directory.parent)
     document = document_of(recovered, plan, made, now_ms)
     lines = lines_of(document, recovered, plan, with_recovery_key=asked.recovery_key is not None)
-    session.output.answer(document, *lines)
+    session.output.answer(document, *lines, *trails)
     if plan.writes_kek:
         session.output.note(
             f"{document['kek']} is a new key-encryption key. It decrypts all data, and is on the same disk: move it to"

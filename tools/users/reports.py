@@ -51,13 +51,15 @@ async def report(
 
     REPORT is factors (each user's factors), without-factor, bypasses, blocks, staff (users and certificates with their
     roles) or leavers. The factors, without-factor and staff reports show the current state. The others cover a period,
-    newest first. They come from one node's audit trail, with a warning if it lacks part of the period. Users deleted
+    newest first. They come from the most complete audit trail, and any missing period is named. Users deleted
     more than former_names_days days ago appear under a pseudonym. Requires the operator or auditor role.
 
-    With --json: {"columns": [NAME], "rows": [{NAME: text}], "complete_since_ms"}; times are milliseconds since 1970
+    With --json: {"columns": [NAME], "rows": [{NAME: text}], "complete_since_ms"} and any "missing":
+    [{"since_ms", "until_ms"}]; times are milliseconds since 1970
 
     For example: watchword report bypasses --from 30d --csv > bypasses.csv
     """
+    from tools.cluster.history import missing_document, missing_line
     from watchword.v1 import console_pb2 as console
 
     if as_csv and session.output.as_json:
@@ -77,9 +79,13 @@ async def report(
             pages.append(await client.get_report(request))
     columns, rows = tuple(pages[0].columns), [tuple(row.cells) for page in pages for row in page.rows]
     complete_ms = max(page.complete_since_ms for page in pages)
+    missing = sorted({(gap.since_ms, gap.until_ms) for page in pages for gap in page.coverage.gaps})
+    if not missing and complete_ms > request.since_ms:  # from a node before release 0.5.0
+        missing = [(0, complete_ms)]
     if session.output.as_json:
         found = [dict(zip(columns, row, strict=True)) for row in rows]
-        session.output.answer({"columns": list(columns), "rows": found, "complete_since_ms": complete_ms or None})
+        document = {"columns": list(columns), "rows": found, "complete_since_ms": complete_ms or None}
+        session.output.answer(document | ({"missing": [*map(missing_document, missing)]} if missing else {}))
         return ExitCode.OK
     if not as_csv:
         columns, rows = for_reading(columns, rows)
@@ -89,10 +95,8 @@ async def report(
     else:
         cells = [_cells(columns, row, moment) for row in rows]
         session.output.table(tuple(map(str.upper, names)), cells, CORE, empty="nothing to report")
-    if complete_ms > request.since_ms:
-        session.output.note(
-            f"the node's audit trail is complete only since {moment(complete_ms)}: ask another node, too"
-        )
+    for period in missing:
+        session.output.note(missing_line(period))
     return ExitCode.OK
 
 

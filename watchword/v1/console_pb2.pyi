@@ -1675,6 +1675,7 @@ class GetReportResponse(_message.Message):
     ROWS_FIELD_NUMBER: _builtins.int
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _builtins.int
     COMPLETE_SINCE_MS_FIELD_NUMBER: _builtins.int
+    COVERAGE_FIELD_NUMBER: _builtins.int
     next_page_token: _builtins.str
     complete_since_ms: _builtins.int
     """The time since which the responding node's audit trail is complete, Unix time in milliseconds; 0 if the report does
@@ -1686,6 +1687,10 @@ class GetReportResponse(_message.Message):
 
     @_builtins.property
     def rows(self) -> _containers.RepeatedCompositeFieldContainer[Global___ReportRow]: ...
+    @_builtins.property
+    def coverage(self) -> Global___TrailCoverage:
+        """For a report from the audit trail. Since release 0.5.0."""
+
     def __init__(
         self,
         *,
@@ -1693,10 +1698,11 @@ class GetReportResponse(_message.Message):
         rows: _abc.Iterable[Global___ReportRow] | None = ...,
         next_page_token: _builtins.str = ...,
         complete_since_ms: _builtins.int = ...,
+        coverage: Global___TrailCoverage | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["coverage", b"coverage"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["columns", b"columns", "complete_since_ms", b"complete_since_ms", "next_page_token", b"next_page_token", "rows", b"rows"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["columns", b"columns", "complete_since_ms", b"complete_since_ms", "coverage", b"coverage", "next_page_token", b"next_page_token", "rows", b"rows"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

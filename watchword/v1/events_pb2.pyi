@@ -45,6 +45,7 @@ class ReadEventsRequest(_message.Message):
     UNTIL_MS_FIELD_NUMBER: _builtins.int
     AFTER_INDEX_FIELD_NUMBER: _builtins.int
     ADDRESS_FIELD_NUMBER: _builtins.int
+    WHOLE_HISTORY_FIELD_NUMBER: _builtins.int
     limit: _builtins.int
     """The maximum number of past events: 1 to 10,000; 0 means 100."""
     follow: _builtins.bool
@@ -73,6 +74,10 @@ class ReadEventsRequest(_message.Message):
     """The user's source address, or a network such as 192.0.2.0/24. Nodes before release 0.5.0 find only the exact text of
     `AuditEvent.address`.
     """
+    whole_history: _builtins.bool
+    """Also search what the node has kept from before a restore or a failover, and name the `missing` periods. Those events
+    come first, and their indexes may repeat, so don't continue from them with `after_index`. Since release 0.5.0.
+    """
     @_builtins.property
     def kinds(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Kinds of events, such as "verify", "user_locked" and "token_added"."""
@@ -97,10 +102,11 @@ class ReadEventsRequest(_message.Message):
         until_ms: _builtins.int = ...,
         after_index: _builtins.int = ...,
         address: _builtins.str = ...,
+        whole_history: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "after_index", b"after_index", "application", b"application", "by_request_id", b"by_request_id", "client", b"client", "decision", b"decision", "follow", b"follow", "kinds", b"kinds", "limit", b"limit", "only_new", b"only_new", "pseudonym", b"pseudonym", "reason", b"reason", "since_ms", b"since_ms", "subject", b"subject", "token_id", b"token_id", "until_ms", b"until_ms", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "after_index", b"after_index", "application", b"application", "by_request_id", b"by_request_id", "client", b"client", "decision", b"decision", "follow", b"follow", "kinds", b"kinds", "limit", b"limit", "only_new", b"only_new", "pseudonym", b"pseudonym", "reason", b"reason", "since_ms", b"since_ms", "subject", b"subject", "token_id", b"token_id", "until_ms", b"until_ms", "user_id", b"user_id", "whole_history", b"whole_history"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -280,11 +286,60 @@ class EventGap(_message.Message):
 Global___EventGap: _TypeAlias = EventGap  # noqa: Y015
 
 @_typing.final
+class MissingPeriod(_message.Message):
+    """A period for which the node may lack events, in Unix time in milliseconds; 0 for an open end."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    SINCE_MS_FIELD_NUMBER: _builtins.int
+    UNTIL_MS_FIELD_NUMBER: _builtins.int
+    since_ms: _builtins.int
+    until_ms: _builtins.int
+    def __init__(
+        self,
+        *,
+        since_ms: _builtins.int = ...,
+        until_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["since_ms", b"since_ms", "until_ms", b"until_ms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___MissingPeriod: _TypeAlias = MissingPeriod  # noqa: Y015
+
+@_typing.final
+class MissingPeriods(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PERIODS_FIELD_NUMBER: _builtins.int
+    FAILED_OVER_FIELD_NUMBER: _builtins.int
+    failed_over: _builtins.bool
+    """The site has had a failover. What the old side accepted afterward is only on its own nodes."""
+    @_builtins.property
+    def periods(self) -> _containers.RepeatedCompositeFieldContainer[Global___MissingPeriod]: ...
+    def __init__(
+        self,
+        *,
+        periods: _abc.Iterable[Global___MissingPeriod] | None = ...,
+        failed_over: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["failed_over", b"failed_over", "periods", b"periods"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___MissingPeriods: _TypeAlias = MissingPeriods  # noqa: Y015
+
+@_typing.final
 class ReadEventsResponse(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     EVENTS_FIELD_NUMBER: _builtins.int
     GAPS_FIELD_NUMBER: _builtins.int
+    MISSING_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def events(self) -> _containers.RepeatedCompositeFieldContainer[Global___AuditEvent]:
         """Ordered as in the log."""
@@ -295,15 +350,22 @@ class ReadEventsResponse(_message.Message):
         has no user and no kinds.
         """
 
+    @_builtins.property
+    def missing(self) -> Global___MissingPeriods:
+        """With `whole_history`, in the first message: the periods in which further past events could match. Another node may
+        have them.
+        """
+
     def __init__(
         self,
         *,
         events: _abc.Iterable[Global___AuditEvent] | None = ...,
         gaps: _abc.Iterable[Global___EventGap] | None = ...,
+        missing: Global___MissingPeriods | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["missing", b"missing"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["events", b"events", "gaps", b"gaps"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["events", b"events", "gaps", b"gaps", "missing", b"missing"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -26,7 +26,10 @@ _text: Final = msgspec.json.Encoder().encode
 
 
 class Search:
-    """Reads one page. `is_current`: whether the trail has the cluster's latest events."""
+    """Reads one page. `is_current`: whether the trail has the cluster's latest events.
+
+    `known_until_ms`: how far the trail of an earlier incarnation reaches. A gap at the beginning starts there.
+    """
 
     def __init__(
         self,
@@ -37,12 +40,14 @@ class Search:
         before: EventPlace | None,
         *,
         is_current: bool = True,
+        known_until_ms: int = 0,
     ) -> None:
         self._directory = directory
         self._summaries = summaries
         self._key = key
         self._wanted = wanted
         self._before = before
+        self._known_until_ms = known_until_ms
         self._hashes, self._needles = hashes_of(wanted), _needles(wanted)
         self._gaps = _Gaps(is_current=is_current)
         self._found: list[EventRecord] = []
@@ -70,7 +75,7 @@ class Search:
             if first.index <= self._wanted.after_index or first.at_ms < self._wanted.since_ms:
                 return self._up_to(None)
             reached = first
-        self._gaps.end()
+        self._gaps.end(self._known_until_ms)
         return self._up_to(None)
 
     def _blocks(self) -> Iterator[Block]:
@@ -87,7 +92,7 @@ class Search:
         return outlined(data), data
 
     def _is_later(self, event: EventRecord) -> bool:
-        is_on_earlier_page = self._before is not None and (event.index, event.number) >= self._before
+        is_on_earlier_page = self._before is not None and EventPlace(event.index, event.number) >= self._before
         return is_on_earlier_page or 0 < self._wanted.until_ms <= event.at_ms
 
     def _candidates(self, block: Block, summary: Summary, data: bytes) -> Sequence[bytes]:
@@ -146,12 +151,12 @@ class _Gaps:
                 self.found.append((EventPlace(line.index, line.number), self._open._replace(since_ms=line.at_ms)))
                 self._open = None
 
-    def end(self) -> None:
+    def end(self, since_ms: int) -> None:
         """Note that there are no older files."""
         if self._file != 1:
             self._lacks()
         if self._open:
-            self.found.append((EventPlace(0, 0), self._open))
+            self.found.append((EventPlace(0, 0), self._open._replace(since_ms=since_ms)))
 
     def _lacks(self) -> None:
         line = self._following

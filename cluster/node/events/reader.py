@@ -8,6 +8,7 @@ present users are computed.
 from __future__ import annotations
 
 import asyncio
+import math
 import os
 import time
 from collections import deque
@@ -22,8 +23,8 @@ from msgspec.structs import replace
 
 from cluster.node.events.addresses import AddressKey, key_of
 from cluster.node.events.blocks import TrailIndex
+from cluster.node.events.earlier import History, earlier_trails
 from cluster.node.events.lines import Line, Note, address_of, chain_of, peek
-from cluster.node.events.pages import Search
 from cluster.node.events.scan import raw_lines
 from cluster.node.events.trail import file_name, number_of
 from cluster.services.audit.event_source import (
@@ -32,11 +33,13 @@ from cluster.services.audit.event_source import (
     EventPlace,
     EventRecord,
     GapRecord,
+    Missing,
     SourceClosed,
     Wanted,
 )
 from cluster.state.apply import State
 from cluster.state.core.copy_on_write import Frozen
+from cluster.state.members.origins import origins_of
 from cluster.state.users import former_users
 from cluster.state.users.records import FORMER_USERS, USERS
 
@@ -96,7 +99,13 @@ class TrailReader:
         self._readers += 1
         try:
             if limit:
-                for batch in _parts(await asyncio.to_thread(self._past, wanted, limit, cursor)):
+                records = self._since_origin(await asyncio.to_thread(self._past, wanted, limit, cursor))
+                if wanted.whole_history:
+                    history = self._history()
+                    earlier, missing = await asyncio.to_thread(self._earlier, history, wanted, limit, records)
+                    failed_over = any(each.is_failover for each in history.origins.values())
+                    yield EventBatch(earlier, missing=missing, failed_over=failed_over)
+                for batch in _parts(records):
                     yield batch
             while follow:
                 if self._closed:
@@ -114,9 +123,22 @@ class TrailReader:
                 self._names, self._named_at = {}, float("-inf")
 
     async def page(self, wanted: Wanted, before: EventPlace | None, limit: int, within_s: float) -> EventPage:
-        key = key_of(self._state())
-        search = Search(self._directory, self._index.summaries, key, wanted, before, is_current=self._is_current())
-        return await asyncio.to_thread(search.page, limit, within_s)
+        return await asyncio.to_thread(self._history().page, wanted, before, limit, within_s)
+
+    def _history(self) -> History:
+        state = self._state()
+        return History(self._directory, self._index.summaries, key_of(state), origins_of(state), self._is_current())
+
+    def _since_origin(self, records: Sequence[EventRecord | GapRecord]) -> list[EventRecord | GapRecord]:
+        """Limit gaps to this incarnation's own log entries. The node has not missed those from before it began."""
+        state = self._state()
+        origin = origins_of(state).get(state.identity.incarnation_counter)
+        first = origin.index + 1 if origin else 0
+        return [
+            each if isinstance(each, EventRecord) else GapRecord(max(each.from_index, first), each.to_index)
+            for each in records
+            if isinstance(each, EventRecord) or each.to_index >= first
+        ]
 
     async def update_index(self) -> None:
         work = self._index.refresh(key_of(self._state()))
@@ -161,13 +183,13 @@ class TrailReader:
         parts: list[list[EventRecord | GapRecord]] = []
         missing = limit
         for number in reversed([number for number in self._numbers() if number <= end.number]):
-            found: deque[EventRecord | GapRecord] = deque(maxlen=missing)
+            found: deque[EventRecord | GapRecord] = deque()
             until = end.offset if number == end.number else None
-            begin, last_end = self._scan(number, 0, until, wanted, end.key, found.append)
+            begin, last_end = self._scan(number, 0, until, wanted, end.key, _keeping(found, missing))
             if number == end.number:
                 end.offset = last_end
             parts.append(list(found))
-            missing -= len(found)
+            missing -= len(_events(parts[-1]))
             if (
                 end.abandoned
                 or missing <= 0
@@ -177,6 +199,21 @@ class TrailReader:
             ):
                 break
         return [_opened(record, end.key) for part in reversed(parts) for record in part]
+
+    def _earlier(
+        self, history: History, wanted: Wanted, limit: int, present: Sequence[EventRecord | GapRecord]
+    ) -> tuple[list[EventRecord], Sequence[Missing]]:
+        """Fill up the `present` events from earlier trails. Also returns the gaps that could hide further ones."""
+        later, events = _events(present), list[EventRecord]()
+        for trail in () if wanted.after_index else earlier_trails(self._directory.parent).values():
+            if (room := limit - len(later) - len(events)) > 0:
+                reader = TrailReader(trail, self._state)
+                events = _events(reader._past(wanted, room, reader._end(history.key))) + events
+        since_ms = min(each.at_ms for each in events + later) if len(events + later) >= limit else wanted.since_ms
+        no_events = Wanted(
+            kinds=frozenset({Note.GAP}), since_ms=since_ms, until_ms=wanted.until_ms, after_index=wanted.after_index
+        )
+        return events, history.page(no_events, None, 1, math.inf).missing
 
     def _next(self, wanted: Wanted, cursor: _Cursor) -> list[EventBatch]:
         """Return the events after `cursor`, and advance it."""
@@ -234,6 +271,24 @@ class TrailReader:
         finally:
             os.close(descriptor)
         return begin, offset
+
+
+def _events(records: Sequence[EventRecord | GapRecord]) -> list[EventRecord]:
+    return [each for each in records if isinstance(each, EventRecord)]
+
+
+def _keeping(found: deque[EventRecord | GapRecord], most: int) -> Callable[[EventRecord | GapRecord], None]:
+    """Return a function that appends to `found`, and keeps only the last `most` events, with the gaps among them."""
+    count = 0
+
+    def take(record: EventRecord | GapRecord) -> None:
+        nonlocal count
+        found.append(record)
+        count += isinstance(record, EventRecord)
+        while count > most or (count == most and isinstance(found[0], GapRecord)):
+            count -= isinstance(found.popleft(), EventRecord)
+
+    return take
 
 
 def _paced(descriptor: int) -> Callable[[int, int], bytes]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncGenerator, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -15,6 +16,7 @@ from watchword.addresses import matcher
 
 USERS_FIELD: Final = "users"  # of a rule. In the trail, each of its values ends with PSEUDONYM_MARK and a pseudonym
 PSEUDONYM_MARK: Final = "~"
+EARLIER: Final = re.compile(r"[0-9]{1,19}-[0-9a-f]{8}")  # an earlier incarnation: its counter, and the start of its id
 
 
 class Change(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -34,6 +36,7 @@ class EventRecord(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
     `of`. `changed` are names of fields. `method` is the name of an accepted sign-in's Proof, since command version 8.
     `step`: the acceptance didn't end its sign-in, since command version 9, as are `changes` and `by_user`.
     Readers fill in `address`, and `EventSource.read` also `chain`, the chain value of the event's line.
+    A page's events have `earlier`, as in EventPlace.
     """
 
     index: int
@@ -59,6 +62,11 @@ class EventRecord(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
     by_user: bool = False
     address: str = ""
     chain: str = ""
+    earlier: str = ""
+
+    @property
+    def place(self) -> EventPlace:
+        return EventPlace(self.index, self.number, self.earlier)
 
     @property
     def at_ms(self) -> int:
@@ -96,7 +104,8 @@ class Wanted:
     """A filter for events. An event must match every field that is neither empty nor 0.
 
     `applications` and `rule` match in any case. `callers` are names or pseudonyms without a prefix such as `client/`.
-    `address` may be a network. `method` also matches events that have none recorded.
+    `address` may be a network. `method` also matches events that have none recorded. `whole_history` is as in
+    ReadEventsRequest; pages always cover it.
     """
 
     pseudonym: str = ""
@@ -116,6 +125,7 @@ class Wanted:
     callers: frozenset[str] = frozenset()
     rule: str = ""
     method: str = ""
+    whole_history: bool = False
 
     @cached_property
     def terms(self) -> Mapping[str, Collection[str]]:
@@ -157,17 +167,20 @@ class Wanted:
 
 @dataclass(frozen=True, slots=True)
 class EventBatch:
-    """Events and gaps, in the order of the log."""
+    """Events and gaps, in the order of the log. The last two fields are those of MissingPeriods in events.proto."""
 
     events: Sequence[EventRecord] = ()
     gaps: Sequence[GapRecord] = ()
+    missing: Sequence[Missing] | None = None
+    failed_over: bool = False
 
 
 class EventPlace(NamedTuple):
-    """An event's place in the log, the same on all nodes."""
+    """An event's place in the log, the same on all nodes. `earlier` is empty in the present incarnation's log."""
 
     entry: int
     number: int
+    earlier: str = ""
 
 
 class Missing(NamedTuple):

@@ -17,6 +17,7 @@ from cluster.services.audit.event_source import (
     EventBatch,
     EventRecord,
     EventSource,
+    Missing,
     SourceClosed,
     Wanted,
 )
@@ -32,6 +33,7 @@ Context: TypeAlias = aio.ServicerContext[Any, Any]
 
 DECISION_PREFIX: Final = "DECISION_"
 REASON_PREFIX: Final = "REASON_"
+GAPS_MAX: Final = 20
 EVENT_KINDS_KNOWN: Final = frozenset(EVENT_KINDS)
 _PSEUDONYM: Final = re.compile(rf"[0-9a-f]{{{2 * PSEUDONYM_BYTES}}}")
 
@@ -70,6 +72,16 @@ class EventsService(events_pb2_grpc.EventsServicer):
             raise CallError(ErrorKind.STOPPING, advice=advice) from None
 
     async def _send(self, batch: EventBatch, context: Context) -> None:
+        if batch.missing is not None:
+            periods = [
+                events_pb2.MissingPeriod(since_ms=e.since_ms, until_ms=e.until_ms) for e in limited(batch.missing)
+            ]
+            await self._write(
+                context,
+                events_pb2.ReadEventsResponse(
+                    missing=events_pb2.MissingPeriods(periods=periods, failed_over=batch.failed_over)
+                ),
+            )
         gaps = [events_pb2.EventGap(from_index=gap.from_index, to_index=gap.to_index) for gap in batch.gaps]
         if gaps:
             await self._write(context, events_pb2.ReadEventsResponse(gaps=gaps))
@@ -122,7 +134,14 @@ def wanted_events(request: events_pb2.ReadEventsRequest, pseudonym: Callable[[st
         until_ms=request.until_ms,
         after_index=request.after_index,
         address=_text(request, "address"),
+        whole_history=request.whole_history,
     )
+
+
+def limited(missing: Sequence[Missing]) -> list[Missing]:
+    """At most GAPS_MAX periods, newest first. The last one includes any further gaps."""
+    first = list(missing[:GAPS_MAX])
+    return [*first[:-1], first[-1]._replace(since_ms=missing[-1].since_ms)] if first else []
 
 
 def client_wanted(client: str, pseudonym: Callable[[str], str]) -> str:

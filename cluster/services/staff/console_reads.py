@@ -10,7 +10,15 @@ from typing import Any, Final, TypeAlias
 from grpc import aio
 
 from cluster.services import limits
-from cluster.services.audit.event_source import EventPage, EventPlace, EventRecord, Missing, PagedEvents, Wanted
+from cluster.services.audit.event_source import (
+    EARLIER,
+    EventPage,
+    EventPlace,
+    EventRecord,
+    Missing,
+    PagedEvents,
+    Wanted,
+)
 from cluster.services.audit.events import client_shown, fitting, pseudonyms_in
 from cluster.services.core import fields
 from cluster.services.core.deadline import budget_s
@@ -204,7 +212,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             before, newest = page.older, newest or page.newest_index
             if len(events) > limit:
                 last = events[limit - 1]
-                return EventPage(events[:limit], EventPlace(last.index, last.number), newest, missing, last.at_ms)
+                return EventPage(events[:limit], last.place, newest, missing, last.at_ms)
             if before is None or len(events) == limit or monotonic() >= until:
                 return EventPage(events, before, newest, missing, page.older_ms)
 
@@ -213,8 +221,8 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         page = await self._trail.page(search, _place(request.page_token), _page_size(request.page_size, 100), SEARCH_S)
         rows = await in_slices(history.change_rows(page.events, await self._names(page.events)))
         if (count := fitting(rows)) < len(rows):
-            last, rows = rows[count - 1], rows[:count]
-            page = replace(page, older=EventPlace(last.index, last.number), older_ms=last.at_ms)
+            last, rows = page.events[count - 1], rows[:count]
+            page = replace(page, older=last.place, older_ms=last.at_ms)
         return messages.ListChangesResponse(
             changes=rows,
             next_page_token=_token(page.older),
@@ -264,7 +272,9 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         ]
         rows = [(*row, get_details(state, row[1]).display_name) for row in rows]
         complete_since_ms = max((gap.until_ms or now_ms for gap in found.missing), default=0)
-        return _report((*of_events.columns, "display_name"), rows, _token(found.older), complete_since_ms)
+        answer = _report((*of_events.columns, "display_name"), rows, _token(found.older), complete_since_ms)
+        answer.coverage.CopyFrom(history.coverage(found))
+        return answer
 
 
 def has_console(state: State) -> bool:
@@ -289,14 +299,14 @@ def _report(
 
 
 def _token(place: EventPlace | None) -> str:
-    return "" if place is None else encode_page_token(f"{place.entry} {place.number}")
+    return "" if place is None else encode_page_token(f"{place.entry} {place.number} {place.earlier}".rstrip())
 
 
 def _place(token: str) -> EventPlace | None:
     """Decode a page token into a position in the audit trail. Raises CallError (INVALID_ARGUMENT)."""
     if not token:
         return None
-    entry, _, number = decode_page_token(token).partition(" ")
-    if not (entry.isdecimal() and number.isdecimal()):
+    entry, number, earlier, *_ = *decode_page_token(token).split(" ", 2), "", ""
+    if not (entry.isdecimal() and number.isdecimal()) or (earlier and not EARLIER.fullmatch(earlier)):
         raise invalid("page_token", "must be the next_page_token of the previous response")
-    return EventPlace(int(entry), int(number))
+    return EventPlace(int(entry), int(number), earlier)

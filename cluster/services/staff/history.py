@@ -7,7 +7,7 @@ from typing import Final
 
 from cluster.services import limits
 from cluster.services.audit.event_source import EventPage, EventRecord, Wanted, application_of
-from cluster.services.audit.events import DECISION_PREFIX, REASON_PREFIX, choice, event_message
+from cluster.services.audit.events import DECISION_PREFIX, REASON_PREFIX, choice, event_message, limited
 from cluster.services.core import fields
 from cluster.services.errors import CallError, invalid
 from cluster.services.staff.own_users import IsOwn
@@ -25,7 +25,6 @@ SIGN_INS: Final = tallies.KINDS | {refusals.KIND}
 CHANGES: Final = frozenset(name for name, kind in EVENT_KINDS.items() if not kind.routine) - SIGN_INS
 APPLICATIONS_MAX: Final = 16
 KINDS_MAX: Final = 200
-GAPS_MAX: Final = 20
 # The enum values of the names in the audit trail. Names that only newer nodes know are missing.
 _DECISIONS: Final = {name.removeprefix(DECISION_PREFIX): value for name, value in authentication.Decision.items()}
 _REASONS: Final = {name.removeprefix(REASON_PREFIX): value for name, value in authentication.Reason.items()}
@@ -77,10 +76,10 @@ def _texts(field: str, texts: Sequence[str], most: int) -> frozenset[str]:
 
 
 def coverage(page: EventPage) -> messages.TrailCoverage:
-    gaps = [messages.TrailGap(since_ms=each.since_ms, until_ms=each.until_ms) for each in page.missing[:GAPS_MAX]]
-    if gaps:
-        gaps[-1].since_ms = page.missing[-1].since_ms  # the last one includes any further gaps
-    needed = max([0, *(each.index for each in page.events[:1]), *(each.to_index for each in page.missing)])
+    gaps = [messages.TrailGap(since_ms=each.since_ms, until_ms=each.until_ms) for each in limited(page.missing)]
+    needed = max(
+        [0, *(each.index for each in page.events[:1] if not each.earlier), *(each.to_index for each in page.missing)]
+    )
     return messages.TrailCoverage(
         gaps=gaps,
         searched_since_ms=page.older_ms,

@@ -29,6 +29,8 @@ def _is_security_setting(subject: str) -> bool:
 
 # A message lists its alerts in this order, so the most urgent kinds come first.
 EVENT_KINDS: Final[Mapping[str, Kind]] = {
+    "cluster_failed_over": Kind("Failover"),
+    "cluster_restored": Kind("Cluster restored"),
     "sign_in_reported": Kind("Fraud reported", own=True),
     "user_blocked": Kind("User blocked"),  # this includes fraud that was reported in a call or in the app
     "many_users_deleted": Kind("Many users deleted"),

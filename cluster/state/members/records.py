@@ -83,6 +83,18 @@ class Failover(Record, frozen=True):
     peers: tuple[str, ...]  # their peer addresses
 
 
+class Origin(Record, frozen=True):
+    """The restore or failover that began an incarnation. The table's key is that incarnation's counter, in 8 bytes."""
+
+    at_ms: int
+    is_failover: bool
+    index: int  # this and `last_ms` belong to the last entry that it has taken over
+    last_ms: int
+    from_counter: int
+    from_incarnation: str
+    is_announced: bool = False  # the audit trail has its event
+
+
 class Invitation(Record, frozen=True):
     """Lets one new node join, once. The table's key is the invitation's id."""
 
@@ -155,6 +167,7 @@ LOCATIONS: Final = Table("locations", Location)
 FORMER_MEMBERS: Final = Table("former_members", FormerMember)  # by member id
 INVITATIONS: Final = Table("invitations", Invitation, later_fields=2)  # by id
 JOIN_CODES: Final = Table("join_codes", JoinCode)
+ORIGINS: Final = Table("origins", Origin)
 FAILOVER: Final = Table("failover", Failover)  # at most one, under SINGLE
 LAST_BACKUP: Final = Table("last_backup", LastBackup)  # at most one, under SINGLE
 TRANSFERS: Final = Table("transfers", Transfer)  # at most one, under SINGLE

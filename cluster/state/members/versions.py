@@ -16,6 +16,7 @@ from cluster.state.core.records import COMMAND_VERSION_MAX, Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.members import origins
 from cluster.state.members.commands import RaiseVersion, ReportMember
 from cluster.state.members.membership import members_of, own_member, reports_of
 from cluster.state.members.records import (
@@ -61,7 +62,7 @@ def report_member(transaction: Transaction, command: ReportMember, context: Cont
         command.command_version, command.release, command.kek_ids, command.data_key_number, context.now_ms
     )
     transaction.write(MEMBER_REPORTS, member_id.encode(), report)
-    return Result(Code.OK)
+    return Result(Code.OK, events=origins.announce(transaction, members_of(transaction)[member_id].name, context))
 
 
 @handles(RaiseVersion)

@@ -1,0 +1,70 @@
+"""Copies the audit trails that this machine still has into a restored node. Backups don't include them."""
+
+import glob
+import os
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+from cluster.node.events.earlier import earlier_trails, kept_name
+from cluster.node.events.lines import LINE_BYTES_MAX, peek
+from cluster.node.events.trail import DIRECTORY, number_of
+from cluster.state.apply import State
+from cluster.state.members.origins import origins_of
+
+
+def carry_over(directory: Path, source: Path | None, restored: State) -> list[str]:
+    """Copy this cluster's trails from the source, and from directories that were renamed to `directory`.SUFFIX.
+
+    Returns lines for the report. A trail that can't be copied never fails the restore.
+    """
+    lines = []
+    for former in (
+        *filter(None, [source]),
+        *sorted(directory.parent.glob(f"{glob.escape(directory.name)}.*"), reverse=True),
+    ):
+        try:
+            for name, files in _trails(former, restored):
+                if not (directory / name).exists():
+                    _copy(files, directory / name)
+                    lines.append(f"The earlier audit trail was copied from {files[0].parent}.")
+        except OSError as error:
+            lines.append(f"warning: the audit trail in {former} was not copied: {error.strerror}")
+    return lines or ["No earlier audit trail was found here, so searches begin at this restore."]
+
+
+def _trails(former: Path, restored: State) -> Iterator[tuple[str, list[Path]]]:
+    """Yield the name of the folder for each trail, and its files."""
+    identity = restored.identity
+    counters = {each.from_incarnation: each.from_counter for each in origins_of(restored).values()}
+    for trail in filter(Path.is_dir, (former / DIRECTORY, *earlier_trails(former).values())):
+        files = sorted(each for each in trail.iterdir() if number_of(each.name) is not None and each.is_file())
+        for first in files[:1]:
+            with open(first, "rb", opener=_private) as file:
+                begin = peek(file.readline(LINE_BYTES_MAX).rstrip(b"\n"))
+            if begin is not None and begin.cluster == identity.cluster_id and begin.incarnation.isalnum():
+                # An unknown incarnation began after the recovery point.
+                counter = counters.get(begin.incarnation, identity.incarnation_counter - 1)
+                yield kept_name(counter, begin.incarnation) if trail.parent == former else trail.parent.name, files
+
+
+def _copy(files: list[Path], kept: Path) -> None:
+    if 2 * sum(each.stat().st_size for each in files) > shutil.disk_usage(kept.parent).free:
+        raise OSError(0, "it would take more than half of the free disk space")
+    try:
+        for folder in (kept, kept / DIRECTORY):
+            folder.mkdir(mode=0o700)
+        for each in files:
+            with (
+                open(each, "rb", opener=_private) as old,
+                open(kept / DIRECTORY / each.name, "xb", opener=_private) as new,
+            ):
+                shutil.copyfileobj(old, new)
+    except OSError:
+        shutil.rmtree(kept, ignore_errors=True)
+        raise
+
+
+def _private(path: str, flags: int) -> int:
+    """Root may be reading a folder of the service's user, so no link is followed."""
+    return os.open(path, flags | os.O_NOFOLLOW, 0o600)
