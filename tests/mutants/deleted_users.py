@@ -5,7 +5,7 @@ from cluster.state.core.store import RESTORED
 from cluster.state.staff.records import STAFF
 from cluster.state.users import deleted_users, former_users, restoring
 from tests.mutants.credentials import editing
-from tests.mutants.mutant import Mutant, Test
+from tests.mutants.mutant import Mutant, Simulation, Test
 from tests.raft.remedies import replacing
 
 PROMISE = "restoring a user revives no code and undoes no revocation"
@@ -20,6 +20,13 @@ def _without(module, name):
 
 
 MUTANTS = (
+    Mutant(
+        "reuse_codes_after_both_kinds_of_restore",
+        PROMISE,
+        editing(restored_state._Work._deleted_user, "devices=devices, ", ""),
+        Simulation(severity=0.3, emphasis={"mistaken_deletion": 0.05}, source="copy", first=3),
+        "accepted a code that was spent|a right code of .* was rejected",
+    ),
     _row(
         "restore_a_staff_role",
         lambda patch: patch.setattr(STAFF, "of_user", RESTORED),

@@ -1,8 +1,12 @@
 """Operators restore deleted users by command and in the console, and those users sign in as before."""
 
 import json
+from unittest.mock import AsyncMock
 
 from cluster.services.users import deleted_users
+from connectors.directory.cluster import apply, known_users
+from connectors.directory.plan import plan
+from connectors.directory.users import DirectoryUser, UserDetails
 from tests.support.rules.directory import Connector
 from tests.support.rules.fixtures import org
 from tests.support.sign_in import paths
@@ -75,3 +79,22 @@ async def test_a_user_who_is_restored_in_the_console_signs_in_with_the_old_passk
         assert "already restored or erased" in tab.text("//tr[td/span='Not restored']")
         assert await paths.saml("saml-passwordless", Attempt(firm, guest, PASSKEY, guest.user), paths.with_passkey)
         assert await paths.saml("saml", Attempt(firm, guest, CODE, guest.user), paths.with_pin)
+
+
+async def test_the_connector_enables_only_the_restored_users_whose_accounts_it_finds_enabled(org):
+    await org.operator.set_settings(Settings(deleted_users_days=30))
+    directory, client, names = await Connector.of(org), org.role("connector"), ("anna", "gone", "expired", "disabled")
+    for name in names:
+        await org.add(name)
+        await directory.put(name, f"id-{name}")
+    await org.operator.disable_user("disabled")
+    for name in names:
+        await org.operator.delete_user(name)
+        assert (await org.operator.restore_user(name)).awaits_directory == (name != "disabled")
+    accounts = {
+        f"id-{name}": DirectoryUser(f"id-{name}", name, UserDetails(enabled=enabled), active=enabled)
+        for name, enabled in (("anna", True), ("expired", False), ("disabled", True))
+    }
+    changes = plan(accounts, await known_users(client, "directory"), now_ms=org.node.now_ms, remove_after_ms=1)
+    assert await apply(client, directory.lease, changes, AsyncMock()) == []
+    assert [await org.verify(name, "vpn") for name in names] == ["ACCEPTED", *["DISABLED"] * 3]

@@ -28,7 +28,15 @@ from cluster.state.sign_in.one_time_codes import issued
 from cluster.state.sign_in.records import PinHash
 from cluster.state.tokens.commands import AddToken, ConfirmToken, DeleteToken, DisableToken, EnableToken, ResyncToken
 from cluster.state.tokens.records import TokenType
-from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, EnableUser, UnlockUser
+from cluster.state.users.commands import (
+    AddUser,
+    DeleteUser,
+    DisableUser,
+    EnableUser,
+    ForgetUser,
+    RestoreUser,
+    UnlockUser,
+)
 from factors.otp import Otp, code_at, step_at
 from factors.passcode import normalise
 from factors.recovery import canonical, fingerprint
@@ -48,6 +56,8 @@ PEOPLE = (
     EnableUser,
     DisableUser,
     DeleteUser,
+    RestoreUser,
+    ForgetUser,
     UnlockUser,
     AddToken,
     ConfirmToken,
@@ -102,6 +112,9 @@ class Accounts:
         self._is_restored = False
         self._devices: dict[str, Device] = {}
         self._accounts: dict[str, Account] = {}
+        self._deleted: list[tuple[str, Account, dict[str, Device]]] = []
+        self._returned: set[str] = set()  # the tokens of restored users
+        self.users_restored = self.accepted_again = 0
         self.ever: dict[str, int] = {}  # by token, deleted ones too: the highest accepted counter or time step
         self.resynchronised: Counter[str] = Counter()  # by token
         self.used: list[tuple[str, str]] = []  # accepted sign-ins, in order: the user's id and the code
@@ -113,18 +126,32 @@ class Accounts:
 
         `spent`: by token, the codes accepted after the recovery point that must stay closed.
         """
-        for token_id, device in self._devices.items():
+        for token_id, device in self._all_devices().items():
             device.spent = max(device.spent, spent.get(token_id, -1))
             device.used_ms = None if token_id in spent else device.used_ms
             if device.hotp:
                 device.spent += counter_jump
-        for account in self._accounts.values():
+        for account in (*self._accounts.values(), *(each for _, each, _ in self._deleted)):
             account.recovery, account.bypass = set(), None
         self.command_version = max(self.command_version, VERSION)
         self._is_restored = True
 
+    def _all_devices(self) -> dict[str, Device]:
+        return self._devices | {name: each for _, _, devices in self._deleted for name, each in devices.items()}
+
+    def _restore_user(self, user_id: str) -> None:
+        found = [each for each in self._deleted if each[0] == user_id]
+        if not found or user_id in self._accounts:
+            raise Violation(f"{user_id} was restored, but exists or was erased")
+        self._deleted.remove(found[-1])
+        _, account, devices = found[-1]
+        self._accounts[user_id], account.bypass = account, None
+        self._devices |= devices
+        self._returned |= devices.keys()
+        self.users_restored += 1
+
     def is_event_based(self, token_id: str) -> bool:
-        device = self._devices.get(token_id)
+        device = self._all_devices().get(token_id)
         return device is not None and device.hotp
 
     def take(self, stamp_ms: int, command: Command, generated: bytes, result: Result, call: Call | None) -> None:
@@ -142,8 +169,14 @@ class Accounts:
             case AddUser(user_id):
                 self._accounts[user_id] = Account()
             case DeleteUser(user_id):
-                self._accounts.pop(user_id)
-                self._devices = {name: each for name, each in self._devices.items() if each.user_id != user_id}
+                own = [name for name, each in self._devices.items() if each.user_id == user_id]
+                self._deleted.append(
+                    (user_id, self._accounts.pop(user_id), {name: self._devices.pop(name) for name in own})
+                )
+            case RestoreUser(user_id):
+                self._restore_user(user_id)
+            case ForgetUser(user_id):
+                self._deleted = [each for each in self._deleted if each[0] != user_id]
             case EnableUser(user_id) | DisableUser(user_id):
                 self._accounts[user_id].enabled = isinstance(command, EnableUser)
             case UnlockUser(user_id):
@@ -253,6 +286,7 @@ class Accounts:
         call: Call | None,
     ) -> None:
         self.accepted += 1
+        self.accepted_again += result.token_id in self._returned
         account.failures, account.locked_until_ms, account.is_counted = [], 0, True
         if result.token_id in self._devices:
             self._devices[result.token_id].used_ms = stamp_ms

@@ -16,7 +16,7 @@ from cluster.state.settings.records import OathPin
 from cluster.state.sign_in.commands import IssueBypass, IssueRecoveryCodes
 from cluster.state.tokens.commands import AddToken, ConfirmToken, DeleteToken, DisableToken, EnableToken, ResyncToken
 from cluster.state.tokens.records import TokenType
-from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, EnableUser, UnlockUser
+from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, EnableUser, RestoreUser, UnlockUser
 from factors.passcode import normalise
 from factors.recovery import CHARACTERS, canonical
 from tests.linearizability.checker import check
@@ -79,12 +79,15 @@ def operations_of(book: CallBook, shown: Mapping[str, ShownCode]) -> list[Operat
         and isinstance(call.request, PlainRequest)
         and isinstance(call.request.command, AddToken)
     }
+    # The checker's model has no deleted users, so only the ledger checks those whom an operator tries to restore.
+    commands = (call.request.command for call in calls if isinstance(call.request, PlainRequest))
+    restored = {each.user_id for each in commands if isinstance(each, RestoreUser)}
     found: list[Operation] = []
     for call in calls:
         asked = _asked(call, tokens, shown)
         # A refusal by an access rule changes nothing. The ledger checks it against the rules.
         is_refused = call.answer is not None and call.answer[1] in {Reason.RULE_DENIED, Reason.RULE_METHOD}
-        if asked is not None and not is_refused:
+        if asked is not None and not is_refused and asked[1].get("user") not in restored:
             answers = [(call.answer, call.answered_s), *call.repeated] if call.answer is not None else []
             told = [(answer, at) for answer, at in answers if answer is not None and at < book.lost_s]
             found += [_operation(call, asked, _words(call, asked[0], answer), at) for answer, at in told]

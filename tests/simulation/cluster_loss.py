@@ -15,7 +15,7 @@ from cluster.raft import entries as envelopes
 from cluster.state.invariants import violations
 from cluster.state.members.records import Member
 from cluster.state.restored_state import COUNTER_JUMP, Options
-from cluster.state.users.commands import UnlockUser
+from cluster.state.users.commands import RestoreUser, UnlockUser
 from datastore.journal_recovery import read_log
 from tests.simulation.archive_checks import Archives
 from tests.simulation.backups import Vault
@@ -273,4 +273,7 @@ class ClusterLoss:
         def unlocked(_call: object) -> None:
             client.ask(SignInRequest(user_id, pin + codes[0]), lambda _: self._ask_again(client, user_id, codes[1:]))
 
-        client.ask(UnlockUser(user_id), unlocked)
+        if self._workload.restores_users:
+            client.ask(RestoreUser(user_id), lambda _: client.ask(UnlockUser(user_id), unlocked))
+        else:
+            client.ask(UnlockUser(user_id), unlocked)

@@ -62,6 +62,7 @@ FAULTS = {
     # of clients
     "answer_lost": Fault("an answer", 0.6, 0.01, 0.3),
     "connection_refused": Fault("a request", 0.4, 0.01, 0.2),
+    "mistaken_deletion": Fault("a request", 0.3, 0.02, 0.1),  # a user is deleted, and an operator restores the user
 }
 
 # Only for histories that archive. These values are drawn from a separate random stream.
@@ -100,7 +101,7 @@ LATER = ("cut_in_frame", "slow_peer", "disk_full", "bit_rot", "misdirected_write
 EDITORS = 2  # operators who change the site at the same time
 CALLERS = 2  # connectors that compete for the calls
 RELAYS = 2  # servers of the authenticator app
-APART = ("stray", "cut_dialled", "clock_drift")
+APART = ("stray", "cut_dialled", "clock_drift", "mistaken_deletion")
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,7 +21,15 @@ from cluster.state.tokens.commands import (
     add_token_random_bytes,
 )
 from cluster.state.tokens.records import TokenType
-from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, EnableUser, UnlockUser
+from cluster.state.users.commands import (
+    AddUser,
+    DeleteUser,
+    DisableUser,
+    EnableUser,
+    ForgetUser,
+    RestoreUser,
+    UnlockUser,
+)
 from factors.otp import SECRET_BYTES, Algorithm, Otp
 from tests.simulation.clients import Call, Client
 from tests.simulation.clocks import EPOCH_MS
@@ -35,6 +43,7 @@ NAMES = 3  # of clients that are added and revoked; so few that names are used a
 GUESTS_MAX = 3
 AUTHENTICATORS_MAX = 4
 PENDING = 0.3  # the share of tokens that must be confirmed with a code
+NOTICED_S = (0.0, 2.0)  # how long a mistaken deletion lasts
 NEVER_MS = EPOCH_MS * 2
 
 
@@ -80,6 +89,23 @@ class Helpdesk:
 
     def _delete(self, client: Client, person: Person) -> None:
         person.forget()
+        self._workload.send(client, DeleteUser(person.user_id))
+
+    def delete_by_mistake(self, client: Client, person: Person) -> None:
+        """The user keeps the devices. Of several deleted namesakes none is restored, so those are erased."""
+        world = self._workload.world
+        world.counts["mistaken_deletion"] += 1
+
+        def restored(call: Call) -> None:
+            if call.answer is not None and call.answer[0] == Code.FAILED_PRECONDITION:
+                person.forget()
+                client.ask(ForgetUser(person.user_id), lambda _call: None)
+
+        def restore() -> None:
+            if self._workload.may_ask(client):
+                client.ask(RestoreUser(person.user_id), restored)
+
+        world.after(self._random.uniform(*NOTICED_S), restore)
         self._workload.send(client, DeleteUser(person.user_id))
 
     def _unlock(self, client: Client, person: Person) -> None:

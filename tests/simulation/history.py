@@ -109,6 +109,8 @@ class History:
         self.odds = dataclasses.replace(self.odds, site=site)
         self.faulty_s = random.uniform(*(SHORT_S if drawn and random.random() < SHORT else FAULTY_S))
         settings = replace(SETTINGS, oath_pin=int(self.odds.pin_required))
+        if "mistaken_deletion" in self.odds.of:
+            settings = replace(settings, deleted_users_days=365)
         if telephones:
             settings = replace(settings, reach_user_hour=1_000, reach_number_hour=1_000, reach_denials=100, **APP)
         # A history with given conditions archives only if `source` is given: then it loses and restores the cluster.
@@ -303,6 +305,8 @@ def run_seed(
     counts = {
         **world.counts,
         "accepted": ledger.accounts.accepted,
+        "users restored": ledger.accounts.users_restored,
+        "accepted after a deletion": ledger.accounts.accepted_again,
         "used once": ledger.accounts.one_time_used,
         "remembered": ledger.remembered,
         "reused ids": ledger.reused,

@@ -22,6 +22,16 @@ def test_a_lost_cluster_is_restored(source: str) -> None:
     assert outcome.counts["archives read"] > 0
 
 
+@pytest.mark.parametrize(
+    ("seed", "source"), long_except([(2, "backup"), (3, "copy"), (4, "archive"), (1, None)], (2, "backup"))
+)
+def test_restored_users_use_no_code_twice(seed: int, source: str | None) -> None:
+    outcome = run_seed(seed, nodes=3, severity=0.3, source=source, emphasis={"mistaken_deletion": 0.05})
+    assert outcome.failure is None, report(outcome)
+    assert outcome.counts["accepted after a deletion"] > 0
+    assert source is None or outcome.counts["codes replayed"] > 0
+
+
 def test_what_can_be_read_on_a_lost_disk_is_seen(monkeypatch: pytest.MonkeyPatch) -> None:
     """Only lost machines get a file with plaintext, so the search must include their disks."""
     lose_all, path = ClusterLoss._lose_all, str(DIRECTORY / "core")

@@ -44,6 +44,7 @@ class Workload:
         self._index_of = index_of
         self._seen_index = 0  # the log index of the latest acknowledged change
         self._odds = odds
+        self.restores_users = "mistaken_deletion" in odds.of and not odds.site  # the model of the rules lacks that
         self._book = book
         self._people = [Person(f"user-{number}") for number in range(odds.users)]
         self.clients: list[Client] = []
@@ -101,12 +102,18 @@ class Workload:
     def _next(self, client: Client) -> None:
         self.world.after(self.random.expovariate(1 / self._odds.think_s), self._ask, client)
 
+    def may_ask(self, client: Client) -> bool:
+        return not self._stopped and client in self.clients
+
     def _ask(self, client: Client) -> None:
-        if self._stopped or client not in self.clients:
+        if not self.may_ask(client):
             return
         person = self.random.choice(self._people)
         if not person.authenticators:
             self._helpdesk.admit(client, person)
+            return
+        if self.restores_users and self._odds.hits("mistaken_deletion", self.random):
+            self._helpdesk.delete_by_mistake(client, person)
             return
         _, choice = self.random.choices(self._choices, self._weights)[0]
         choice(client, person)
