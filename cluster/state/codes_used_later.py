@@ -23,10 +23,14 @@ from cluster.state.users.records import DELETED_USERS
 
 @dataclass(slots=True)
 class LaterUse:
-    """The latest known use of each token, by its key. `stamp_ms` is the latest known stamp."""
+    """The latest known use of each token, by its key. `stamp_ms` is the latest known stamp.
+
+    `state` is the latest known state, from which a restore lists what it undoes.
+    """
 
     stamp_ms: int = 0
     tokens: dict[bytes, Token] = field(default_factory=dict)
+    state: State | None = None
 
     def watch(self, state: State) -> None:
         """Collect every token that the entries applied from now on write. Call `reached` after the last entry."""
@@ -34,6 +38,7 @@ class LaterUse:
 
     def reached(self, state: State) -> None:
         self.stamp_ms = max(self.stamp_ms, state.position.stamp_ms)
+        self.state = max(state, self.state or state, key=progress_of)
 
     def take(self, state: State) -> None:
         """Collect the tokens of a later state."""
@@ -60,6 +65,10 @@ class LaterUse:
     def _note(self, key: bytes, token: Token) -> None:
         before = self.tokens.get(key)
         self.tokens[key] = token if before is None else furthest(before, token)
+
+
+def progress_of(state: State) -> tuple[int, int]:
+    return state.identity.incarnation_counter, state.position.index
 
 
 def furthest(token: Token, later: Token) -> Token:

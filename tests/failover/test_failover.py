@@ -92,7 +92,8 @@ async def test_a_failover_fences_the_old_side_and_rejoin_repeats_its_revocations
     joined = run(cluster, "rejoin", "--dir", cluster.node(1))
     kinds = {"user_disabled", "user_blocked", "token_deleted", "role_removed", "client_revoked", "secret_changed"}
     assert sorted(each["kind"] for each in joined["revocations"]) == sorted({*kinds, "rules_changed"})
-    assert {"kind": "user_disabled", "subject": "alice", "repeated": False, "file": None} in joined["revocations"]
+    disabled = {"kind": "user_disabled", "subject": "alice", "repeated": False, "file": None}
+    assert disabled.items() <= joined["revocations"][0].items()
     cluster.restart(1)
     until(cluster, "serving", 1)
     both = run(cluster, "events", "search", "--kind", "user_disabled", "--kind", "cluster_failed_over")["events"]

@@ -10,7 +10,7 @@ from cluster.state.site import machines
 from cluster.state.staff import scopes
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
-from tools.failover import revocations
+from tools.restore import revocations
 from watchword.scopes import ScopeCalls
 
 GUARDS = "each command is limited in who may use it against whom"

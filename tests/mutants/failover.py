@@ -1,14 +1,16 @@
-"""Mutants for failover and fencing. Simulated histories catch them."""
+"""Mutants for failover and fencing. Simulated histories catch most of them."""
 
 from dataclasses import dataclass
 
 from cluster.node import fence_files, fence_rules
+from cluster.node.events import earlier
 from cluster.raft import fence_notice
 from cluster.state import restored_state
 from cluster.state.members import failovers
 from tests.mutants.credentials import editing
-from tests.mutants.mutant import Mutant, Simulation
+from tests.mutants.mutant import Mutant, Simulation, Test
 from tests.raft.remedies import replacing
+from tools.restore import differences
 
 ONE = "after a failover only one side accepts sign-ins"
 ONLY = "only an authenticated failover fences"
@@ -36,6 +38,20 @@ def _row(name, guards, edit, complaint, first=0):
 _records, _may_announce = restored_state._Work.records, fence_notice.may_announce
 
 MUTANTS = (
+    Mutant(
+        "list_only_known_revocations",
+        "nothing that was revoked comes back unannounced",
+        replacing(differences, "_unequal", lambda *_: ()),
+        Test("tests/failover/test_differences.py::test_each_change_is_listed_once"),
+        "not listed",
+    ),
+    Mutant(
+        "hide_earlier_trails",
+        "searches reach across a failover",
+        replacing(earlier, "_is_readable", lambda _: False),
+        Test("tests/node/test_earlier_trails.py::test_each_event_is_found_once_and_the_outage_is_named"),
+        "old . NEW",
+    ),
     _row("forget_the_failover", ONE, (_records, "if self._options.failover", "if False"), _NOT_FENCED),
     _row(
         "tell_no_former_member",

@@ -7,7 +7,7 @@ from cluster.state.users.commands import DeleteUser, PutUser, SetMembership
 from cluster.state.users.reads import get_details
 from tests.state.company import SCOPED, Company
 from tests.support.state.fixtures import reloaded
-from tools.failover.revocations import revocations
+from tools.restore.revocations import revocations
 
 
 def groups(company, user_id):
@@ -54,7 +54,7 @@ def test_a_failover_lists_a_removal_that_it_has_lost(monkeypatch):
     company.ok(SetMembership("inside", "VPN", True))
     new = reloaded(company.state)
     company.ok(SetMembership("inside", "VPN", False))
-    monkeypatch.setattr("tools.failover.revocations.parted_ms", lambda *_: new.position.stamp_ms)
+    monkeypatch.setattr("tools.restore.revocations.parted_ms", lambda *_: new.position.stamp_ms)
     assert [each.kind for each in revocations(company.state, new, new.position.stamp_ms)] == ["group_left"]
     assert [each.kind for each in revocations(new, company.state, new.position.stamp_ms)] == ["group_joined"]
 

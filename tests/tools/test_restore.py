@@ -17,6 +17,7 @@ from cluster.node.storage.opened_node import open_node
 from cluster.raft import entries
 from cluster.raft.engine import Group
 from cluster.state.apply import State
+from cluster.state.clients.commands import RevokeClient
 from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.commands import VERSION
 from cluster.state.tokens.commands import AddToken
@@ -102,6 +103,40 @@ def test_the_report_as_text(
     out = capsys.readouterr().out
     for words in ("entry 10; 90 s before now", "a single backup does not show how many", "skip 20 codes", "user-5\t"):
         assert words in out
+
+
+@pytest.mark.parametrize("source", ["journal", "folder", "file"])
+def test_a_restore_lists_what_it_brings_back_or_says_that_it_cannot(
+    node: Stopped,
+    kek: Path,
+    bare: Path,
+    watchword: Run,
+    capsys: pytest.CaptureFixture[str],
+    tmp_path: Path,
+    source: str,
+) -> None:
+    (folder := tmp_path / "share").mkdir()
+    earlier, later = node.backup(folder / "earlier.backup", 8), node.state_at(9)
+    group = pack_group([pack(RevokeClient("vpn"), request_id="r", client=node.operator)])
+    later.apply(10, 1, NOW + 10 * SECOND, [group])
+    write_copy(folder / "later.backup", node.identity, later)
+    journal = node.open().journal
+    journal.append(JournalEntry(entries.pack_groups(NOW + 10 * SECOND, [Group(bytes(16), group)]), 10, 1))
+    journal.sync()
+    journal.close()
+    path = {"journal": node.directory, "folder": folder, "file": earlier}[source]
+    arguments = (str(path), "--kek", str(kek), "--at", "2026-09-21T14:13:28Z", "--dir")
+    undone = watchword(*arguments, bare)[1]["undone"]
+    assert run(["restore", *arguments, str(bare.with_name("node-2"))]) == 0
+    if source == "file":
+        assert undone is None
+        assert "no later state" in capsys.readouterr().out
+    else:
+        assert [(each["kind"], each["subject"]) for each in undone] == [
+            ("client_revoked", "vpn"),
+            ("record_differs", "user-9"),
+        ]
+        assert "the certificate vpn was revoked" in capsys.readouterr().out
 
 
 def test_further_names_are_in_the_certificate(

@@ -88,9 +88,11 @@ async def rejoin(
 
     The node's old files are kept. It then lists the revocations that only the old side has seen: disabled and blocked
     users, removed devices and roles, revoked certificates and API keys, and changed secrets and rules. It offers to
-    repeat them in the new cluster. With --dir, an operator's profile takes the place of HOST and CODE.
+    repeat them in the new cluster. Every other record that differs, such as a PIN or a setting, is listed for you to
+    change by hand. With --dir, an operator's profile takes the place of HOST and CODE.
 
-    With --json: {"name", "config", "kept", "revocations": [{"kind", "subject", "repeated", "file"}]}
+    With --json: {"name", "config", "kept", "compared_until", "revocations": [{"kind", "subject", "text",
+    "repeated", "file"}]}
     """
     from tools.failover import rejoining
     from tools.prompt import secret_argument

@@ -14,22 +14,26 @@ from agent.machine.service import start_command
 from cluster.node import bootstrap, fence_files
 from cluster.node.backup.file_check import check_backup
 from cluster.node.clock import system_wall_ms
+from cluster.node.errors import NodeError
 from cluster.node.restore.state_copy import Recovered
 from cluster.state.apply import State
 from datastore.backup_files import BackupFiles
+from datastore.errors import DatastoreError
 from datastore.keys import key_text, parse_kek
 from datastore.private_files import replace_file
 from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
 from tools.backup import creation
 from tools.backup.receiving import target_of
 from tools.failover.place import Place
-from tools.failover.revocations import Revocation, revocations
 from tools.install import starting
 from tools.nodes import joining
 from tools.nodes.join_codes import redeem
 from tools.output import ExitCode, Output, command_line
 from tools.prompt import confirmed, is_interactive
+from tools.restore.differences import differences
+from tools.restore.revocations import Revocation
 from tools.session import Session
+from tools.times import moment
 from watchword import join_token
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, InvalidArgument, NotFound, WatchwordError
@@ -44,7 +48,7 @@ async def rejoin(place: Place, session: Session, code: tuple[str, str] | None, *
         token = await _token(place, session, code)
         place.stop()
         try:
-            old = place.read()
+            old = _old_side(place, None, session.output)
             with place.locked():
                 await _write_new_files(place, old, token)
         except BaseException:
@@ -62,7 +66,7 @@ async def rejoin(place: Place, session: Session, code: tuple[str, str] | None, *
     for line in lines:
         session.output.note(line)
     document = {"name": name, "config": str(place.node.path), "kept": str(kept)}
-    return await _compare(place, session, (old or place.read(kept)).state, kept, document, repeat=repeat)
+    return await _compare(place, session, old or _old_side(place, kept, session.output), kept, document, repeat=repeat)
 
 
 async def compare_only(place: Place, session: Session, *, repeat: bool) -> ExitCode:
@@ -71,8 +75,25 @@ async def compare_only(place: Place, session: Session, *, repeat: bool) -> ExitC
     if kept is None and place.host is not None:
         advice = "run `watchword rejoin HOST CODE`, which lists them"
         raise FailedPrecondition("this machine has not rejoined, so it can't ask the new cluster", advice=advice)
-    old = place.read(kept).state
+    old = _old_side(place, kept, session.output)
     return await _compare(place, session, old, kept or place.node.directory, {}, repeat=repeat)
+
+
+def _old_side(place: Place, kept: Path | None, output: Output) -> Recovered:
+    try:
+        return place.read(kept)
+    except (NodeError, DatastoreError):
+        if not output.as_json:
+            output.note("The old side's data can't be read here, so its revocations are not known.")
+        raise
+
+
+def _limits(old: Recovered) -> list[str]:
+    return [
+        *(f"Skipped: {each}" for each in old.passed_over),
+        f"This node's old data ends at {moment(old.state.position.stamp_ms)}.",
+        "Later changes on other old nodes are not known until those rejoin.",
+    ]
 
 
 def _client(place: Place, session: Session) -> Client:
@@ -128,36 +149,36 @@ async def _state_of(client: Client) -> State:
 
 
 async def _compare(
-    place: Place, session: Session, old: State, kept: Path, document: dict[str, Any], *, repeat: bool
+    place: Place, session: Session, recovered: Recovered, kept: Path, document: dict[str, Any], *, repeat: bool
 ) -> ExitCode:
-    output = session.output
+    output, old = session.output, recovered.state
     async with starting.client_of(place.host) if place.host else _client(place, session) as client:
         await client.get_statuses(timeout_s=3)
         new = await _state_of(client)
         if new.identity.incarnation_id == old.identity.incarnation_id:
             raise FailedPrecondition("this node belongs to the cluster that answers", advice="see `watchword status`")
-        found = revocations(old, new, system_wall_ms())
+        found = differences(old, new, system_wall_ms())
         with handing_over(kept):
             files = [_saved(each, kept) for each in found]
         lines = [f"  {each.text}{f'; see {file}' * bool(file)}" for each, file in zip(found, files, strict=True)]
-        heading = "Only the old side has seen these revocations:" if found else "The old side has no other revocations."
+        heading = "The old side differs from the new cluster:" if found else "The old side has no other revocations."
         if not output.as_json:
-            output.answer({}, heading, *lines)
+            output.answer({}, heading, *lines, *_limits(recovered))
         count = sum(each.repeat is not None for each in found)
         asks = is_interactive() and not output.as_json
         repeats = count and (repeat or (asks and confirmed(f"Repeat {count} of them in the new cluster?", yes=False)))
         done = [bool(repeats) and await _repeated(client, each, output) for each in found]
     rows = [
-        {"kind": each.kind, "subject": each.subject, "repeated": is_done, "file": file or None}
+        {"kind": each.kind, "subject": each.subject, "text": each.text, "repeated": is_done, "file": file or None}
         for each, is_done, file in zip(found, done, files, strict=True)
     ]
     left = len(found) - sum(done)
     again = "watchword rejoin --compare" + f" --dir {place.node.directory}" * (place.host is None)
     lines = [f"Repeated {sum(done)}."] * any(done)
-    lines += [f"{left} not repeated: the new cluster still allows this. To see the list again, run: {again}"] * bool(
-        left
-    )
-    output.answer(document | {"revocations": rows}, *lines)
+    lines += [
+        f"{left} not repeated: review these, and change them by hand. To see the list again, run: {again}"
+    ] * bool(left)
+    output.answer(document | {"revocations": rows, "compared_until": old.position.stamp_ms}, *lines)
     return ExitCode.OK
 
 

@@ -13,14 +13,15 @@ from cluster.node.restore.restored_node import KEK_FILE, PROFILE_FILE, Restorati
 from cluster.node.restore.state_copy import Recovered
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import operators
+from cluster.state.codes_used_later import progress_of
 from cluster.state.users import reads as user_reads
 from tools.output import command_line, program
+from tools.restore.differences import differences
 from tools.times import moment
 from watchword.errors import one_line
 
 LISTED_MAX = 20
 NOT_FENCED = "A restore does not stop former nodes that still run: stop them, or use `watchword failover` instead."
-VALID_AGAIN = "What was revoked, disabled or deleted after the recovery point is valid again: repeat these changes."
 
 
 def document_of(recovered: Recovered, plan: Plan, made: Restoration, now_ms: int) -> dict[str, Any]:
@@ -55,7 +56,31 @@ def document_of(recovered: Recovered, plan: Plan, made: Restoration, now_ms: int
         "leases": closed.leases,
         "operators": sorted(operators(made.state)),
         "root_sha256": fingerprint(client_reads.issuing_key(made.state).root_certificate),
+        **_undone(recovered, made, now_ms),
     }
+
+
+def _undone(recovered: Recovered, made: Restoration, now_ms: int) -> dict[str, Any]:
+    """What differs from the latest state in the source. Both values are None if the source has no later one."""
+    later = recovered.later.state
+    if later is None or progress_of(later) <= progress_of(recovered.state):
+        return {"undone": None, "compared_until": None}
+    found = differences(later, made.state, now_ms)
+    rows = [{"kind": each.kind, "subject": each.subject, "text": each.text} for each in found]
+    return {"undone": rows, "compared_until": later.position.stamp_ms}
+
+
+def _undone_lines(document: dict[str, Any]) -> Iterable[str]:
+    """This list is never shortened, because the command can't be repeated to see the rest."""
+    if document["undone"] is None:
+        yield "The source has no later state, so the changes that are undone can't be listed."
+    elif document["undone"]:
+        yield f"The old side, as of {moment(document['compared_until'])}, differs from the restored data."
+        yield "These changes are undone; repeat those that must hold:"
+        yield from (f"    {one_line(each['text'])}" for each in document["undone"])
+    else:
+        yield f"No change up to {moment(document['compared_until'])} is undone, apart from sign-ins."
+    yield "Whatever was revoked, disabled or deleted later is valid again: repeat it."
 
 
 def summary_of(document: dict[str, Any], recovered: Recovered, *, with_recovery_key: bool = False) -> list[str]:
@@ -69,6 +94,7 @@ def summary_of(document: dict[str, Any], recovered: Recovered, *, with_recovery_
         *(f"Skipped: {problem}" for problem in recovered.passed_over),
         "",
         *closed_lines(document),
+        *_undone_lines(document),
     ]
 
 
@@ -88,7 +114,6 @@ def lines_of(document: dict[str, Any], recovered: Recovered, plan: Plan, *, with
         f"Clients keep their certificates; {plan.node.client} must be among their endpoints. Operators:"
         f" {', '.join(document['operators']) or 'none'}"
         + (f"; a new profile is {document['profile']}" if document["profile"] else ""),
-        VALID_AGAIN,
         NOT_FENCED,
     ]
 

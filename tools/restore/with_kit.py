@@ -33,7 +33,7 @@ from tools.progress import Progress
 from tools.restore import from_offsite
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.fetching import Wanted, trusted_keys
-from tools.restore.report import LISTED_MAX, NOT_FENCED, VALID_AGAIN, document_of, summary_of
+from tools.restore.report import LISTED_MAX, NOT_FENCED, document_of, summary_of
 from tools.restore.trails import carry_over
 from tools.session import Session
 
@@ -82,7 +82,7 @@ def _restore(host: Host, asked: RestoreArguments, kit: Kit, output: Output) -> d
     trails = carry_over(host.node, asked.source, made.state)
     document = document_of(recovered, plan, made, now_ms)
     if not output.as_json:
-        output.answer({}, *summary_of(document, recovered), VALID_AGAIN, NOT_FENCED, *trails, "")
+        output.answer({}, *summary_of(document, recovered), NOT_FENCED, *trails, "")
     return document
 
 

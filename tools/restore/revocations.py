@@ -2,6 +2,7 @@
 
 It compares the two states, so it needs no audit trail. What the new cluster has created since is left out. What it has
 allowed again since, such as a user who was enabled there, is listed, and so the administrator decides.
+These are the changes that can be explained, and mostly repeated. `differences` adds all others.
 """
 
 from collections.abc import Awaitable, Callable, Iterator
@@ -15,6 +16,7 @@ from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
 from cluster.state.core.names import client_name
 from cluster.state.core.store import SINGLE
+from cluster.state.members.origins import origins_of
 from cluster.state.members.records import FAILOVER
 from cluster.state.rules.named_users import current_names
 from cluster.state.rules.records import ACTIVE, RULE_LISTS, WAITING, RuleList
@@ -55,10 +57,11 @@ class _Sides:
 
 
 def parted_ms(old: State, new: State) -> int:
-    """The last moment that both sides have in common, as far as their failovers say."""
+    """The last moment that both sides have in common, as far as their failovers or the restore say."""
     ours, theirs = new.read(FAILOVER, SINGLE), old.read(FAILOVER, SINGLE)
     if ours is None:
-        return old.position.stamp_ms
+        restored = origins_of(new).get(new.identity.incarnation_counter)
+        return restored.last_ms if restored else old.position.stamp_ms
     are_siblings = theirs is not None and theirs.from_incarnation == ours.from_incarnation
     return min(ours.last_ms, theirs.last_ms) if theirs and are_siblings else ours.last_ms
 

@@ -1,0 +1,220 @@
+"""Lists every record in which a replaced cluster differs from the one that has replaced it. It is pure.
+
+A table or a field counts unless it is declared irrelevant here, so a new one is listed by default.
+Only the values of settings are shown: others may be secrets or phone numbers.
+"""
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, NamedTuple
+
+from msgspec import Struct
+from msgspec.structs import asdict
+
+from cluster.state.app.records import APP_DEVICES
+from cluster.state.apply import State
+from cluster.state.clients.records import ROLES
+from cluster.state.core.names import client_name
+from cluster.state.core.store import TABLES, Table
+from cluster.state.rules.records import RULE_LISTS
+from cluster.state.settings.records import SETTINGS
+from cluster.state.sign_in.working_factors import has_enrolled
+from cluster.state.tokens.records import TOKENS
+from cluster.state.users.deleted_users import deleted_ms
+from cluster.state.users.records import DELETED_USERS, FORMER_ACCOUNTS, USERS
+from tools.restore.revocations import Revocation, parted_ms, revocations
+
+_IRRELEVANT_BECAUSE: Final = {
+    "they count or record sign-ins": """attempts bound_codes closed_codes deletions failed_confirmations failure_budgets
+        failures failures_apart finished_sign_ins forwarded logon_names password_tries reached recent_addresses
+        refusal_events refusals revoked_sign_ins spraying tallies wrong_passwords""",
+    "a restore ends them all": """activations browsers challenges continuations invitations join_codes links own_access
+        sessions spent user_challenges""",
+    "they track email": "awaited_mails invited lockout_notices mails mails_failed notice_mails unwelcomed user_mails",
+    "each incarnation has its own nodes": """compared comparison failover former_members identity locations
+        member_reports members origins transfers""",
+    "programs report them again": """authority_holders connectors directory_reports group_lists group_names last_backup
+        last_drill last_offsite_drill leases lockout_policies machine_reports""",
+    "they follow from users, devices and rules": """bound_names bound_users deleted_tokens passkeys rule_entries
+        serial_numbers""",
+    "`revocations` compares the site file itself": """application_index site_head site_kept_secrets site_parts
+        site_revisions site_uploads""",
+}
+IRRELEVANT_TABLES: Final = frozenset(" ".join(_IRRELEVANT_BECAUSE.values()).split())
+# Counters, timestamps and authors, and lists of records that are compared themselves.
+IRRELEVANT_FIELDS: Final[Mapping[str, str]] = {
+    "api_keys": "revoked_by",
+    "app_devices": "visit seen_ms signatures push_address push_p256dh push_auth",
+    "blocks": "since_ms until_ms by",  # `revocations` finds a block that lasts longer
+    "deleted_users": "records lost",  # they change only by a restore, or together with the devices
+    "former_accounts": "deleted_ms",
+    "former_users": "deleted_ms by",
+    "machines": "is_restored",
+    "people": "phones_changed_ms",
+    "pins": "changed_ms earlier imported",
+    "roles": "revoked_by certificates",
+    "rule_lists": "revision at_ms by",
+    "site_secrets": "version set_ms set_by previous is_fresh",
+    "staff": "since_ms by",
+    "tokens": "counter last_step drift_steps last_used_ms closed hidden",
+    "users": "token_ids",
+}
+# A restore drops these itself. So the lack of one matters only if it was made after the sides parted.
+DROPPED_TABLES: Final = frozenset({"recovery_codes", "bypasses", "key_rotations"})
+_FLAGS: Final = frozenset({"revoked_ms", "left_ms"})  # only whether they are set counts
+# The fields that say when a record was written as a whole.
+_MADE: Final = (
+    "created_ms",
+    "issued_ms",
+    "since_ms",
+    "set_ms",
+    "enrolled_ms",
+    "changed_ms",
+    "bound_ms",
+    "deleted_ms",
+    "asked_ms",
+    "at_ms",
+)
+_EXISTS: Final = ""  # in the place of a field: only one side has the record
+_VALUE: Final = "value"  # likewise, for a record without fields
+# What each kind of revocation already says about its subject, as TABLE.FIELD.
+_EXPLAINED: Final[Mapping[str, str]] = {
+    "user_deleted": "users. former_users. former_accounts. deleted_users.",
+    "user_disabled": "users.enabled",
+    "user_blocked": "blocks. blocks.reason",
+    "group_joined": "people.added_groups",
+    "group_left": "people.added_groups",
+    "phone_lost": "people.barred",
+    "phone_changed": "people.phone people.backup_phone",
+    "token_deleted": "tokens.",
+    "token_disabled": "tokens.status",
+    "token_unassigned": "tokens.user_id",
+    "role_removed": "staff. staff.role",
+    "scope_limited": "staff.scope",
+    "client_revoked": "roles.revoked_ms",
+    "api_key_revoked": "api_keys.revoked_ms",
+    "machine_removed": "machines. machines.enrolled_ms",
+    "services_withdrawn": "machines.services",
+    "secret_changed": "site_secrets.parts",
+    "rules_changed": "rule_lists. rule_lists.file rule_lists.rules",
+}
+_LABELS: Final = {
+    "api_keys": "API key",
+    "blocks": "block of",
+    "deleted_users": "restorable user",
+    "former_accounts": "restrictions of the deleted user",
+    "former_users": "name of the deleted user",
+    "local_users": "local mark of",
+    "memberships": "directory groups of",
+    "people": "details of",
+    "pins": "PIN of",
+    "recovery_codes": "recovery codes of",
+    "roles": "certificate",
+    "rule_lists": "access",
+    "site_secrets": "secret",
+    "staff": "console role of",
+    "tokens": "device",
+    "users": "user",
+}
+
+
+class _Pair(NamedTuple):
+    """One record on both sides. It is None on a side that lacks it."""
+
+    table: Table[Any]
+    key: bytes
+    old: Any
+    new: Any
+
+    @property
+    def either(self) -> Any:
+        return self.old if self.new is None else self.new
+
+
+def differences(old: State, new: State, now_ms: int) -> list[Revocation]:
+    """The revocations, and then everything else that differs, unless its date shows that only `new` has written it."""
+    found, parted = revocations(old, new, now_ms), parted_ms(old, new)
+    explained = {(each.subject, place) for each in found for place in _EXPLAINED.get(each.kind, "").split()}
+    for pair in _unequal(old, new):
+        if _is_expected(pair, parted) or _is_part_of_another(pair, old, new):
+            continue
+        subject, name = _subject(pair), pair.table.name
+        fields = [each for each in _differing(pair) if (subject, f"{name}.{each}") not in explained]
+        if "had_token" in fields and has_enrolled(old, pair.key) == has_enrolled(new, pair.key):
+            fields.remove("had_token")  # it is set only when needed
+        if pair.table is SETTINGS:
+            found += (_setting(pair, each) for each in fields)
+        elif fields:
+            found.append(Revocation("record_differs", subject or name, _text(pair, subject, fields)))
+    return found
+
+
+def _unequal(old: State, new: State) -> Iterator[_Pair]:
+    for table in (TABLES[name] for name in sorted(TABLES.keys() - IRRELEVANT_TABLES)):
+        for key in sorted({*old.keys(table), *new.keys(table)}):
+            if old.packed(table, key) != new.packed(table, key):
+                yield _Pair(table, key, old.read(table, key), new.read(table, key))
+
+
+def _is_expected(pair: _Pair, parted: int) -> bool:
+    """Whether the restore or failover itself, or a later decision in the new cluster, accounts for the difference."""
+    is_later_there, is_later_here = (_made_ms(pair, each) > parted for each in (pair.old, pair.new))
+    if pair.table is ROLES and pair.either.belongs_to_node:
+        return True
+    return not is_later_there and (is_later_here or (pair.new is None and pair.table.name in DROPPED_TABLES))
+
+
+def _made_ms(pair: _Pair, record: object) -> int:
+    if pair.table is DELETED_USERS and record is not None:
+        return deleted_ms(pair.key)
+    return max(getattr(record, each, 0) for each in _MADE)
+
+
+def _is_part_of_another(pair: _Pair, old: State, new: State) -> bool:
+    """Whether the record belongs to a user whom only one side has. That user is listed instead."""
+    owner = pair.key if pair.table.of_user and pair.table is not USERS else b""
+    if pair.table is TOKENS and None in (pair.old, pair.new):
+        owner = pair.either.user_id.encode()
+    if pair.table is APP_DEVICES:
+        return None in (pair.old, pair.new)  # likewise, its token is listed
+    return (old.packed(USERS, owner) is None) != (new.packed(USERS, owner) is None)
+
+
+def _differing(pair: _Pair) -> list[str]:
+    if pair.old is None or pair.new is None:
+        return [_EXISTS]
+    old, new = (_relevant(pair.table, each) for each in (pair.old, pair.new))
+    return [name for name in old if old[name] != new[name]]
+
+
+def _relevant(table: Table[Any], record: Any) -> dict[str, object]:
+    if not isinstance(record, Struct):
+        return {_VALUE: record}
+    values, ignored = asdict(record), IRRELEVANT_FIELDS.get(table.name, "").split()
+    if table is DELETED_USERS:
+        values["devices"] = [each.token_id for each in values["devices"]]
+    return {name: bool(value) if name in _FLAGS else value for name, value in values.items() if name not in ignored}
+
+
+def _subject(pair: _Pair) -> str:
+    if pair.table in (DELETED_USERS, FORMER_ACCOUNTS):
+        return str(pair.either.user_id)
+    if pair.table is RULE_LISTS:
+        return "rules"
+    text = pair.key.decode(errors="surrogateescape")
+    if pair.table is ROLES:
+        return client_name(text)
+    return text if text.isprintable() or pair.table.of_user else pair.key[:4].hex()
+
+
+def _text(pair: _Pair, subject: str, fields: list[str]) -> str:
+    what = f"{_LABELS.get(pair.table.name, pair.table.name.replace('_', ' '))} {subject}".strip()
+    if pair.table is TOKENS and pair.either.user_id:
+        what += f" of {pair.either.user_id}"
+    if fields == [_EXISTS]:
+        return f"{what}: {'only' if pair.new is None else 'not'} on the old side"
+    return f"{what}: different on the old side" + f" ({', '.join(fields)})" * (fields != [_VALUE])
+
+
+def _setting(pair: _Pair, name: str) -> Revocation:
+    old, new = (getattr(each, name) for each in (pair.old, pair.new))
+    return Revocation("setting_differs", name, f"setting {name}: {old!r} on the old side, {new!r} now")
