@@ -6,7 +6,6 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 from itertools import permutations
-from urllib.parse import urlsplit
 
 from frontends.errors import ConfigurationError
 from watchword.errors import ProfileError
@@ -91,23 +90,3 @@ def listen(address: Address) -> socket.socket:
     # the first.
     listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return listener
-
-
-def may_be_redirect(address: str) -> bool:
-    """Whether an application may register this URL for the results of sign-ins."""
-    try:
-        parts = urlsplit(address)
-        host = parts.hostname or ""
-        _ = parts.port
-    except ValueError:
-        return False
-    if parts.fragment or parts.username or not host or any(each in address for each in "\"'<>\\;,"):
-        return False
-    return parts.scheme == "https" or (parts.scheme == "http" and _is_loopback(host))
-
-
-def _is_loopback(host: str) -> bool:
-    try:
-        return ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"

@@ -48,6 +48,14 @@ class IdentityCalls(Calls):
         with newer_call():
             return await self._call(lambda stubs: stubs.authentication.GetClaims, request)
 
+    async def is_user_active(self, user_id: str, permanent_id: str = "") -> bool:
+        """Whether the user is enabled and not blocked, and has the permanent ID, if given. Needs release 0.5.0."""
+        request = identities.IsUserActiveRequest(
+            user_id=text("user_id", user_id), permanent_id=text("permanent_id", permanent_id)
+        )
+        with newer_call():
+            return (await self._call(lambda stubs: stubs.authentication.IsUserActive, request)).active
+
     async def get_acr_rules(self) -> identities.GetAcrRulesResponse:
         with newer_call():
             return await self._call(lambda stubs: stubs.authentication.GetAcrRules, identities.GetAcrRulesRequest())

@@ -206,6 +206,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "TakeContinuation": TakeContinuation.ACCESS,
         "FindAccount": allow(Role.FRONTEND),
         "BindAccount": BindAccount.ACCESS,
+        "IsUserActive": allow(Role.FRONTEND),
         "GetClaims": allow(Role.FRONTEND),
         "ReservePasswordTry": ReservePasswordTry.ACCESS,
         "ReleasePasswordTry": ReleasePasswordTry.ACCESS,

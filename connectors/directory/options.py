@@ -47,6 +47,8 @@ class AttributeOptions(Struct, frozen=True, forbid_unknown_fields=True):
     mail: AttributeList = ("mail",)
     language: AttributeList = ("preferredLanguage",)
     display_name: AttributeList = ("displayName", "cn")
+    given_name: AttributeList = ("givenName",)
+    family_name: AttributeList = ("sn",)
 
 
 class ItemOptions(Struct, frozen=True, forbid_unknown_fields=True):

@@ -9,7 +9,7 @@ from functools import partial
 
 import msgspec
 
-from cluster.state.users.fields import FIELDS
+from cluster.state.users.fields import FIELDS, PERSONAL_NAMES
 from connectors.directory.approval import Waiting, departures_allowed, required_approval
 from connectors.directory.attributes import check_losses, missing_attributes
 from connectors.directory.cluster import apply, known_users
@@ -105,9 +105,9 @@ async def compare(
     if examined is None:
         check_ids(found)
     known = await known_users(client, options.lease)
-    attributes = options.attributes
-    if (await client.get_status()).command_version < FIELDS["display_name"].since:  # during an upgrade
-        attributes = msgspec.structs.replace(attributes, display_name=())
+    version = (await client.get_status()).command_version
+    later = {name: () for name in PERSONAL_NAMES if version < FIELDS[name].since}  # during an upgrade
+    attributes = msgspec.structs.replace(options.attributes, **later)
     # This runs in a thread, so that the lease can be renewed meanwhile.
     desired = await asyncio.to_thread(certain_users, found, reader.possible, attributes, known)
     undecided = possible_ids(reader.possible) - desired.people.keys()  # these users stay as they are

@@ -8,7 +8,12 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, fields, replace
 from enum import StrEnum
 
-from cluster.state.users.fields import FURTHER_GROUPS_BYTES_MAX, LANGUAGE_CHARACTERS_MAX, LANGUAGE_TAG
+from cluster.state.users.fields import (
+    FURTHER_GROUPS_BYTES_MAX,
+    LANGUAGE_CHARACTERS_MAX,
+    LANGUAGE_TAG,
+    NAME_PART_BYTES_MAX,
+)
 from connectors.directory.options import AttributeOptions, ItemOptions
 from connectors.display_names import display_name
 from connectors.language_names import tag_of
@@ -58,6 +63,8 @@ class UserDetails:
     notify: bool | None = None
     enabled: bool | None = None
     display_name: str | None = None
+    given_name: str | None = None
+    family_name: str | None = None
 
     def differing(self, known: "UserDetails", overrides: Iterable[str] = ()) -> "UserDetails":
         """The values that differ from `known`, except for those that an operator has overridden in the cluster."""
@@ -213,7 +220,13 @@ def _user(
         notify=item.mail,
         enabled=item.enabled and entry.enabled,
         display_name=display_name(entry.first(attributes.display_name)) if attributes.display_name else None,
+        given_name=_name_part(entry, attributes.given_name),
+        family_name=_name_part(entry, attributes.family_name),
     )
+
+
+def _name_part(entry: Entry, attributes: tuple[str, ...]) -> str | None:
+    return display_name(entry.first(attributes), NAME_PART_BYTES_MAX) if attributes else None
 
 
 def _mail(entry: Entry, name: str, attributes: AttributeOptions, problems: list[Problem]) -> str | None:

@@ -5,7 +5,7 @@ The cluster decides what a console may write. These pages check the whole site f
 
 import asyncio
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
@@ -33,14 +33,15 @@ from frontends.console import rule_texts
 from frontends.console.application_names import id_for, names_of
 from frontends.console.group_checks import unusable
 from frontends.console.pages import Console, Staff, address, number_in, signed_in, with_passkey
+from frontends.saml import importing
 from frontends.saml.reading import Unreadable, provider_in
 from frontends.site import editable, services, texts
 from frontends.site.reading import SiteError, Tables, parsed
 from frontends.site.running import connection_details
 from frontends.web.forms import form_of
-from frontends.web.languages import said
+from frontends.web.languages import said, translated
 from watchword import errors
-from watchword.v1.site_pb2 import ApplicationDetails, EditableApplication, GetSiteResponse
+from watchword.v1.site_pb2 import ApplicationDetails, EditableApplication, GetSiteResponse, SamlChoices
 
 APPLICATIONS: Final = "/console/applications"
 APPLICATION: Final = "/console/application"
@@ -131,6 +132,14 @@ WRONG_DETAILS: Final = {
     "service_accounts": said("Enter up to 32 accounts. A Watchword user can’t be a service account."),
 }
 WRONG_METADATA: Final = said("This isn’t the SAML metadata of one service provider. Paste the whole XML file.")
+UNMET: Final = {
+    "url": said("These reply URLs in the metadata can’t be used, and were left out: %(values)s"),
+    "index": said(
+        "These reply URLs have no distinct indexes, so the application’s requests must contain the URL: %(values)s"
+    ),
+    "format": said("Watchword sends the user name as the NameID, although the metadata asks for: %(values)s"),
+    "attribute": said("Sign-ins may fail, because the metadata requires attributes that aren’t sent: %(values)s"),
+}
 CONFLICT: Final = said(
     "Another application or a stored secret already uses this name or one of these addresses. If you have removed an "
     "application with this name, enter another ID."
@@ -147,6 +156,8 @@ class Entered(NamedTuple):
     display_name: str = ""
     details: Details | None = None
     unreadable_metadata: str = ""
+    saml: importing.Imported | None = None  # of a new application
+    metadata: str = ""  # as it was pasted, so that a corrected form still has it
 
 
 @lru_cache(maxsize=1)  # a large site takes long to parse
@@ -194,7 +205,7 @@ class ApplicationPages:
     async def console_application(self, request: Request, staff: Staff) -> Response:
         return await self._details(staff, request.query_params.get("name", ""))
 
-    async def _details(self, staff: Staff, name: str, secret: str = "") -> Response:
+    async def _details(self, staff: Staff, name: str, secret: str = "", unmet: Sequence[str] = ()) -> Response:
         """Show an application. A new secret is shown without a redirect, so that no cookie or URL has it."""
         site, tables = await site_of(staff)
         if (options := tables.get("applications", {}).get(name)) is None:
@@ -226,6 +237,7 @@ class ApplicationPages:
             servers=details.get("servers"),
             details={label: details[key] for key, label in DETAILS.items() if details.get(key)},
             secret=secret,
+            unmet=unmet,
             has_secret="secret" in options,
             is_starting=is_starting,
             is_editable=name in site.editable,
@@ -277,7 +289,12 @@ class ApplicationPages:
         if wrong := await unusable(staff, entered.details.groups if entered.details else ()):
             return self._form(staff, site, tables, entered, groups=wrong)
         message = _message_of(entered.application, entered.details)
-        request_id = self.console.request_id(form, "application", entered.name, message.SerializeToString().hex())
+        if (saml := entered.saml) and (saml.name_id, saml.acs_indexes, saml.attributes) != ("name", None, {}):
+            choices = SamlChoices(name_id=saml.name_id, acs_indexes=saml.acs_indexes, attributes=saml.attributes)
+            message.details.saml.CopyFrom(choices)
+        request_id = self.console.request_id(
+            form, "application", entered.name, message.SerializeToString(deterministic=True).hex()
+        )
         try:
             done = await staff.client.change_application(entered.name, message, entered.revision, request_id=request_id)
         except (errors.FailedPrecondition, errors.InvalidArgument) as error:
@@ -289,7 +306,8 @@ class ApplicationPages:
                 raise
             return self._form(staff, site, tables, entered, **_objection_in(error))
         if done.secret or entered.is_new:
-            return await self._details(staff.noting("application_added"), entered.name, done.secret)
+            unmet = [translated(UNMET[key]) % {"values": each} for key, each in saml.unmet.items()] if saml else []
+            return await self._details(staff.noting("application_added"), entered.name, done.secret, unmet)
         return self.console.go(
             address(APPLICATION, name=entered.name), staff.visit.but(next="", notice="application_saved")
         )
@@ -340,13 +358,13 @@ def entered_in(form: Mapping[str, str], tables: Tables) -> Entered:
     kind, shown, is_new = form["kind"], " ".join(form.get("name", "").split()), "new" in form
     name = form.get("id", "").strip() or id_for(shown)
     peers, entity_ids = re.split(r"[\s,;]+", form.get("peers", "")), form.get("entity_ids", "").split()
-    if metadata := form.get("metadata", "").strip():
+    saml = importing.typed(entity_ids, _distinct(peers)) if kind == "saml" and is_new else None
+    if (metadata := form.get("metadata", "").strip()) and saml:
         with suppress(Unreadable):
-            provider = provider_in(metadata.encode())
-            peers, entity_ids, metadata = [*peers, *provider.acs_urls], [*entity_ids, provider.entity_id], ""
+            saml, metadata = _with_metadata(saml, metadata, has_groups=bool(form.get("groups", "").strip())), ""
     stored = {} if is_new else tables.get("applications", {}).get(name, {})
     details = Details(
-        _distinct(entity_ids),
+        saml.entity_ids if saml else _distinct(entity_ids),
         kind == "oidc" and (is_new or stored.get("subject") == "permanent_id"),
         "" if shown == name and kind != "entra" else shown,  # the ID is the default
         _distinct(form.get("groups", "").splitlines()),
@@ -356,11 +374,31 @@ def entered_in(form: Mapping[str, str], tables: Tables) -> Entered:
     is_web = kind in WEB_KINDS
     checks_passwords = form.get("first_factor") != "application" if is_web else form.get("password") == "ldap"
     listed = editable.peers_of(stored) if stored and kind in KINDS_WITH_FIXED_PEERS else _distinct(peers)
+    listed = saml.acs_urls if saml else listed
     application, revision = Application(kind, listed, checks_passwords), number_in(form, "revision")
     # Older nodes take only applications without details.
     is_simple = kind in KINDS_WITH_SECRET and not is_web and details == Details()
     has_details = not is_simple or (stored and editable.details_of(stored))
-    return Entered(name, application, is_new, revision, shown, details if has_details else None, metadata)
+    return Entered(
+        name,
+        application,
+        is_new,
+        revision,
+        shown,
+        details if has_details else None,
+        metadata,
+        saml,
+        form.get("metadata", ""),
+    )
+
+
+def _with_metadata(typed: importing.Imported, metadata: str, *, has_groups: bool) -> importing.Imported:
+    """A URL that was only typed has no index. Raises Unreadable."""
+    found = importing.imported([provider_in(metadata.encode())], has_groups=has_groups)
+    both = importing.typed(typed.entity_ids + found.entity_ids, typed.acs_urls + found.acs_urls)
+    if {*both.acs_urls} != {*found.acs_urls}:
+        found = found._replace(acs_urls=both.acs_urls, acs_indexes=())
+    return found._replace(entity_ids=both.entity_ids)
 
 
 def _distinct(texts: list[str]) -> tuple[str, ...]:

@@ -157,6 +157,8 @@ _AUTHORS: Final = {
 }
 _USER_FIELDS: Final = {
     **COLUMNS,
+    "given_name": said("First name"),
+    "family_name": said("Last name"),
     "allowed": said("Allowed methods"),
     "method": said("Default sign-in method"),
     "pin_mode": said("PIN"),

@@ -21,7 +21,6 @@ from frontends.web.claims import Unmet, outcome_of
 from frontends.web.forms import form_of
 from frontends.web.history import History
 from frontends.web.languages import said
-from frontends.web.pages import ANY_SITE
 from frontends.web.sign_in_page import SignInPage
 from frontends.web.signing import SigningKeys
 from frontends.web.site import Service, Site, sign_in_address
@@ -193,7 +192,7 @@ class EntraPages:
         """Render a page that posts the response to Microsoft, automatically or with a button."""
         if wanted.state is not None:
             fields["state"] = wanted.state
-        return self.site.pages.answer(template, form_action=(ANY_SITE,), action=self.cloud.redirect_uri, fields=fields)
+        return self.site.pages.answer(template, form_action="anywhere", action=self.cloud.redirect_uri, fields=fields)
 
 
 def _uuid(text: str | None) -> str:

@@ -3,18 +3,11 @@
 from collections.abc import Mapping
 from typing import Final
 
-from frontends.errors import ConfigurationError
-from frontends.oidc.options import OidcOptions
+from frontends.oidc.options import IN_HARDWARE, OidcOptions, is_phishing_resistant
 from frontends.sign_in.browser import WebSignIns
 from watchword.methods import ALL, FALLBACKS, PASSKEY, methods_of
 
-# OpenID Connect EAP ACR Values 1.0 defines these two, and OpenID PAPE the URI that ends with the third.
-RESISTANT, IN_HARDWARE, RESISTANT_POLICY = "phr", "phrh", "phishing-resistant"
 _NONE: Final[frozenset[str]] = frozenset()
-
-
-def is_phishing_resistant(acr: str) -> bool:
-    return acr.lower() in {RESISTANT, IN_HARDWARE} or acr.lower().endswith(RESISTANT_POLICY)
 
 
 def default_methods(acr: str, *, any_method: bool) -> frozenset[str]:
@@ -28,18 +21,9 @@ def default_methods(acr: str, *, any_method: bool) -> frozenset[str]:
 
 class AcrValues:
     def __init__(self, options: OidcOptions, sign_ins: WebSignIns) -> None:
-        """Validate the configured values. Raises ConfigurationError."""
         self._sign_ins = sign_ins
         self._listed = {acr: methods_of(names) for acr, names in options.acr_methods.items()}
         self._others = [acr for acr in options.acr_values if acr not in self._listed]
-        for acr, methods in self._listed.items():
-            if acr not in options.acr_values:
-                raise ConfigurationError(f"oidc.acr_methods: {acr} is not in acr_values; add it there")
-            if is_phishing_resistant(acr) and methods & FALLBACKS:
-                raise ConfigurationError(
-                    f"oidc.acr_methods: a bypass or a recovery code can't earn the phishing-resistant value {acr};"
-                    " remove them from its list"
-                )
 
     async def methods(self, *, strict: bool) -> Mapping[str, frozenset[str]]:
         """Return the methods that satisfy each offered value. Raises WatchwordError.

@@ -11,8 +11,8 @@ from msgspec import Struct
 from frontends.oidc import user_claims
 from frontends.oidc.clients import OidcClient
 from frontends.web.languages import said
+from frontends.web_applications import STATE_CHARACTERS_MAX, has_own_scheme
 
-STATE_LENGTH_MAX = 2_048
 NONCE_LENGTH_MAX = 512
 LOGIN_HINT_LENGTH_MAX = 256
 RESPONSE_MODES = ("query", "form_post")
@@ -27,7 +27,7 @@ class Asked(Struct, frozen=True, array_like=True):
     values in order of preference, and `acr` is the first. If `essential`, the user must satisfy one of them. `subject`
     is the only `sub` that the application accepts, or empty for any. `permanent_id` is the user's permanent ID, if the
     application receives it. `max_age_s` limits the age of a remembered sign-in. `challenge` is empty without PKCE.
-    `claims` names the claims about the user that the application gets.
+    `claims` names the claims about the user that the application gets, and `scope` the requested scopes that it gets.
     """
 
     client: str
@@ -45,22 +45,25 @@ class Asked(Struct, frozen=True, array_like=True):
     max_age_s: int | None = None
     form_post: bool = False
     claims: tuple[str, ...] = ()
+    scope: str = ""
 
 
 class Unanswerable(Exception):
     """The client or redirect URI is unknown, so no redirect is allowed. `sentence` is shown to the user."""
 
-    def __init__(self, reason: str, sentence: str) -> None:
-        self.reason, self.sentence = reason, sentence
+    def __init__(self, reason: str, sentence: str, sent: str = "") -> None:
+        self.reason, self.sentence, self.sent = reason, sentence, sent
         super().__init__(reason)
 
 
 class Refused(Exception):
     """An error that is returned to the application. `error` is the OpenID Connect code, and `text` its description."""
 
-    def __init__(self, error: str, text: str, client: str, redirect_uri: str, state: str, form_post: bool) -> None:
+    def __init__(
+        self, error: str, text: str, client: str, redirect_uri: str, state: str, form_post: bool, sent: str
+    ) -> None:
         self.error, self.text, self.client, self.redirect_uri, self.state = error, text, client, redirect_uri, state
-        self.form_post = form_post
+        self.form_post, self.sent = form_post, sent
         super().__init__(error)
 
 
@@ -72,30 +75,29 @@ def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_valu
     if client is None:
         raise Unanswerable("unknown_client", said("The application that sent you here isn’t registered."))
     if not client.may_redirect_to(redirect_uri):
-        raise Unanswerable("redirect_uri", said("The application’s redirect URI isn’t registered."))
-    if len(state) > STATE_LENGTH_MAX:
-        raise Unanswerable("state_too_long", said("The application’s request is too large."))
+        raise Unanswerable("redirect_uri", said("The application’s redirect URI isn’t registered."), redirect_uri)
+    if len(state) > STATE_CHARACTERS_MAX:
+        raise Unanswerable(
+            "state_too_long", said("The application’s request is too large."), f"{len(state)} characters"
+        )
+    modes = ("query",) if has_own_scheme(redirect_uri) else RESPONSE_MODES
+    is_posted = mode == "form_post" and mode in modes
 
-    def refuse_if(wrong: bool, error: str, text: str) -> None:
+    def refuse_if(wrong: bool, error: str, text: str, sent: str | None = None) -> None:
         if wrong:
-            raise Refused(error, text, client.options.id, redirect_uri, state, mode == "form_post")
+            raise Refused(error, text, client.options.id, redirect_uri, state, is_posted, sent or "")
 
-    refuse_if(
-        "request" in fields, "request_not_supported", "request objects are not supported; send the parameters directly"
-    )
-    refuse_if(
-        "request_uri" in fields,
-        "request_uri_not_supported",
-        "this request_uri is not supported; send the parameters directly",
-    )
-    refuse_if("response_type" not in fields, "invalid_request", "response_type is missing")
-    refuse_if(fields.get("response_type") != "code", "unsupported_response_type", "use the code flow")
-    refuse_if(mode not in RESPONSE_MODES, "invalid_request", "response_mode must be query or form_post")
-    refuse_if("openid" not in fields.get("scope", "").split(), "invalid_scope", "scope must include openid")
+    for name, what in (("request", "request objects are"), ("request_uri", "this request_uri is")):
+        refuse_if(name in fields, f"{name}_not_supported", f"{what} not supported; send the parameters directly")
+    kind, scope = fields.get("response_type"), fields.get("scope", "")
+    refuse_if(kind is None, "invalid_request", "response_type is missing")
+    refuse_if(kind != "code", "unsupported_response_type", "use the code flow", kind)
+    refuse_if(mode not in modes, "invalid_request", f"response_mode must be {' or '.join(modes)}", mode)
+    refuse_if("openid" not in scope.split(), "invalid_scope", "scope must include openid", scope)
     refuse_if("none" in fields.get("prompt", "").split(), "login_required", "user interaction is always required")
     nonce, challenge, user = (fields.get(each, "") for each in ("nonce", "code_challenge", "login_hint"))
-    if (method := fields.get("code_challenge_method")) or challenge or client.needs_pkce:
-        refuse_if(method != "S256", "invalid_request", "PKCE with S256 is required")
+    if (method := fields.get("code_challenge_method")) or challenge or client.needs_pkce(redirect_uri):
+        refuse_if(method != "S256", "invalid_request", "PKCE with S256 is required", method)
         refuse_if(not _CHALLENGE.fullmatch(challenge), "invalid_request", "code_challenge must be a base64url digest")
     refuse_if(len(nonce) > NONCE_LENGTH_MAX, "invalid_request", f"nonce must be at most {NONCE_LENGTH_MAX} characters")
     refuse_if(
@@ -105,12 +107,14 @@ def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_valu
     )
     wanted, essential = _wanted_acr(fields)
     offered = [each for each in wanted if each in acr_values]
-    refuse_if(essential and not offered, "unmet_authentication_requirements", "this acr is not offered")
+    refuse_if(
+        essential and not offered, "unmet_authentication_requirements", "this acr is not offered", " ".join(wanted)
+    )
     acrs = tuple(dict.fromkeys(offered if essential else [*offered, *acr_values]))
     subjects = _wanted_subjects(fields)
     refuse_if("" in subjects, "invalid_request", "id_token_hint or the claim sub names no user")
     refuse_if(len(subjects) > 1, "login_required", "id_token_hint and the claim sub name different users")
-    subject = subjects.pop() if subjects else ""
+    subject, claims = subjects.pop() if subjects else "", _wanted_claims(fields, client)
     return Asked(
         client.options.id,
         redirect_uri,
@@ -124,8 +128,9 @@ def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_valu
         essential,
         subject,
         max_age_s=_max_age(fields),
-        form_post=mode == "form_post",
-        claims=_wanted_claims(fields, client),
+        form_post=is_posted,
+        claims=claims,
+        scope=" ".join(each for each in user_claims.scopes_of(claims) if each in scope.split()),
     )
 
 

@@ -9,10 +9,9 @@ from pathlib import Path
 from urllib.parse import unquote_plus, urlsplit
 
 from connectors.configuration import read_secret_bytes
-from frontends.addresses import may_be_redirect
 from frontends.errors import ConfigurationError
 from frontends.oidc.options import OidcClientOptions
-from frontends.web.claims import check_groups
+from frontends.web_applications import has_own_scheme
 
 LOOPBACK_PORT = re.compile(r"\A(http://(?:127\.0\.0\.1|\[::1\]|localhost))(?::([0-9]{1,5}))?(?=[/?]|\Z)")
 PORT_MAX = 65_535
@@ -25,10 +24,12 @@ class OidcClient:
     options: OidcClientOptions
     secret: bytes = field(repr=False)
 
-    @property
-    def needs_pkce(self) -> bool:
-        """Without `first_factor`, PKCE also keeps out ordinary applications, at which nobody would check a password."""
-        return not self.secret or self.options.first_factor is None
+    def needs_pkce(self, uri: str) -> bool:
+        """Any app on a device can claim a scheme, and can extract a secret from the real app.
+
+        Without `first_factor`, PKCE also keeps out ordinary applications, at which nobody would check a password.
+        """
+        return not self.secret or self.options.first_factor is None or has_own_scheme(uri)
 
     def may_redirect_to(self, uri: str) -> bool:
         """Whether the URI is registered. A native application may use any loopback port (RFC 8252, section 7.3)."""
@@ -42,7 +43,8 @@ class OidcClient:
 
 def browser_origins(clients: Iterable[OidcClient]) -> list[str]:
     """Return the origins of public clients, whose scripts may call the token endpoint."""
-    uris = (urlsplit(uri) for client in clients if not client.secret for uri in client.options.redirect_uris)
+    public = (uri for client in clients if not client.secret for uri in client.options.redirect_uris)
+    uris = (urlsplit(uri) for uri in public if not has_own_scheme(uri))
     default_ports = {"https": ":443", "http": ":80"}
     return sorted({f"{uri.scheme}://{uri.netloc.lower().removesuffix(default_ports[uri.scheme])}" for uri in uris})
 
@@ -54,12 +56,6 @@ def load_clients(options: Iterable[OidcClientOptions], directory: Path) -> dict[
         where = f"oidc.clients: {each.id}"
         if each.id in clients:
             raise ConfigurationError(f"{where}: there are two clients of this id; rename one")
-        for address in each.redirect_uris:
-            if not may_be_redirect(address):
-                raise ConfigurationError(
-                    f"{where}: {address} can't be a redirect address; write https://HOST/PATH (http: only for loopback)"
-                )
-        check_groups(each.groups, where)
         secret = read_secret_bytes(each.secret, directory, where) if each.secret else b""
         clients[each.id] = OidcClient(each, secret)
     return clients
@@ -75,6 +71,15 @@ def authenticated(clients: Mapping[str, OidcClient], fields: Mapping[str, str], 
     if client is None or secret is None or not hmac.compare_digest(client.secret, secret.encode(errors="replace")):
         return None
     return client
+
+
+def why_not_authenticated(fields: Mapping[str, str], header: str) -> str:
+    """The cause of a failed authentication. It depends only on the request, so the caller may be told."""
+    if header and fields.get("client_secret"):
+        return "the secret is in both the Authorization header and the form; send it only once"
+    if credentials_in(fields, header)[1] is None:
+        return "the Authorization header must be Basic, and have the same client_id as the form"
+    return "the client or its secret is wrong"
 
 
 def credentials_in(fields: Mapping[str, str], header: str) -> tuple[str, str | None]:

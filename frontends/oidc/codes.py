@@ -23,7 +23,7 @@ class Answered(Struct, frozen=True, array_like=True):
     For a recovery code or a bypass, `method` is CODE and `fallback` says which one was used, since web servers of
     release 0.2.0 don't know these methods. `method` is empty if a rule has exempted the user. In a remembered browser,
     `remembered_s` is the time of the original sign-in. `claims` has those about the user, and the `amr` of a sign-in
-    that began with the first factor.
+    that began with the first factor. `holder` is the user's permanent ID if it is known, whatever the subject is.
     """
 
     client: str
@@ -37,6 +37,8 @@ class Answered(Struct, frozen=True, array_like=True):
     permanent_id: str = ""
     remembered_s: int = 0
     claims: UserClaims = msgspec.field(default_factory=dict)
+    scope: str = ""
+    holder: str = ""
 
     @property
     def subject(self) -> str:
@@ -50,8 +52,9 @@ class Codes:
 
     async def issue(self, answered: Answered, request_id: str) -> str:
         """Issue a code. The same `request_id` gives the same code, so a resubmitted form yields only one."""
-        # Without claims, these are the bytes that release 0.3.0 stores if it gets the same form.
-        contents = msgspec.msgpack.encode(answered if answered.claims else msgspec.structs.astuple(answered)[:-1])
+        # Without the later fields, these are the bytes that releases 0.4.0 and 0.3.0 store if they get the same form.
+        end = None if answered.scope else -2 if answered.claims else -3
+        contents = msgspec.msgpack.encode(msgspec.structs.astuple(answered)[:end])
         stored = await self._cluster.put_continuation(answered.user, contents, seconds=VALID_S, request_id=request_id)
         return base64.urlsafe_b64encode(stored + self._proof(stored)).decode().rstrip("=")
 

@@ -5,11 +5,20 @@ from typing import Annotated, Literal
 from msgspec import Meta, Struct, field
 
 from connectors.configuration import Secret
+from frontends.errors import ConfigurationError
+from frontends.names import Domains
 from frontends.options import DomainAliases, Groups, MethodNames, Name, Text
 from frontends.password.options import LdapTables
-from watchword.methods import ALL_NAMES
+from frontends.web_applications import Uris, check_groups, check_return_urls
+from watchword.methods import ALL_NAMES, FALLBACKS, methods_of
 
 Value = Annotated[str, Meta(pattern=r"^[!-~]{1,200}\Z")]
+# OpenID Connect EAP ACR Values 1.0 defines these two, and OpenID PAPE the URI that ends with the third.
+RESISTANT, IN_HARDWARE, RESISTANT_POLICY = "phr", "phrh", "phishing-resistant"
+
+
+def is_phishing_resistant(acr: str) -> bool:
+    return acr.lower() in {RESISTANT, IN_HARDWARE} or acr.lower().endswith(RESISTANT_POLICY)
 
 
 class OidcClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
@@ -21,7 +30,7 @@ class OidcClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
 
     id: Name
     name: Text
-    redirect_uris: Annotated[tuple[Value, ...], Meta(min_length=1, max_length=32)]
+    redirect_uris: Uris
     secret: Annotated[str, Meta(pattern=r"^((file|credential):.+)?\Z")] = ""
     password_checked: bool = False
     methods: MethodNames = ALL_NAMES
@@ -30,6 +39,7 @@ class OidcClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     first_factor: Literal["directory", "application"] | None = None
     passwordless: bool = False
     groups: Groups = ()
+    token_lifetime_s: Annotated[int, Meta(ge=60, le=86_400)] = 300
 
     def __post_init__(self) -> None:
         if self.passwordless and self.first_factor != "directory":
@@ -48,3 +58,19 @@ class OidcOptions(Struct, frozen=True, forbid_unknown_fields=True):
     domains: Annotated[dict[str, Name], Meta(max_length=100)] = field(default_factory=dict)
     domain_aliases: DomainAliases = field(default_factory=dict)
     ldap: LdapTables = None
+
+    def check(self) -> None:
+        """Check all that needs no secret, also before a site file is stored. Raises ConfigurationError."""
+        Domains(self.domains, self.domain_aliases)
+        for each in self.clients:
+            where = f"applications.{each.application_key}" if each.application_key else f"oidc.clients: {each.id}"
+            check_return_urls(each.redirect_uris, f"{where}.redirect_uris", is_posted=False)
+            check_groups(each.groups, where)
+        for acr, names in self.acr_methods.items():
+            if acr not in self.acr_values:
+                raise ConfigurationError(f"oidc.acr_methods: {acr} is not in acr_values; add it there")
+            if is_phishing_resistant(acr) and methods_of(names) & FALLBACKS:
+                raise ConfigurationError(
+                    f"oidc.acr_methods: a bypass or a recovery code can't earn the phishing-resistant value {acr};"
+                    " remove them from its list"
+                )

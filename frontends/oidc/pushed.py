@@ -12,7 +12,7 @@ from starlette.responses import JSONResponse, Response
 
 from frontends.oidc import asked
 from frontends.oidc.asked import Asked, Refused, Unanswerable
-from frontends.oidc.clients import OidcClient, authenticated, credentials_in
+from frontends.oidc.clients import OidcClient, authenticated, credentials_in, why_not_authenticated
 from frontends.oidc.refusals import Refusals
 from frontends.web.forms import FormError, form_of
 from frontends.web.languages import said
@@ -44,13 +44,13 @@ class PushedRequests:
         claimed, _ = credentials_in(fields, header)
         client = authenticated(self._clients, fields, header)
         if client is None or not client.secret:
-            return self._refusals.answer(claimed, "invalid_client", "the client or its secret is wrong", 401)
+            return self._refusals.answer(claimed, "invalid_client", why_not_authenticated(fields, header), 401)
         try:
             wanted = asked.check({**fields, "client_id": client.options.id}, self._clients, self._acr_values)
         except Unanswerable as why:
-            return self._refusals.answer(claimed, "invalid_request", why.reason)
+            return self._refusals.answer(claimed, "invalid_request", why.reason, sent=why.sent)
         except Refused as why:
-            return self._refusals.answer(claimed, why.error, why.text)
+            return self._refusals.answer(claimed, why.error, why.text, sent=why.sent)
         wanted = msgspec.structs.replace(wanted, password_checked=client.options.password_checked and bool(wanted.user))
         sealed = self._site.forms.seal(PURPOSE, wanted, VALID_S)
         return JSONResponse({"request_uri": PREFIX + sealed, "expires_in": VALID_S}, 201)

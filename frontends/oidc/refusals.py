@@ -6,6 +6,7 @@ from starlette.responses import JSONResponse, Response
 from structlog.typing import FilteringBoundLogger
 
 from frontends.oidc.clients import OidcClient
+from frontends.web.returning import log_refusal
 
 
 class Refusals:
@@ -15,14 +16,21 @@ class Refusals:
         self._log = log
         self._names = {name: each.options.application_key or name for name, each in clients.items()}
 
-    def log(self, client: str, error: str, cause: str) -> None:
-        self._log.warning("sign_in_refused", why=error, application=self._names.get(client, ""), cause=cause)
+    def log(self, client: str, error: str, cause: str, sent: str = "") -> None:
+        log_refusal(self._log, self._names.get(client, ""), error, cause, sent)
 
     def answer(
-        self, client: str, error: str, cause: str, status: int = 400, headers: Mapping[str, str] | None = None
+        self,
+        client: str,
+        error: str,
+        cause: str,
+        status: int = 400,
+        headers: Mapping[str, str] | None = None,
+        *,
+        sent: str = "",
     ) -> Response:
         """Log the refusal of a direct call, and build its response."""
-        self.log(client, error, cause)
+        self.log(client, error, cause, sent)
         return error_answer(error, cause, status, headers)
 
 

@@ -1,22 +1,22 @@
 """The pages of the authorization code flow: the request, the user name, the second factor, and the redirect."""
 
 from functools import partial
-from urllib.parse import urlencode, urlsplit
+from urllib.parse import urlsplit
 
 import msgspec
 from starlette.middleware import Middleware
 from starlette.middleware.cors import CORSMiddleware
 from starlette.requests import Request
-from starlette.responses import JSONResponse, RedirectResponse, Response
+from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 
 from frontends.names import Domains
 from frontends.oidc import asked, user_claims
-from frontends.oidc.acr import AcrValues, is_phishing_resistant
+from frontends.oidc.acr import AcrValues
 from frontends.oidc.asked import Asked, Refused, Unanswerable
 from frontends.oidc.clients import browser_origins, load_clients
 from frontends.oidc.codes import Answered, Codes
-from frontends.oidc.options import OidcOptions
+from frontends.oidc.options import OidcOptions, is_phishing_resistant
 from frontends.oidc.pushed import PREFIX, PushedRequests
 from frontends.oidc.refusals import Refusals
 from frontends.oidc.tokens import AUTHENTICATION_METHODS, Tokens
@@ -27,7 +27,7 @@ from frontends.web.claims import Unmet, amr_of
 from frontends.web.forms import FormError, form_of
 from frontends.web.history import History
 from frontends.web.languages import said
-from frontends.web.pages import ANY_SITE
+from frontends.web.returning import back_to
 from frontends.web.second_factor import expired
 from frontends.web.sign_in_flow import NAME_BYTES_MAX, SignInFlow
 from frontends.web.signing import SigningKeys
@@ -45,6 +45,7 @@ UNMET = "unmet_authentication_requirements"
 
 def oidc_service(options: OidcOptions, site: Site) -> Service:
     """Build the routes. Raises ConfigurationError."""
+    options.check()
     pages = OidcPages(options, site)
     public = [Middleware(CORSMiddleware, allow_origins=["*"])]
     for_scripts = [
@@ -130,12 +131,12 @@ class OidcPages:
             is_pushed = fields.get("request_uri", "").startswith(PREFIX)
             wanted = self.pushed.find(fields) if is_pushed else asked.check(fields, self._clients, self._acr_values)
         except Unanswerable as why:
-            self._refusals.log(fields.get("client_id", ""), why.reason, why.sentence)
+            self._refusals.log(fields.get("client_id", ""), why.reason, why.sentence, why.sent)
             return self._site.pages.problem(
                 400, said("We couldn’t sign you in"), why.sentence, said("Contact your helpdesk.")
             )
         except Refused as why:
-            return self._refuse(why, why.error, why.text)
+            return self._refuse(why, why.error, why.text, why.sent)
         name = wanted.user or (wanted.subject if self._clients[wanted.client].options.subject == "name" else "")
         if self._has_first_factor(wanted):
             return await self._start(request, wanted, "", name)
@@ -208,7 +209,9 @@ class OidcPages:
             permanent_id=await self._site.sign_ins.permanent_id(user) if user and wanted.claims else "",
         )
         if not await self._flow.prompt.is_answerable(question):
-            return self._refuse(wanted, UNMET, "none of the methods that this request allows is available")
+            return self._refuse(
+                wanted, UNMET, "none of the methods that this request allows is available", " ".join(wanted.acrs)
+            )
         if has_first_factor:
             return await self._history.start(
                 question, request, partial(self._flow.start, passwordless=client.passwordless)
@@ -248,7 +251,7 @@ class OidcPages:
         if not is_wanted_user:
             return self._refuse(wanted, "login_required", "the user who signed in is not the requested user")
         if isinstance(found, Unmet):
-            return self._refuse(wanted, UNMET, "the user's method does not earn this acr")
+            return self._refuse(wanted, UNMET, "the user's method does not earn this acr", " ".join(wanted.acrs))
         claims: user_claims.UserClaims = {"amr": tuple(amr_of(answered))} if question.first else {}
         if wanted.claims:
             claims |= user_claims.released(found, wanted.claims)
@@ -265,6 +268,15 @@ class OidcPages:
             remembered_s=answered.remembered_s,
             claims=claims,
         )
+        if (
+            self._site.sign_ins.is_upgraded
+        ):  # until then, another release may get the same form, and must store the same
+            contents = msgspec.structs.replace(
+                contents,
+                scope=wanted.scope,
+                holder=wanted.permanent_id or question.permanent_id,
+                remembered_s=0 if answered.password_checked and not wanted.essential else answered.remembered_s,
+            )
         # A form that is submitted twice gets the same code.
         visit = answered.visit + (question.first.nonce if question.first else b"")
         once = self._site.forms.request_id(
@@ -283,18 +295,14 @@ class OidcPages:
         now = question.permanent_id if question.first else await self._site.sign_ins.permanent_id(question.user)
         return now == wanted.permanent_id and wanted.subject in {"", now}
 
-    def _refuse(self, request: Asked | Refused, error: str, text: str) -> Response:
-        self._refusals.log(request.client, error, text)
+    def _refuse(self, request: Asked | Refused, error: str, text: str, sent: str = "") -> Response:
+        self._refusals.log(request.client, error, text, sent)
         return self._back(request, error=error, error_description=text)
 
     def _back(self, request: Asked | Refused, **answer: str) -> Response:
         """Send the browser to the application, with the response, its state and the issuer (RFC 9207)."""
-        uri = request.redirect_uri
         fields = answer | ({"state": request.state} if request.state else {}) | {"iss": self._issuer}
-        if request.form_post:
-            sites = (ANY_SITE, _origin_of(uri))
-            return self._site.pages.answer("web/pages/onward.html", form_action=sites, action=uri, fields=fields)
-        return RedirectResponse(f"{uri}{'&' if '?' in uri else '?'}{urlencode(fields)}", 303)
+        return back_to(self._site.pages, request.redirect_uri, fields, is_posted=request.form_post)
 
 
 def _origin_of(uri: str) -> str:

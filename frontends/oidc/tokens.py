@@ -1,12 +1,13 @@
 """The endpoints that applications call directly: the token endpoint and the UserInfo endpoint."""
 
 from collections.abc import Mapping
+from contextlib import suppress
 
 from msgspec import Struct, field
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
-from frontends.oidc.clients import OidcClient, authenticated, credentials_in
+from frontends.oidc.clients import OidcClient, authenticated, credentials_in, why_not_authenticated
 from frontends.oidc.codes import Answered, Codes
 from frontends.oidc.refusals import Refusals, error_answer
 from frontends.oidc.user_claims import NAMES, UserClaims, scopes_of
@@ -17,7 +18,6 @@ from watchword.errors import WatchwordError
 from watchword.methods import AMR
 
 AUTHENTICATION_METHODS = ["client_secret_basic", "client_secret_post", "none"]
-VALID_S = 300
 ACCESS = "openid access"
 
 
@@ -26,6 +26,9 @@ class Access(Struct, frozen=True, array_like=True):
 
     subject: str
     claims: UserClaims = field(default_factory=dict)
+    client: str = ""
+    user: str = ""
+    holder: str = ""  # as in `Answered`
 
 
 class Tokens:
@@ -52,9 +55,11 @@ class Tokens:
         client = authenticated(self._clients, fields, header)
         if client is None:
             headers = {"www-authenticate": f'Basic realm="{self._issuer}"'}
-            return self._refusals.answer(claimed, "invalid_client", "the client or its secret is wrong", 401, headers)
-        if fields.get("grant_type") != "authorization_code":
-            return self._refusals.answer(claimed, "unsupported_grant_type", "grant_type must be authorization_code")
+            return self._refusals.answer(claimed, "invalid_client", why_not_authenticated(fields, header), 401, headers)
+        if (grant := fields.get("grant_type", "")) != "authorization_code":
+            return self._refusals.answer(
+                claimed, "unsupported_grant_type", "grant_type must be authorization_code", sent=grant
+            )
         try:
             answered = await self._codes.exchange(
                 fields.get("code", ""),
@@ -63,33 +68,35 @@ class Tokens:
                 fields.get("code_verifier", ""),
             )
         except WatchwordError as error:
-            self._site.log.warning("no_decision", why=error.reason)
-            return error_answer("temporarily_unavailable", "the cluster does not answer", 503)
+            return self._unavailable(error)
         if answered is None:
             return self._refusals.answer(
                 claimed,
                 "invalid_grant",
                 "the code is invalid, expired, already used, or was issued for another request",
+                sent=fields.get("redirect_uri", "").partition("?")[0],  # a faulty client repeats the code in its query
             )
         of_user = {name: value for name, value in answered.claims.items() if name in NAMES}
+        access = Access(answered.subject, of_user, answered.client, answered.user, answered.holder)
+        lifetime_s = client.options.token_lifetime_s
         return JSONResponse(
             {
-                "access_token": self._site.forms.seal(ACCESS, Access(answered.subject, of_user), VALID_S),
+                "access_token": self._site.forms.seal(ACCESS, access, lifetime_s),
                 "token_type": "Bearer",
-                "expires_in": VALID_S,
-                "scope": " ".join(scopes_of(of_user)),
-                "id_token": self._id_token(answered),
+                "expires_in": lifetime_s,
+                "scope": answered.scope or " ".join(scopes_of(of_user)),
+                "id_token": self._id_token(answered, lifetime_s),
             }
         )
 
-    def _id_token(self, answered: Answered) -> str:
+    def _id_token(self, answered: Answered, lifetime_s: int) -> str:
         now_s = int(self._site.now_s())
         claims = {
             "iss": self._issuer,
             "sub": answered.subject,
             "aud": answered.client,
             "iat": now_s,
-            "exp": now_s + VALID_S,
+            "exp": now_s + lifetime_s,
             "auth_time": answered.remembered_s or now_s,  # a code is valid for about a minute
             "acr": answered.acr,
             "amr": [AMR[answered.fallback or answered.method]] if answered.method else [],
@@ -98,10 +105,39 @@ class Tokens:
         return self._signing_keys.sign({name: value for name, value in claims.items() if value} | answered.claims)
 
     async def oidc_userinfo(self, request: Request) -> Response:
-        """Return the user's claims (OpenID Connect Core 1.0, section 5.3)."""
-        kind, _, token = request.headers.get("authorization", "").partition(" ")
-        access = self._site.forms.open(ACCESS, token.strip(), Access) if kind.lower() == "bearer" else None
-        if access is None:
-            headers = {"www-authenticate": 'Bearer error="invalid_token"'}
-            return error_answer("invalid_token", "the access token is invalid or expired", 401, headers)
-        return JSONResponse({"sub": access.subject, **access.claims})
+        """Return the user's claims (OpenID Connect Core 1.0, section 5.3), unless the user has lost access since."""
+        tokens = await _tokens_in(request)
+        if len(tokens) > 1:
+            return error_answer("invalid_request", "the header and the form have different access tokens")
+        access = self._site.forms.open(ACCESS, tokens.pop(), Access) if tokens else None
+        try:
+            if access is not None and await self._stands(access):
+                return JSONResponse({"sub": access.subject, **access.claims})
+        except WatchwordError as error:
+            return self._unavailable(error)
+        headers = {"www-authenticate": 'Bearer error="invalid_token"'}
+        return error_answer("invalid_token", "the access token is invalid or expired", 401, headers)
+
+    async def _stands(self, access: Access) -> bool:
+        """A token of release 0.4.0 names no user, and lasts five minutes."""
+        if not access.user:
+            return True
+        if access.client in self._clients and await self._site.sign_ins.is_active(access.user, access.holder):
+            return True
+        cause = "UserInfo: the user is disabled, blocked, renamed or deleted, or the application was removed"
+        self._refusals.log(access.client, "invalid_token", cause)
+        return False
+
+    def _unavailable(self, error: WatchwordError) -> Response:
+        self._site.log.warning("no_decision", why=error.reason)
+        return error_answer("temporarily_unavailable", "the cluster does not answer", 503)
+
+
+async def _tokens_in(request: Request) -> set[str]:
+    """The access tokens in the header and in a posted form (RFC 6750, sections 2.1 and 2.2)."""
+    kind, _, token = request.headers.get("authorization", "").partition(" ")
+    found = {token.strip() if kind.lower() == "bearer" else ""}
+    if request.method == "POST":
+        with suppress(FormError):
+            found.add((await form_of(request)).get("access_token", ""))
+    return found - {""}

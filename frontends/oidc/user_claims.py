@@ -9,7 +9,7 @@ UserClaims = dict[str, str | bool | tuple[str, ...]]
 
 BY_SCOPE: Final = {
     "email": ("email", "email_verified"),
-    "profile": ("name", "preferred_username"),
+    "profile": ("name", "given_name", "family_name", "preferred_username"),
     "groups": ("groups",),
 }
 NAMES: Final = tuple(name for names in BY_SCOPE.values() for name in names)
@@ -18,6 +18,7 @@ NAMES: Final = tuple(name for names in BY_SCOPE.values() for name in names)
 def released(claims: Claims, wanted: Collection[str]) -> UserClaims:
     """The wanted claims that have a value. An empty list of groups is a value: the user is in none of them."""
     known: UserClaims = {"name": claims.name, "preferred_username": claims.user, "groups": claims.groups}
+    known |= {"given_name": claims.given_name, "family_name": claims.family_name}
     if claims.email:
         known |= {"email": claims.email, "email_verified": True}
     return {name: value for name, value in known.items() if name in wanted and value != ""}

@@ -68,3 +68,9 @@ def proofs_of(answered: Answered) -> list[str]:
 
 def earned(classes: Sequence[str], proofs: Collection[str]) -> str | None:
     return next((each for each in classes if CLASSES[each] in {NOTHING, *proofs}), None)
+
+
+def signed_in_s(answered: Answered, classes: Sequence[str], context_class: str) -> int:
+    """The `AuthnInstant`. It is that of a remembered second factor only if the request has asked for two factors."""
+    is_requested = tuple(classes) != tuple(CLASSES) and CLASSES[context_class] in {MULTIPLE, RESISTANT}
+    return answered.at_s if answered.password_checked and not is_requested else answered.signed_in_s

@@ -16,13 +16,16 @@ NAME_ID_FORMATS: Final = {
 class Urls(NamedTuple):
     """Each application has an identity provider of its own, because it has its own key."""
 
-    entity_id: str  # it also serves the metadata
+    entity_id: str
+    metadata_url: str
     sign_in_url: str
     sign_out_url: str
     certificate_url: str
     start_url: str
 
 
-def urls_of(base: str, application: str) -> Urls:
+def urls_of(base: str, application: str, entity_id: str | None = None) -> Urls:
+    """By default, the entity ID is the URL of the metadata."""
     root = f"{base.removesuffix(':443')}/saml/{application}"
-    return Urls(*(f"{root}/{each}" for each in ("metadata", "sso", "signed-out", "certificate", "start")))
+    urls = [f"{root}/{each}" for each in ("metadata", "sso", "signed-out", "certificate", "start")]
+    return Urls(entity_id or urls[0], *urls)

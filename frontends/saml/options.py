@@ -3,16 +3,17 @@
 from typing import Annotated, Literal
 
 from msgspec import Meta, Struct, field
-from msgspec.structs import astuple
+from msgspec.structs import asdict, astuple
 
 from connectors.configuration import Secret
-from frontends.addresses import may_be_redirect
+from frontends.errors import ConfigurationError
+from frontends.names import Domains
 from frontends.options import DomainAliases, Groups, MethodNames, Name, Text
 from frontends.password.options import LdapTables
+from frontends.web_applications import Uri, Uris, check_groups, check_return_urls
 from watchword.methods import ALL_NAMES
 
-Uri = Annotated[str, Meta(pattern=r"^[!-~]{1,512}\Z")]
-Uris = Annotated[tuple[Uri, ...], Meta(min_length=1, max_length=32)]
+Index = Annotated[int, Meta(ge=0, le=65_535)]
 Word = Annotated[str, Meta(pattern=r"^[!-~]{0,200}\Z")]
 
 
@@ -24,11 +25,21 @@ class AttributeNames(Struct, frozen=True, forbid_unknown_fields=True):
     email: Word = "email"
     groups: Word = "groups"
     amr: Word = "amr"
+    given_name: Word | None = None
+    family_name: Word | None = None
 
     def __post_init__(self) -> None:
         names = [each for each in astuple(self) if each]
         if len(set(names)) < len(names):
             raise ValueError("each attribute needs a name of its own")
+
+    def sent(self) -> dict[str, str]:
+        """The names by option. Unless they are set, the parts of a name go with the full one, and displace nothing."""
+        names = asdict(self)
+        for option, name in names.items():
+            if name is None and self.name and option not in names.values():
+                names[option] = option
+        return {option: name for option, name in names.items() if name}
 
 
 class SamlClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
@@ -46,10 +57,17 @@ class SamlClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     name_id: Literal["name", "email", "permanent_id"] = "name"
     attributes: AttributeNames = AttributeNames()
     relay_state: Word = ""
+    acs_indexes: Annotated[tuple[Index, ...], Meta(max_length=32)] | None = None
+    idp_entity_id: Uri | None = None
 
-    def __post_init__(self) -> None:
-        if not all(map(may_be_redirect, self.acs_urls)):
-            raise ValueError(f"the acs_urls of {self.application_key} must be https://HOST/PATH")
+    def reply_url(self, issuer: str, index: int | None) -> str | None:
+        """The reply URL for a request that names none. None if the request may mean any of several."""
+        if len({*self.acs_urls}) == 1:
+            return self.acs_urls[0]
+        if index is None:
+            return self.acs_urls[0] if issuer == self.entity_ids[0] else None
+        found = {url for each, url in zip(self.acs_indexes or (), self.acs_urls, strict=False) if each == index}
+        return found.pop() if len(found) == 1 else None
 
 
 class SamlOptions(Struct, frozen=True, forbid_unknown_fields=True):
@@ -59,3 +77,15 @@ class SamlOptions(Struct, frozen=True, forbid_unknown_fields=True):
     ldap: LdapTables = None
     domains: Annotated[dict[str, Name], Meta(max_length=100)] = field(default_factory=dict)
     domain_aliases: DomainAliases = field(default_factory=dict)
+
+    def check(self) -> None:
+        """Check all that needs no secret, also before a site file is stored. Raises ConfigurationError."""
+        Domains(self.domains, self.domain_aliases)
+        for each in self.clients:
+            where = f"applications.{each.application_key}"
+            check_return_urls(each.acs_urls, f"{where}.acs_urls", is_posted=True)
+            check_groups(each.groups, where)
+            if each.acs_indexes and len(each.acs_indexes) != len(each.acs_urls):
+                raise ConfigurationError(
+                    f"{where}.acs_indexes: its length differs from that of acs_urls; list one index for each URL, or write []"
+                )

@@ -19,6 +19,7 @@ COMPARISONS: Final = ("exact", "minimum", "better", "maximum")
 _ID: Final = re.compile(r"[A-Za-z0-9_.:-]{1,256}")
 _SUBJECT_CHARACTERS_MAX: Final = 256
 _NAMESPACE_CHARACTERS_MAX: Final = 256
+_INDEX_MAX: Final = 65_535
 _PREFIXES: Final = {"samlp": PROTOCOL, "saml": ASSERTION, "md": METADATA}
 
 
@@ -38,6 +39,8 @@ class AuthnRequest(NamedTuple):
     is_passive: bool = False
     classes: tuple[str, ...] | None = None
     comparison: str = "exact"
+    acs_index: int | None = None
+    name_id_format: str = ""
 
 
 class ServiceProvider(NamedTuple):
@@ -45,6 +48,9 @@ class ServiceProvider(NamedTuple):
 
     entity_id: str
     acs_urls: tuple[str, ...]
+    acs_indexes: tuple[int | None, ...]
+    name_id_formats: tuple[str, ...] = ()
+    required_attributes: tuple[str, ...] = ()
 
 
 def request_in(parameter: str, *, is_redirect: bool) -> AuthnRequest:
@@ -59,6 +65,7 @@ def request_in(parameter: str, *, is_redirect: bool) -> AuthnRequest:
     if root.tag != f"{{{PROTOCOL}}}AuthnRequest" or root.get("Version") != "2.0":
         raise Unreadable("it is not an AuthnRequest of SAML 2.0")
     context = root.find("samlp:RequestedAuthnContext", _PREFIXES)
+    policy = root.find("samlp:NameIDPolicy", _PREFIXES)
     request = AuthnRequest(
         id=root.get("ID", ""),
         issuer=root.findtext("saml:Issuer", "", _PREFIXES).strip(),
@@ -69,6 +76,8 @@ def request_in(parameter: str, *, is_redirect: bool) -> AuthnRequest:
         is_passive=_is_true(root, "IsPassive"),
         classes=None if context is None else tuple((each.text or "").strip() for each in context) or None,
         comparison="exact" if context is None else context.get("Comparison", "exact"),
+        acs_index=_index(root.get("AssertionConsumerServiceIndex", "")),
+        name_id_format="" if policy is None else policy.get("Format", ""),
     )
     if not _ID.fullmatch(request.id):
         raise Unreadable("its ID is missing or invalid")
@@ -85,10 +94,23 @@ def provider_in(metadata: bytes) -> ServiceProvider:
         raise Unreadable(f"it describes {len(providers)} service providers instead of one")
     services = providers[0].findall("md:SPSSODescriptor/md:AssertionConsumerService", _PREFIXES)
     services.sort(key=lambda each: not _is_true(each, "isDefault"))
-    urls = dict.fromkeys(each.get("Location", "").strip() for each in services if each.get("Binding") == POST)
-    if not urls:
+    if not (posted := [each for each in services if each.get("Binding") == POST]):
         raise Unreadable("it has no assertion consumer service with the HTTP-POST binding")
-    return ServiceProvider(providers[0].get("entityID", "").strip(), tuple(urls))
+    formats = providers[0].findall("md:SPSSODescriptor/md:NameIDFormat", _PREFIXES)
+    attributes = providers[0].findall(
+        "md:SPSSODescriptor/md:AttributeConsumingService/md:RequestedAttribute", _PREFIXES
+    )
+    return ServiceProvider(
+        providers[0].get("entityID", "").strip(),
+        tuple(each.get("Location", "").strip() for each in posted),
+        tuple(_index(each.get("index", "")) for each in posted),
+        tuple(filter(None, ((each.text or "").strip() for each in formats))),
+        tuple(each.get("Name", "") for each in attributes if _is_true(each, "isRequired")),
+    )
+
+
+def _index(text: str) -> int | None:
+    return int(text) if re.fullmatch(r" *[0-9]{1,5} *", text) and int(text) <= _INDEX_MAX else None
 
 
 def _inflated(data: bytes, *, is_required: bool) -> bytes:

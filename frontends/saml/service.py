@@ -17,25 +17,26 @@ from starlette.routing import Route
 from frontends.errors import ConfigurationError
 from frontends.names import Domains
 from frontends.saml import contexts, writing
+from frontends.saml.importing import allows
 from frontends.saml.names import NAME_ID_FORMATS, POST, urls_of
 from frontends.saml.options import SamlClientOptions, SamlOptions
 from frontends.saml.reading import AuthnRequest, Unreadable, request_in
 from frontends.sign_in.finishing import Terms
 from frontends.sign_in.questions import Answered, Question
-from frontends.web.claims import Claims, Unmet, check_groups
+from frontends.web.claims import Claims, Unmet
 from frontends.web.forms import fields_of, form_of
 from frontends.web.history import History
 from frontends.web.languages import said
-from frontends.web.pages import POLICY
+from frontends.web.returning import back_to, log_refusal, quoted
 from frontends.web.second_factor import expired
 from frontends.web.sign_in_flow import SignInFlow
 from frontends.web.signing import read_key_file
 from frontends.web.site import Service, Site
+from frontends.web_applications import STATE_CHARACTERS_MAX
 from watchword.methods import methods_of
 from watchword.v1.browsers_pb2 import WantedClaims
 
 ANSWER: Final = "/saml/answer"
-RELAY_STATE_BYTES_MAX: Final = 1024  # the standard has 80, but service providers put whole URLs there
 INVALID: Final = said("The application sent an invalid request.")
 UNREGISTERED: Final = said("The application’s entity ID or reply URL isn’t registered.")
 INCOMPLETE: Final = said("Your account’s name or email address can’t be used with this application.")
@@ -63,12 +64,13 @@ class Asked(msgspec.Struct, frozen=True, array_like=True):
 
 def saml_service(options: SamlOptions, site: Site) -> Service:
     """Build the routes. Raises ConfigurationError."""
+    options.check()
     pages, paths = SamlPages(options, site), urls_of("", "{application}")
     return Service(
         "saml",
         (
             Route(ANSWER, pages.saml_answer, methods=["GET", "POST"]),
-            Route(paths.entity_id, pages.saml_metadata),
+            Route(paths.metadata_url, pages.saml_metadata),
             Route(paths.certificate_url, pages.saml_certificate),
             Route(paths.sign_in_url, pages.saml_request, methods=["GET", "POST"]),
             Route(paths.start_url, pages.saml_start),
@@ -86,9 +88,9 @@ def saml_service(options: SamlOptions, site: Site) -> Service:
 def _provider(options: SamlClientOptions, site: Site) -> Provider:
     """An expired certificate is used all the same: the gateway decides whether it still trusts it."""
     where = f"saml.clients: {options.application_key}"
-    check_groups(options.groups, where)
     key, certificates = read_key_file(options.signing_key, site.directory, where)
-    return Provider(options, writing.Signer(urls_of(site.base, options.application_key), key, certificates))
+    urls = urls_of(site.base, options.application_key, options.idp_entity_id)
+    return Provider(options, writing.Signer(urls, key, certificates))
 
 
 class SamlPages:
@@ -134,8 +136,9 @@ class SamlPages:
             wanted = request_in(fields.get("SAMLRequest", ""), is_redirect=is_redirect)
         except Unreadable as error:
             return self._stop(provider, "invalid_request", f"SAMLRequest: {error}", INVALID)
-        if len((relay_state := fields.get("RelayState", "")).encode()) > RELAY_STATE_BYTES_MAX:
-            return self._stop(provider, "invalid_request", f"RelayState exceeds {RELAY_STATE_BYTES_MAX} bytes", INVALID)
+        if len(relay_state := fields.get("RelayState", "")) > STATE_CHARACTERS_MAX:
+            cause = f"RelayState exceeds {STATE_CHARACTERS_MAX} characters"
+            return self._stop(provider, "invalid_request", cause, INVALID, f"{len(relay_state)} characters")
         return await self._begin(request, provider, wanted, relay_state)
 
     async def saml_start(self, request: Request) -> Response:
@@ -149,18 +152,30 @@ class SamlPages:
 
     async def _begin(self, request: Request, provider: Provider, wanted: AuthnRequest, relay_state: str) -> Response:
         options, classes = provider.options, contexts.acceptable(wanted.classes, wanted.comparison)
-        url = wanted.acs_url or options.acs_urls[0]
+        if wanted.issuer not in options.entity_ids:
+            return self._stop(
+                provider, "not_registered", "the issuer is not in entity_ids", UNREGISTERED, wanted.issuer
+            )
+        if (url := wanted.acs_url or options.reply_url(wanted.issuer, wanted.acs_index)) is None:
+            cause = "it may mean any of acs_urls: set acs_indexes, or add an application for each server"
+            sent = f"{wanted.issuer} with {'no index' if wanted.acs_index is None else f'index {wanted.acs_index}'}"
+            if options.acs_indexes is not None:
+                return self._stop(provider, "ambiguous_reply_url", cause, UNREGISTERED, sent)
+            self._note(provider, "ambiguous_reply_url", cause, sent)  # as up to release 0.4.0, which may work there
+            url = options.acs_urls[0]
         asked = Asked(os.urandom(20).hex(), wanted.id, wanted.issuer, url, relay_state, classes, wanted.subject)
         if not asked.is_registered(options):
-            cause = f"entity_ids must have {wanted.issuer[:200]!a}, and acs_urls {url[:200]!a}"
-            return self._stop(provider, "not_registered", cause, UNREGISTERED)
+            return self._stop(provider, "not_registered", "the reply URL is not in acs_urls", UNREGISTERED, url)
+        if not allows(wanted.name_id_format, options.name_id):  # many ask for a format, and then take any
+            self._note(provider, "name_id_format", f'name_id is "{options.name_id}"', wanted.name_id_format)
         if wanted.binding not in {"", POST}:
-            return self._refuse(provider, asked, "UnsupportedBinding", "responses use only HTTP-POST")
+            return self._refuse(provider, asked, "UnsupportedBinding", "responses use only HTTP-POST", wanted.binding)
         if wanted.is_passive:
             return self._refuse(provider, asked, "NoPassive", "there is no session across applications")
         demands = contexts.demands_of(classes)
         if not (methods := methods_of(options.methods) & demands.methods):
-            return self._refuse(provider, asked, "NoAuthnContext", "no allowed method earns a requested class")
+            sent = " ".join((wanted.comparison, *(wanted.classes or ())))
+            return self._refuse(provider, asked, "NoAuthnContext", "no allowed method earns a requested class", sent)
         question = Question(
             "",
             "" if options.name_id == "permanent_id" else wanted.subject,
@@ -204,9 +219,8 @@ class SamlPages:
         if isinstance(claims, Unmet) or not (name_id := name_id or claims.email):
             return self._stop(provider, "no_name_id", "the user has no email address that may be sent", INCOMPLETE)
         envelope, attributes = self._envelope(asked), _attributes(options, claims, proofs)
-        statement = writing.Statement(
-            name_id, NAME_ID_FORMATS[options.name_id], context_class, answered.remembered_s or answered.at_s, attributes
-        )
+        signed_in_s = contexts.signed_in_s(answered, asked.classes, context_class)
+        statement = writing.Statement(name_id, NAME_ID_FORMATS[options.name_id], context_class, signed_in_s, attributes)
         try:
             return self._post(asked, await asyncio.to_thread(writing.success, provider.signer, envelope, statement))
         except ValueError:
@@ -215,37 +229,36 @@ class SamlPages:
     def _envelope(self, asked: Asked) -> writing.Envelope:
         return writing.Envelope(asked.id, asked.request_id, asked.audience, asked.acs_url, int(self._site.now_s()))
 
-    def _stop(self, provider: Provider, why: str, cause: str, text: str) -> Response:
+    def _stop(self, provider: Provider, why: str, cause: str, text: str, sent: str = "") -> Response:
         """End on a page of our own, and send nothing to the application."""
-        self._log(provider, why, cause)
+        log_refusal(self._site.log, provider.options.application_key, why, cause, sent)
         return self._site.pages.problem(400, said("We couldn’t sign you in"), text, said("Contact your helpdesk."))
 
-    def _refuse(self, provider: Provider, asked: Asked, status: str, cause: str) -> Response:
-        self._log(provider, status, cause)
+    def _refuse(self, provider: Provider, asked: Asked, status: str, cause: str, sent: str = "") -> Response:
+        log_refusal(self._site.log, provider.options.application_key, status, cause, sent)
         return self._post(asked, writing.failure(provider.signer.urls, self._envelope(asked), status))
 
-    def _log(self, provider: Provider, why: str, cause: str) -> None:
-        self._site.log.warning("sign_in_refused", why=why, application=provider.options.application_key, cause=cause)
+    def _note(self, provider: Provider, why: str, cause: str, sent: str) -> None:
+        key = provider.options.application_key
+        self._site.log.warning("request_not_followed", why=why, application=key, cause=cause, sent=quoted(sent))
 
     def _post(self, asked: Asked, response: bytes) -> Response:
         fields = {"SAMLResponse": base64.b64encode(response).decode()}
         fields |= {"RelayState": asked.relay_state} if asked.relay_state else {}
-        page = self._site.pages.answer("web/pages/onward.html", action=asked.acs_url, fields=fields)
-        # Chromium applies form-action to redirects too, and gateways redirect to a VPN client's port or URL scheme.
-        page.headers["content-security-policy"] = POLICY.partition("; form-action")[0]
-        return page
+        return back_to(self._site.pages, asked.acs_url, fields, is_posted=True)
 
 
 def _attributes(options: SamlClientOptions, claims: Claims, proofs: list[str]) -> Mapping[str, list[str]]:
-    names = options.attributes
     values = {
-        names.username: [claims.user],
-        names.name: [claims.name],
-        names.email: [claims.email],
-        names.groups: [*claims.groups],
-        names.amr: proofs,
+        "username": [claims.user],
+        "name": [claims.name],
+        "given_name": [claims.given_name],
+        "family_name": [claims.family_name],
+        "email": [claims.email],
+        "groups": [*claims.groups],
+        "amr": proofs,
     }
-    return {name: [*filter(None, each)] for name, each in values.items() if name}
+    return {name: [*filter(None, values[option])] for option, name in options.attributes.sent().items()}
 
 
 def _download(content: bytes, media_type: str, name: str) -> Response:

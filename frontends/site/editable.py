@@ -8,6 +8,7 @@ from uuid import UUID
 from msgspec.structs import replace
 
 from cluster.state.core.records import Role
+from cluster.state.site import kept_options
 from cluster.state.site.declarations import SERVICE_OF
 from cluster.state.site.peers import has_plain_peers, wrong_details
 from cluster.state.site.permitted_option import OPTION as PERMITTED
@@ -68,7 +69,13 @@ def application_of(name: str, options: Tables) -> Application | None:
     kind = options.get("kind")
     if kind not in EDITABLE_KINDS:
         return None
-    kept = {PERMITTED, _KEPT} if kind == "radius" else {PERMITTED}
+    kept = (
+        {PERMITTED, _KEPT}
+        if kind == "radius"
+        else {PERMITTED, *kept_options.NAMES}
+        if kind in WEB_KINDS
+        else {PERMITTED}
+    )
     options = {option: value for option, value in options.items() if option not in kept}
     if (details := details_of(options)) and wrong_details(kind, details):
         return None
@@ -77,8 +84,11 @@ def application_of(name: str, options: Tables) -> Application | None:
     return found if options_of(name, found, details) == options and has_plain_peers(found) else None
 
 
-def index_of(file: bytes, tables: Tables, *, extended: bool = True) -> ApplicationIndex:
-    """The index of a site file, whose validated tables are `tables`. `extended`: all nodes know an IndexExtension."""
+def index_of(file: bytes, tables: Tables, *, extended: bool = True, keeps: bool = True) -> ApplicationIndex:
+    """The index of a site file, whose validated tables are `tables`.
+
+    `extended`: all nodes know an IndexExtension. `keeps`: all nodes copy the lines of `kept_options`.
+    """
     written = parsed(file)
     applications = written.get("applications", {})
     editable = {
@@ -87,6 +97,7 @@ def index_of(file: bytes, tables: Tables, *, extended: bool = True) -> Applicati
         if (application := application_of(name, applications.get(name, {}))) is not None
         and (extended or details_of(applications[name]) is None)
         and (_KEPT not in applications[name] or METHOD_LINE in file[places[1] : places[2]].splitlines())
+        and _are_kept(applications[name], file[places[1] : places[2]] if keeps else b"")
     }
     if not _can_be_edited(file, written, editable):
         return ApplicationIndex()
@@ -111,6 +122,15 @@ def index_of(file: bytes, tables: Tables, *, extended: bool = True) -> Applicati
     )
     index = ApplicationIndex(editable, offers, uses, tuple(sorted(names)), _addresses(fixed, "radius"))
     return replace(index, extension=extension) if extended else index
+
+
+def _are_kept(options: Tables, table: bytes) -> bool:
+    """Whether the lines that the cluster would copy from this table mean exactly the options that it must keep."""
+    try:
+        copied = parsed(kept_options.lines_in(table))
+    except SiteError:
+        return False
+    return copied == {name: options[name] for name in kept_options.NAMES if name in options}
 
 
 def _addresses(applications: Tables, kind: str) -> tuple[str, ...]:

@@ -68,9 +68,9 @@ def connection_details(
 
 
 def _of_saml(base: str, name: str, options: dict[str, Any], certificates: Sequence[SamlCertificate]) -> dict[str, Any]:
-    urls, attributes = urls_of(base, name), AttributeNames(**options.get("attributes", {}))
+    urls = urls_of(base, name, options.get("idp_entity_id"))
+    attributes = AttributeNames(**options.get("attributes", {}))
     details = urls._asdict() | {
-        "metadata_url": urls.entity_id,
         "user_attribute": attributes.username,
         "group_attribute": attributes.groups,
     }

@@ -26,7 +26,7 @@ from frontends.site.haproxy import HaproxyOptions, socket_of
 from frontends.site.keepalived import parse_addresses
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import Reference, SiteError, Tables, check_as, plain, tables_in, uses_in
-from frontends.web_server.options import UNIX
+from frontends.web_server.options import UNIX, WebOptions
 
 PROFILE: Final = "client.toml"
 PAGES: Final = tuple(sorted(ROUTES))  # they share the address of [web]
@@ -71,8 +71,21 @@ def validated(data: bytes) -> Tables:
         check_as(program.options, OPTIONS[program.command], program.name)
         if len(msgspec.json.encode(plain(program.options))) > CONTENT_BYTES_MAX - 4096:
             raise SiteError(f"{program.name}: its options are larger than 1 MiB", advice="shorten them")
+        _check_sign_in_pages(program)
     _check_ldap_proxy(tables)
     return tables
+
+
+def _check_sign_in_pages(program: Program) -> None:
+    if program.command != "web":
+        return
+    options = msgspec.convert(plain(program.options), WebOptions)
+    try:
+        for each in (options.oidc, options.saml):
+            if each is not None:
+                each.check()
+    except ConfigurationError as error:
+        raise SiteError(error.problem[:300], advice=error.advice) from error
 
 
 def _check_look(tables: Tables) -> None:

@@ -1,9 +1,8 @@
 """Renders pages from the templates in each service's folder `pages/`. All values are escaped."""
 
-from collections.abc import Iterable
 from functools import cache
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup
@@ -18,14 +17,14 @@ POLICY = (
     "manifest-src 'self'; base-uri 'none'; frame-ancestors 'none'; form-action 'self'"
 )
 
-# For forms that lead to another site. Chromium applies the policy to all redirects that follow, and Microsoft or an
-# application redirects the user to URLs that are not known here.
-ANY_SITE = "https:"
 
+def leading_to(url: str) -> Literal["self", "anywhere"]:
+    """The `form_action` of a page whose forms may end at this application, if there is one.
 
-def leading_to(origin: str) -> tuple[str, ...]:
-    """The `form_action` of a page whose forms may end in a redirect to this origin, which may be empty."""
-    return (ANY_SITE, origin) if origin else ()
+    Chromium applies the policy to all redirects that follow, and an application may redirect to any site, to a port of
+    the user's computer, or to an app's scheme. No list of sources covers those, so such a page has no `form-action`.
+    """
+    return "anywhere" if url else "self"
 
 
 def phrase(text: str, /, **values: object) -> Markup:
@@ -63,7 +62,7 @@ class View(Struct, frozen=True, array_like=True):
 
     template: str
     status: int
-    form_action: tuple[str, ...]
+    form_action: Literal["self", "anywhere"]
     values: dict[str, Any]
 
 
@@ -86,13 +85,14 @@ class Pages:
         self._shared |= values
 
     def answer(
-        self, template: str, status: int = 200, *, form_action: Iterable[str] = (), **values: Any
+        self, template: str, status: int = 200, *, form_action: Literal["self", "anywhere"] = "self", **values: Any
     ) -> HTMLResponse:
-        """Render a template, such as `web/pages/code.html`. Its forms may post to this site and to `form_action`."""
-        return self.show(View(template, status, tuple(form_action), values))
+        """Render a template, such as `web/pages/code.html`. `form_action` says where its forms may lead."""
+        return self.show(View(template, status, form_action, values))
 
     def show(self, view: View) -> Page:
-        page = Page(self._text(view), view.status, {"content-security-policy": " ".join([POLICY, *view.form_action])})
+        policy = POLICY.partition("; form-action")[0] if view.form_action == "anywhere" else POLICY
+        page = Page(self._text(view), view.status, {"content-security-policy": policy})
         page.view = view
         return page
 

@@ -3,6 +3,7 @@
 from cluster.services.rules import assessing
 from cluster.state.rules import known_groups
 from cluster.state.users import claims as stored
+from frontends import web_applications
 from frontends.oidc import asked
 from frontends.oidc.acr import AcrValues
 from frontends.oidc.codes import Codes
@@ -38,7 +39,7 @@ MUTANTS = tuple(
         ("without-sign-in", stored.may_be_read, "len(recent) == ATTEMPTS_KEPT", "True", _READ),
         ("disabled-user", stored.may_be_read, " or not user.enabled", "", _READ),
         ("namesake", known_groups._may_have, "purpose is not Purpose.CLAIM", "True", _READ),
-        ("posing-group", claims.check_groups, "seen.add(name)", "pass", _NAMES),
+        ("posing-group", web_applications.check_groups, "seen.add(name)", "pass", _NAMES),
         ("public-without-pkce", asked.check, " or client.needs_pkce", "", _PKCE),
         ("removed-challenge", Codes.exchange, "else not verifier", "else True", _PKCE),
         ("displaced-code", SecondFactor._keep_outcome, "_owner_of(kept_id)", "'alice'", _IN_A_ROW),

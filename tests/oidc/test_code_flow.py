@@ -23,7 +23,7 @@ def flow(tmp_path: Path) -> Flow:
 def test_a_sign_in(flow: Flow) -> None:
     page = flow.authorize()
     assert "The Wiki" in page.text
-    assert "form-action 'self' https: https://wiki.example.org" in page.headers["content-security-policy"]
+    assert "form-action" not in page.headers["content-security-policy"]
     back = flow.answer(page, code=CODE)
     assert back.headers["location"].startswith(f"{BACK}?")
     answer = answer_in(back)

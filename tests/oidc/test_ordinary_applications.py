@@ -11,6 +11,7 @@ import pytest
 from cluster.state.core.results import Reason
 from cluster.state.sign_in.records import ATTEMPTS, ATTEMPTS_KEPT, FAILURES
 from cluster.state.users.records import FRAUD_REPORTS
+from frontends import web_applications
 from frontends.errors import ConfigurationError
 from frontends.sign_in.questions import Answered, FirstFactor, FirstProof, Question
 from frontends.web import claims
@@ -155,7 +156,7 @@ async def test_claims_are_read_only_after_a_sign_in_and_not_by_a_namesake(org, c
 )
 def test_each_group_needs_its_own_name(groups):
     with pytest.raises(ConfigurationError):
-        claims.check_groups(groups, "wiki")
+        web_applications.check_groups(groups, "wiki")
 
 
 async def test_pkce_is_optional_only_with_a_secret_and_cannot_be_removed(wiki):

@@ -137,6 +137,18 @@ def the_console_changes_an_application_many_times(site):
         site.ok(change, client=person("olga"), generated=msgspec.msgpack.encode({}))
 
 
+def an_application_with_a_token_lifetime_is_changed(site):
+    file = b'[web]\naddress = "https://mfa.example.org"\n[applications.wiki]\nkind = "oidc"\nsecret = "secret:wiki"\n'
+    file += b'redirect_uris = ["https://wiki.example.org"]\ntoken_lifetime_s = 600\n'
+    tables = services.validated(file)
+    needs = services.needs_of(tables)
+    for name in needs["uses"]:
+        site.set_secret(name, b"the value of a secret")
+    site.activate(file, msgspec.json.encode({**needs, "applications": editable.index_of(file, tables)}))
+    change = ChangeApplication(1, "wiki", Application("oidc", ("https://wiki.example.org",)))
+    site.ok(change, generated=msgspec.msgpack.encode({}))
+
+
 def a_user_signs_in_from_an_ipv6_address(site):
     site.user("anna")
     assert site.by_code("anna", "2001:db8::7")
@@ -214,6 +226,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_site_file_has_permitted_groups,
         a_user_joins_an_exempt_group,
         a_machine_is_drained,
+        an_application_with_a_token_lifetime_is_changed,
         a_code_is_typed_again,
         a_passkey_is_added,
         a_rule_names_a_group_with_its_source,

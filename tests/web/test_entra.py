@@ -59,7 +59,7 @@ def test_a_sign_in(tmp_path: Path) -> None:
     answer = site.answer(page, code="755 224")
     action, fields = form_in(answer.text)
     assert action == REDIRECT
-    assert answer.headers["content-security-policy"].endswith("form-action 'self' https:")
+    assert "form-action" not in answer.headers["content-security-policy"]
     assert fields["state"] == site.asked["state"]
     claims = site.claims(fields["id_token"])
     assert claims.pop("exp") - claims.pop("iat") <= 600

@@ -224,9 +224,12 @@ OF_WEB_PROGRAMS: Final = {
     "people_unreadable": "`entra.people_file` has changed and is now invalid; the previous bindings stay in use.",
     "fraud_not_reported": "A user denied a sign-in, but the cluster could not record that for the helpdesk.",
     "sign_in_denied": "A user denied a sign-in as not their own.",
+    "request_not_followed": (
+        "SAML: the sign-in continues, but with another NameID format or reply URL than the request (`sent`) may need."
+    ),
     "sign_in_refused": (
-        "A sign-in or an application's request was rejected; `why` gives the reason. Microsoft's logs have the "
-        "same `correlation_id`."
+        "A sign-in or an application's request was rejected; `why` gives the reason. For SAML and OpenID Connect, "
+        "`sent` has the refused value. Microsoft's logs have the same `correlation_id`."
     ),
 }
 MEANINGS: Final = {

@@ -1,8 +1,8 @@
 """`watchword application …`: the VPNs, gateways and other programs that ask for a second factor."""
 
+import json
 from collections.abc import Callable
 from enum import StrEnum
-from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
@@ -11,7 +11,6 @@ from cluster.state.site.declarations import KINDS
 from tools.output import ExitCode, Output
 from tools.scopes import warn_of_groups
 from tools.session import Session, command, group
-from tools.site.files import read_file
 from watchword.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, WatchwordError
 
 if TYPE_CHECKING:
@@ -25,6 +24,7 @@ TRIES: Final = 8  # when other operators change the site at the same time
 # Of each kind, the option that says which program it is.
 PEERS: Final = {name: each.peers for name, each in KINDS.items()} | {"saml": "entity_ids"}
 SUBJECT_HELP: Final = "With --oidc: what identifies users. Default: permanent_id, but see the setting subject_by_name."
+NAME_ID_HELP: Final = "With --saml: what identifies users. Default: name, unless the metadata asks for another."
 LABELS: Final = {
     "servers": "{} servers",
     "certificate_name": "Name in the certificate",
@@ -58,6 +58,12 @@ class Subject(StrEnum):
     NAME = "name"
 
 
+class NameId(StrEnum):
+    NAME = "name"
+    EMAIL = "email"
+    PERMANENT_ID = "permanent_id"
+
+
 def register(app: typer.Typer) -> None:
     app.add_typer(application)
 
@@ -87,6 +93,8 @@ async def add(
     first_factor: Annotated[FirstFactor | None, typer.Option(help="With --oidc: who checks the password.")] = None,
     passwordless: Annotated[bool, typer.Option("--passwordless", help="Also accept a passkey alone.")] = False,
     subject: Annotated[Subject | None, typer.Option(help=SUBJECT_HELP, show_default=False)] = None,
+    public: Annotated[bool, typer.Option("--public", help="With --oidc: an app that has no secret.")] = False,
+    name_id: Annotated[NameId | None, typer.Option(help=NAME_ID_HELP, show_default=False)] = None,
 ) -> ExitCode:
     """Add an application, and print what to enter on its side.
 
@@ -99,43 +107,59 @@ async def add(
 
     For example: watchword application add vpn --radius 192.0.2.10 --permitted-group VPN
     """
+    from tools.site import changes
+    from tools.site.saml_metadata import saml_options
+
+    by_kind = {"radius": radius, "oidc": oidc, "plugin": plugin, "entra": entra, "ldap": ldap, "saml": saml}
+    only_for: dict[str, tuple[str, object]] = {"--acs-url": ("saml", acs_url), "--name-id": ("saml", name_id)}
+    only_for |= {"--service-account": ("ldap", service_account), "--public": ("oidc", public)}
+    kind, peers = _kind_in(by_kind, only_for)
+    further, notes = saml_options(peers, acs_url or [], name_id or "", has_groups=bool(group)) if saml else ({}, [])
+    further |= _sign_in_options(first_factor, subject, passwordless=passwordless)
+    lists = {"service_accounts": service_account, "groups": group, "permitted_groups": permitted_group}
+    further |= {option: each for option, each in lists.items() if each}
+    secret = changes.new_value(name).decode() if KINDS[kind].secret and not public else None
+    async with session.client() as client:
+        await warn_of_groups(client, [*(group or ()), *(permitted_group or ())], session.output.note)
+        further = await _completed(client, kind, further, session.output)
+        text = await _added(
+            client, name, lambda tables: _new_options(name, kind, peers, tables) | further, secret, session.output
+        )
+        for each in notes:
+            session.output.note(each)
+        return await _report_added(session, client, name, text, secret)
+
+
+async def _added(
+    client: "Client",
+    name: str,
+    options_for: Callable[[dict[str, Any]], dict[str, Any]],
+    secret: str | None,
+    output: Output,
+) -> str:
+    """Store the application and its secret, and return the new site file. `options_for` gets the present tables."""
     from frontends.site import reading, services, texts
     from tools.site import changes
 
-    by_kind = {"radius": radius, "oidc": oidc, "plugin": plugin, "entra": entra, "ldap": ldap, "saml": saml}
-    given = {kind: each for kind in KINDS if (each := by_kind[kind])}
-    if len(given) != 1 or len(entra or ()) > 1:
-        advice = "give one of --radius, --ldap, --saml, --oidc, --plugin, --entra"
-        raise InvalidArgument("an application has one kind", advice=advice)
-    if service_account and not ldap:
-        raise InvalidArgument("--service-account is for LDAP applications", advice="add --ldap, or remove it")
-    further = _sign_in_options(first_factor, subject, passwordless=passwordless)
-    lists = {"service_accounts": service_account, "groups": group, "permitted_groups": permitted_group}
-    further |= _saml_options(saml or [], acs_url or []) | {option: each for option, each in lists.items() if each}
-    ((kind, peers),) = given.items()
-    secret = changes.new_value(name).decode() if KINDS[kind].secret else None
-    is_stored = secret is None
+    is_stored = False
 
     async def add_to(client: "Client", text: str, revision: int) -> str:
         nonlocal is_stored
         tables = reading.parsed(text.encode())
         if name in tables.get("applications", {}):
             raise AlreadyExists(f"there is an application {name} already", advice="choose another name")
-        text = texts.with_application(text, name, _new_options(name, kind, peers, tables) | further)
+        options = {option: each for option, each in options_for(tables).items() if secret or option != "secret"}
+        text = texts.with_application(text, name, options)
         await changes.check_secrets(client, services.validated(text.encode()), coming={name})
         await changes.check_new_options(client, text)
-        await _warn_of_unread(client, name, permitted_group or [], session.output)
+        await _warn_of_unread(client, name, options.get("permitted_groups", []), output)
         if secret is not None and not is_stored:
             await _store_new(client, name, secret)
             is_stored = True
         await changes.activate(client, text, revision)
         return text
 
-    async with session.client() as client:
-        await warn_of_groups(client, [*(group or ()), *(permitted_group or ())], session.output.note)
-        if oidc and not subject and ("first_factor" in further or not await _keeps_names(client)):
-            further["subject"] = Subject.PERMANENT_ID.value
-        return await _report_added(session, client, name, await _changed(client, add_to), secret)
+    return await _changed(client, add_to)
 
 
 async def _warn_of_unread(client: "Client", name: str, groups: list[str], output: Output) -> None:
@@ -171,30 +195,42 @@ def _sign_in_options(
     return options | ({"subject": subject.value} if subject else {})
 
 
+def _kind_in(by_kind: dict[str, list[str] | None], only_for: dict[str, tuple[str, object]]) -> tuple[str, list[str]]:
+    """The one kind that was given, with its values. `only_for` has the kind and the value of further options."""
+    given = {kind: each for kind in KINDS if (each := by_kind[kind])}
+    if len(given) != 1 or len(given.get("entra", ())) > 1:
+        advice = "give one of --radius, --ldap, --saml, --oidc, --plugin, --entra"
+        raise InvalidArgument("an application has one kind", advice=advice)
+    for option, (kind, value) in only_for.items():
+        if value and kind not in given:
+            raise InvalidArgument(f"{option} is for {kind.upper()} applications", advice=f"add --{kind}, or remove it")
+    return given.popitem()
+
+
+async def _completed(client: "Client", kind: str, options: dict[str, Any], output: Output) -> dict[str, Any]:
+    """The options with the defaults of new applications, and without those that must wait for an upgrade."""
+    from cluster.state.site.kept_options import NEW_TOKEN_LIFETIME_S
+    from tools.site import changes
+
+    options = dict(options)
+    if kind == "oidc":
+        if "subject" not in options and ("first_factor" in options or not await _keeps_names(client)):
+            options["subject"] = Subject.PERMANENT_ID.value
+        options["token_lifetime_s"] = NEW_TOKEN_LIFETIME_S
+    attributes = options.get("attributes", {})
+    later = [(options, "", each) for each in ("token_lifetime_s", "acs_indexes") if each in options]
+    later += [(attributes, "attributes.", each) for each in ("given_name", "family_name") if each in attributes]
+    if later and (await changes.unfinished_upgrade(client))[0]:
+        for table, prefix, option in later:
+            line = f"{prefix}{option} = {json.dumps(table.pop(option))}"
+            output.note(f"warning: when all machines are upgraded, add this with `watchword site edit`: {line}")
+    return options
+
+
 async def _keeps_names(client: "Client") -> bool:
     """Whether `sub` stays the name, as scripts for release 0.3.0 expect. Its nodes don't have the setting."""
     settings = await client.get_settings()
     return settings.subject_by_name or not settings.HasField("subject_by_name")
-
-
-def _saml_options(given: list[str], acs_urls: list[str]) -> dict[str, Any]:
-    """`given` has metadata files, or with `acs_urls`, entity IDs."""
-    from frontends.saml.reading import Unreadable, provider_in
-
-    if acs_urls and not given:
-        raise InvalidArgument("--acs-url is for SAML applications", advice="add --saml ENTITY_ID, or remove it")
-    entity_ids, urls = (given, acs_urls) if acs_urls else ([], [])
-    advice = "name the file with the service provider's metadata, or give --saml ENTITY_ID --acs-url URL"
-    for file in () if acs_urls else given:
-        if "://" in file:
-            raise InvalidArgument("Watchword does not download metadata", advice=advice)
-        try:
-            provider = provider_in(read_file(Path(file)))
-        except Unreadable as error:
-            raise InvalidArgument(f"{file} can't be used as SAML metadata: {error}", advice=advice) from None
-        entity_ids.append(provider.entity_id)
-        urls += provider.acs_urls
-    return {"entity_ids": [*dict.fromkeys(entity_ids)], "acs_urls": [*dict.fromkeys(urls)]} if given else {}
 
 
 def _new_options(name: str, kind: str, peers: list[str], tables: dict[str, Any]) -> dict[str, Any]:

@@ -132,7 +132,12 @@ async def permitted_groups_read(client: Client, output: Output) -> bool:
 async def index_for(client: Client, text: str, tables: Tables) -> ApplicationIndex:
     """What the console may do with this site file. That is more once the nodes are upgraded."""
     version = (await client.get_status()).command_version
-    return editable.index_of(text.encode(), tables, extended=version >= features.DETAILED_APPLICATIONS)
+    return editable.index_of(
+        text.encode(),
+        tables,
+        extended=version >= features.DETAILED_APPLICATIONS,
+        keeps=version >= features.KEPT_OPTIONS,
+    )
 
 
 async def store_secret(client: Client, name: str, value: bytes) -> None:

@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from frontends.oidc.acr import is_phishing_resistant
+from frontends.oidc.options import is_phishing_resistant
 from frontends.site.reading import Tables, parsed
 from frontends.site.services import directories_in
 from tools.cluster.clients import all_clients

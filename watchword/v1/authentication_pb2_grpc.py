@@ -91,6 +91,11 @@ class AuthenticationStub:
                 request_serializer=watchword_dot_v1_dot_identities__pb2.GetClaimsRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_identities__pb2.GetClaimsResponse.FromString,
                 _registered_method=True)
+        self.IsUserActive = channel.unary_unary(
+                '/watchword.v1.Authentication/IsUserActive',
+                request_serializer=watchword_dot_v1_dot_identities__pb2.IsUserActiveRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_identities__pb2.IsUserActiveResponse.FromString,
+                _registered_method=True)
         self.GetAcrRules = channel.unary_unary(
                 '/watchword.v1.Authentication/GetAcrRules',
                 request_serializer=watchword_dot_v1_dot_identities__pb2.GetAcrRulesRequest.SerializeToString,
@@ -236,6 +241,13 @@ class AuthenticationServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def IsUserActive(self, request, context):
+        """Returns whether a user who has signed in earlier is still enabled, and not blocked. A lockout doesn't count.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def GetAcrRules(self, request, context):
         """Returns the settings that decide what an OpenID provider may claim in `acr`.
         """
@@ -375,6 +387,11 @@ def add_AuthenticationServicer_to_server(servicer, server):
                     servicer.GetClaims,
                     request_deserializer=watchword_dot_v1_dot_identities__pb2.GetClaimsRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_identities__pb2.GetClaimsResponse.SerializeToString,
+            ),
+            'IsUserActive': grpc.unary_unary_rpc_method_handler(
+                    servicer.IsUserActive,
+                    request_deserializer=watchword_dot_v1_dot_identities__pb2.IsUserActiveRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_identities__pb2.IsUserActiveResponse.SerializeToString,
             ),
             'GetAcrRules': grpc.unary_unary_rpc_method_handler(
                     servicer.GetAcrRules,
@@ -724,6 +741,33 @@ class Authentication:
             '/watchword.v1.Authentication/GetClaims',
             watchword_dot_v1_dot_identities__pb2.GetClaimsRequest.SerializeToString,
             watchword_dot_v1_dot_identities__pb2.GetClaimsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def IsUserActive(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Authentication/IsUserActive',
+            watchword_dot_v1_dot_identities__pb2.IsUserActiveRequest.SerializeToString,
+            watchword_dot_v1_dot_identities__pb2.IsUserActiveResponse.FromString,
             options,
             channel_credentials,
             insecure,

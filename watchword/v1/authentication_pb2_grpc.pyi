@@ -79,6 +79,8 @@ class AuthenticationStub:
     """Returns the user's permanent ID, which survives renames and is never given to another user."""
     GetClaims: _grpc.UnaryUnaryMultiCallable[_identities_pb2.GetClaimsRequest, _identities_pb2.GetClaimsResponse]
     """Returns the name, email address and groups of a user who has just signed in through this client."""
+    IsUserActive: _grpc.UnaryUnaryMultiCallable[_identities_pb2.IsUserActiveRequest, _identities_pb2.IsUserActiveResponse]
+    """Returns whether a user who has signed in earlier is still enabled, and not blocked. A lockout doesn't count."""
     GetAcrRules: _grpc.UnaryUnaryMultiCallable[_identities_pb2.GetAcrRulesRequest, _identities_pb2.GetAcrRulesResponse]
     """Returns the settings that decide what an OpenID provider may claim in `acr`."""
     ReservePasswordTry: _grpc.UnaryUnaryMultiCallable[_first_factor_pb2.ReservePasswordTryRequest, _first_factor_pb2.ReservePasswordTryResponse]
@@ -160,6 +162,8 @@ class AuthenticationAsyncStub(AuthenticationStub):
     """Returns the user's permanent ID, which survives renames and is never given to another user."""
     GetClaims: _aio.UnaryUnaryMultiCallable[_identities_pb2.GetClaimsRequest, _identities_pb2.GetClaimsResponse]  # type: ignore[assignment]
     """Returns the name, email address and groups of a user who has just signed in through this client."""
+    IsUserActive: _aio.UnaryUnaryMultiCallable[_identities_pb2.IsUserActiveRequest, _identities_pb2.IsUserActiveResponse]  # type: ignore[assignment]
+    """Returns whether a user who has signed in earlier is still enabled, and not blocked. A lockout doesn't count."""
     GetAcrRules: _aio.UnaryUnaryMultiCallable[_identities_pb2.GetAcrRulesRequest, _identities_pb2.GetAcrRulesResponse]  # type: ignore[assignment]
     """Returns the settings that decide what an OpenID provider may claim in `acr`."""
     ReservePasswordTry: _aio.UnaryUnaryMultiCallable[_first_factor_pb2.ReservePasswordTryRequest, _first_factor_pb2.ReservePasswordTryResponse]  # type: ignore[assignment]
@@ -304,6 +308,14 @@ class AuthenticationServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_identities_pb2.GetClaimsResponse, _abc.Awaitable[_identities_pb2.GetClaimsResponse]]:
         """Returns the name, email address and groups of a user who has just signed in through this client."""
+
+    @_abc_1.abstractmethod
+    def IsUserActive(
+        self,
+        request: _identities_pb2.IsUserActiveRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_identities_pb2.IsUserActiveResponse, _abc.Awaitable[_identities_pb2.IsUserActiveResponse]]:
+        """Returns whether a user who has signed in earlier is still enabled, and not blocked. A lockout doesn't count."""
 
     @_abc_1.abstractmethod
     def GetAcrRules(

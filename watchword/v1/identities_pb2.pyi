@@ -248,6 +248,8 @@ class GetClaimsResponse(_message.Message):
     EMAIL_FIELD_NUMBER: _builtins.int
     GROUPS_FIELD_NUMBER: _builtins.int
     UNKNOWN_GROUPS_FIELD_NUMBER: _builtins.int
+    GIVEN_NAME_FIELD_NUMBER: _builtins.int
+    FAMILY_NAME_FIELD_NUMBER: _builtins.int
     signed_in: _builtins.bool
     """If false, the user has not just signed in through this client, or may no longer sign in. No other field is set."""
     permanent_id: _builtins.str
@@ -255,6 +257,9 @@ class GetClaimsResponse(_message.Message):
     """The display name. It may be empty, and it never identifies a user."""
     email: _builtins.str
     """Empty if the user has none, or if another user has the same one."""
+    given_name: _builtins.str
+    """As in Person."""
+    family_name: _builtins.str
     @_builtins.property
     def groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The requested groups that the user is in, spelled as in the request."""
@@ -272,14 +277,58 @@ class GetClaimsResponse(_message.Message):
         email: _builtins.str = ...,
         groups: _abc.Iterable[_builtins.str] | None = ...,
         unknown_groups: _abc.Iterable[_builtins.str] | None = ...,
+        given_name: _builtins.str = ...,
+        family_name: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["email", b"email", "groups", b"groups", "name", b"name", "permanent_id", b"permanent_id", "signed_in", b"signed_in", "unknown_groups", b"unknown_groups"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["email", b"email", "family_name", b"family_name", "given_name", b"given_name", "groups", b"groups", "name", b"name", "permanent_id", b"permanent_id", "signed_in", b"signed_in", "unknown_groups", b"unknown_groups"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___GetClaimsResponse: _TypeAlias = GetClaimsResponse  # noqa: Y015
+
+@_typing.final
+class IsUserActiveRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    USER_ID_FIELD_NUMBER: _builtins.int
+    PERMANENT_ID_FIELD_NUMBER: _builtins.int
+    user_id: _builtins.str
+    permanent_id: _builtins.str
+    """If it is set, another user who has received this name doesn't count."""
+    def __init__(
+        self,
+        *,
+        user_id: _builtins.str = ...,
+        permanent_id: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["permanent_id", b"permanent_id", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___IsUserActiveRequest: _TypeAlias = IsUserActiveRequest  # noqa: Y015
+
+@_typing.final
+class IsUserActiveResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ACTIVE_FIELD_NUMBER: _builtins.int
+    active: _builtins.bool
+    def __init__(
+        self,
+        *,
+        active: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["active", b"active"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___IsUserActiveResponse: _TypeAlias = IsUserActiveResponse  # noqa: Y015
 
 @_typing.final
 class GetAcrRulesRequest(_message.Message):

@@ -140,6 +140,8 @@ class Person(_message.Message):
     ALLOWED_FIELD_NUMBER: _builtins.int
     FURTHER_GROUPS_FIELD_NUMBER: _builtins.int
     DISPLAY_NAME_FIELD_NUMBER: _builtins.int
+    GIVEN_NAME_FIELD_NUMBER: _builtins.int
+    FAMILY_NAME_FIELD_NUMBER: _builtins.int
     phone: _builtins.str
     """In E.164 format ("+493012345678"). An extension follows after "x" ("+493012345678x12")."""
     backup_phone: _builtins.str
@@ -161,6 +163,11 @@ class Person(_message.Message):
     """The name to show, such as "Anna Müller": up to 256 bytes. It need not be unique. Before command version 7, it is
     ignored.
     """
+    given_name: _builtins.str
+    """The first and last name, for SAML and OpenID Connect: up to 128 bytes each. Before command version 9, they are
+    ignored.
+    """
+    family_name: _builtins.str
     @_builtins.property
     def allowed(self) -> Global___Methods:
         """The methods that the user may use besides `method`. Codes of tokens are always allowed."""
@@ -180,10 +187,12 @@ class Person(_message.Message):
         allowed: Global___Methods | None = ...,
         further_groups: _builtins.str | None = ...,
         display_name: _builtins.str | None = ...,
+        given_name: _builtins.str | None = ...,
+        family_name: _builtins.str | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_allowed", b"_allowed", "_backup_phone", b"_backup_phone", "_display_name", b"_display_name", "_enabled", b"_enabled", "_further_groups", b"_further_groups", "_group", b"_group", "_language", b"_language", "_mail", b"_mail", "_method", b"_method", "_notify", b"_notify", "_phone", b"_phone", "_pin_mode", b"_pin_mode", "allowed", b"allowed", "backup_phone", b"backup_phone", "display_name", b"display_name", "enabled", b"enabled", "further_groups", b"further_groups", "group", b"group", "language", b"language", "mail", b"mail", "method", b"method", "notify", b"notify", "phone", b"phone", "pin_mode", b"pin_mode"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_allowed", b"_allowed", "_backup_phone", b"_backup_phone", "_display_name", b"_display_name", "_enabled", b"_enabled", "_family_name", b"_family_name", "_further_groups", b"_further_groups", "_given_name", b"_given_name", "_group", b"_group", "_language", b"_language", "_mail", b"_mail", "_method", b"_method", "_notify", b"_notify", "_phone", b"_phone", "_pin_mode", b"_pin_mode", "allowed", b"allowed", "backup_phone", b"backup_phone", "display_name", b"display_name", "enabled", b"enabled", "family_name", b"family_name", "further_groups", b"further_groups", "given_name", b"given_name", "group", b"group", "language", b"language", "mail", b"mail", "method", b"method", "notify", b"notify", "phone", b"phone", "pin_mode", b"pin_mode"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_allowed", b"_allowed", "_backup_phone", b"_backup_phone", "_display_name", b"_display_name", "_enabled", b"_enabled", "_further_groups", b"_further_groups", "_group", b"_group", "_language", b"_language", "_mail", b"_mail", "_method", b"_method", "_notify", b"_notify", "_phone", b"_phone", "_pin_mode", b"_pin_mode", "allowed", b"allowed", "backup_phone", b"backup_phone", "display_name", b"display_name", "enabled", b"enabled", "further_groups", b"further_groups", "group", b"group", "language", b"language", "mail", b"mail", "method", b"method", "notify", b"notify", "phone", b"phone", "pin_mode", b"pin_mode"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_allowed", b"_allowed", "_backup_phone", b"_backup_phone", "_display_name", b"_display_name", "_enabled", b"_enabled", "_family_name", b"_family_name", "_further_groups", b"_further_groups", "_given_name", b"_given_name", "_group", b"_group", "_language", b"_language", "_mail", b"_mail", "_method", b"_method", "_notify", b"_notify", "_phone", b"_phone", "_pin_mode", b"_pin_mode", "allowed", b"allowed", "backup_phone", b"backup_phone", "display_name", b"display_name", "enabled", b"enabled", "family_name", b"family_name", "further_groups", b"further_groups", "given_name", b"given_name", "group", b"group", "language", b"language", "mail", b"mail", "method", b"method", "notify", b"notify", "phone", b"phone", "pin_mode", b"pin_mode"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__allowed: _TypeAlias = _typing.Literal["allowed"]  # noqa: Y015
     _WhichOneofArgType__allowed: _TypeAlias = _typing.Literal["_allowed", b"_allowed"]  # noqa: Y015
@@ -193,8 +202,12 @@ class Person(_message.Message):
     _WhichOneofArgType__display_name: _TypeAlias = _typing.Literal["_display_name", b"_display_name"]  # noqa: Y015
     _WhichOneofReturnType__enabled: _TypeAlias = _typing.Literal["enabled"]  # noqa: Y015
     _WhichOneofArgType__enabled: _TypeAlias = _typing.Literal["_enabled", b"_enabled"]  # noqa: Y015
+    _WhichOneofReturnType__family_name: _TypeAlias = _typing.Literal["family_name"]  # noqa: Y015
+    _WhichOneofArgType__family_name: _TypeAlias = _typing.Literal["_family_name", b"_family_name"]  # noqa: Y015
     _WhichOneofReturnType__further_groups: _TypeAlias = _typing.Literal["further_groups"]  # noqa: Y015
     _WhichOneofArgType__further_groups: _TypeAlias = _typing.Literal["_further_groups", b"_further_groups"]  # noqa: Y015
+    _WhichOneofReturnType__given_name: _TypeAlias = _typing.Literal["given_name"]  # noqa: Y015
+    _WhichOneofArgType__given_name: _TypeAlias = _typing.Literal["_given_name", b"_given_name"]  # noqa: Y015
     _WhichOneofReturnType__group: _TypeAlias = _typing.Literal["group"]  # noqa: Y015
     _WhichOneofArgType__group: _TypeAlias = _typing.Literal["_group", b"_group"]  # noqa: Y015
     _WhichOneofReturnType__language: _TypeAlias = _typing.Literal["language"]  # noqa: Y015
@@ -218,7 +231,11 @@ class Person(_message.Message):
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__enabled) -> _WhichOneofReturnType__enabled | None: ...
     @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__family_name) -> _WhichOneofReturnType__family_name | None: ...
+    @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__further_groups) -> _WhichOneofReturnType__further_groups | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__given_name) -> _WhichOneofReturnType__given_name | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__group) -> _WhichOneofReturnType__group | None: ...
     @_typing.overload

@@ -651,6 +651,7 @@ class ApplicationDetails(_message.Message):
     GROUPS_FIELD_NUMBER: _builtins.int
     APPLICATION_ID_FIELD_NUMBER: _builtins.int
     SERVICE_ACCOUNTS_FIELD_NUMBER: _builtins.int
+    SAML_FIELD_NUMBER: _builtins.int
     permanent_subject: _builtins.bool
     """For OpenID Connect: `subject = "permanent_id"`."""
     display_name: _builtins.str
@@ -669,6 +670,10 @@ class ApplicationDetails(_message.Message):
     def service_accounts(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """For LDAP: its `checked_service_accounts`."""
 
+    @_builtins.property
+    def saml(self) -> Global___SamlChoices:
+        """Only for a new SAML application, once all machines run release 0.5.0. Later changes keep these options."""
+
     def __init__(
         self,
         *,
@@ -678,14 +683,69 @@ class ApplicationDetails(_message.Message):
         groups: _abc.Iterable[_builtins.str] | None = ...,
         application_id: _builtins.str = ...,
         service_accounts: _abc.Iterable[_builtins.str] | None = ...,
+        saml: Global___SamlChoices | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["saml", b"saml"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["application_id", b"application_id", "display_name", b"display_name", "entity_ids", b"entity_ids", "groups", b"groups", "permanent_subject", b"permanent_subject", "service_accounts", b"service_accounts"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application_id", b"application_id", "display_name", b"display_name", "entity_ids", b"entity_ids", "groups", b"groups", "permanent_subject", b"permanent_subject", "saml", b"saml", "service_accounts", b"service_accounts"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ApplicationDetails: _TypeAlias = ApplicationDetails  # noqa: Y015
+
+@_typing.final
+class SamlChoices(_message.Message):
+    """The options of the site file that a service provider's metadata decides."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class AttributesEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    NAME_ID_FIELD_NUMBER: _builtins.int
+    ACS_INDEXES_FIELD_NUMBER: _builtins.int
+    ATTRIBUTES_FIELD_NUMBER: _builtins.int
+    name_id: _builtins.str
+    """"name", "email" or "permanent_id"."""
+    @_builtins.property
+    def acs_indexes(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """One for each reply URL, or none if they are unknown. They are written only if there are several URLs."""
+
+    @_builtins.property
+    def attributes(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """The names of attributes, by option."""
+
+    def __init__(
+        self,
+        *,
+        name_id: _builtins.str = ...,
+        acs_indexes: _abc.Iterable[_builtins.int] | None = ...,
+        attributes: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["acs_indexes", b"acs_indexes", "attributes", b"attributes", "name_id", b"name_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SamlChoices: _TypeAlias = SamlChoices  # noqa: Y015
 
 @_typing.final
 class ChangeApplicationRequest(_message.Message):

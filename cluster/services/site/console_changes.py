@@ -4,6 +4,7 @@ from cluster.services.core import fields
 from cluster.services.errors import invalid
 from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.site.branding import COLOR, TEXT_CHARACTERS_MAX
+from cluster.state.site.kept_options import SamlChoices
 from cluster.state.site.peers import DISPLAY_NAME_BYTES_MAX
 from cluster.state.site.records import Branding, Details
 from watchword.colors import WHITE, readable
@@ -27,6 +28,12 @@ def details_in(given: messages.ApplicationDetails, certified_groups: tuple[str, 
         given.application_id,
         tuple(given.service_accounts),
     )
+
+
+def choices_in(given: messages.EditableApplication) -> SamlChoices:
+    saml = given.details.saml
+    indexes = tuple(saml.acs_indexes) if len(given.peers) > 1 else None
+    return SamlChoices(saml.name_id, indexes, dict(sorted(saml.attributes.items())))
 
 
 def _sources(groups: tuple[str, ...]) -> dict[str, str]:

@@ -4,6 +4,7 @@ The file is compared with a recording of that release's schema, so a new option 
 """
 
 import json
+import re
 from collections.abc import Iterator, Mapping
 from functools import cache
 from pathlib import Path
@@ -26,11 +27,19 @@ def new_options(written: Mapping[str, Any], release: str) -> Iterator[str]:
             for key, each in table.items():
                 options = {option: value for option, value in each.items() if option != "kind"}
                 yield from _new_in(release, options, f"{name}.{each.get('kind')}", f"{name}.{key}")
+                yield from _new_redirects(release, each.get("redirect_uris"), f"{name}.{key}.redirect_uris")
         elif name == "directories" and has_tables:
             for key, each in table.items():
                 yield from _new_in(release, each, "directory", f"{name}.{key}")
         else:
             yield from _new_in(release, table, name, name)
+
+
+def _new_redirects(release: str, uris: object, shown: str) -> Iterator[str]:
+    """The recordings have no patterns. These releases take neither an app's own scheme nor a long URI."""
+    for each in uris if release in {"0.3", "0.4"} and isinstance(uris, list) else ():
+        if not re.fullmatch(r"(?i)(?=https?:).{1,200}", str(each)):
+            yield f"{shown} = {json.dumps(str(each)[:200])}"
 
 
 def _new_in(release: str, value: object, place: str, shown: str) -> Iterator[str]:

@@ -19,7 +19,7 @@ from cluster.services.rules import group_checks
 from cluster.services.rules.current_file import with_names
 from cluster.services.site import permitted_groups
 from cluster.services.site.agents import AgentCalls, report_message, services_in
-from cluster.services.site.console_changes import branding_in, details_in
+from cluster.services.site.console_changes import branding_in, choices_in, details_in
 from cluster.services.site.file_facts import adds_new_options, display_names_in, facts_of, plugin_origins_in, tables_in
 from cluster.services.site.saml_certificates import certificates_of
 from cluster.services.site.secret_values import generated_value
@@ -38,6 +38,7 @@ from cluster.state.rules.requirements import OTHER_NAMES_MAX
 from cluster.state.site import applications, console_origin, kept, machines, revisions, upgrades
 from cluster.state.site.commands import (
     ActivateSite,
+    AddSamlApplication,
     ChangeApplication,
     ChangeBranding,
     ChangeDetailedApplication,
@@ -154,6 +155,8 @@ class SiteService(AgentCalls):
             details = details_in(given.details, index.extended.groups.get(name, ()))
             group_checks.checked(state, Use.CLAIMS, details.groups)
             command = ChangeDetailedApplication(replaces, name, wanted, request.new_secret, details)
+            if given.details.HasField("saml"):
+                command = AddSamlApplication(replaces, name, wanted, request.new_secret, details, choices_in(given))
         offer = index.offers.get(given.kind)
         keys = [each for each in (offer.need.secrets if offer else ()) if state.packed(SECRETS, each.encode()) is None]
         values = {each: await self._generated(each) for each in (secret_of(name, given.kind), *keys) if each}

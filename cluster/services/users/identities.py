@@ -72,6 +72,15 @@ class IdentityAuthentication(authentication_pb2_grpc.AuthenticationServicer):
             return messages.GetClaimsResponse()
         return claims_message(state, user_id, groups)
 
+    async def IsUserActive(
+        self, request: messages.IsUserActiveRequest, context: Context
+    ) -> messages.IsUserActiveResponse:
+        user_id, state = fields.user_id(request.user_id), await self._gateway.fresh(context)
+        is_same = request.permanent_id in {"", identities.permanent_id(state, user_id).hex()}
+        return messages.IsUserActiveResponse(
+            active=is_same and claims.is_active(state, user_id, state.position.stamp_ms)
+        )
+
     async def GetAcrRules(
         self, _request: messages.GetAcrRulesRequest, context: Context
     ) -> messages.GetAcrRulesResponse:
@@ -134,12 +143,14 @@ def checked_groups(groups: Sequence[str], command_version: int) -> tuple[str, ..
 
 
 def claims_message(state: State, user_id: str, groups: Sequence[str]) -> messages.GetClaimsResponse:
-    now_ms = state.position.stamp_ms
+    now_ms, details = state.position.stamp_ms, get_details(state, user_id)
     found = {each: membership(state, SourcedGroup.of(each), user_id, now_ms, Purpose.CLAIM) for each in groups}
     return messages.GetClaimsResponse(
         signed_in=True,
         permanent_id=identities.permanent_id(state, user_id).hex(),
-        name=get_details(state, user_id).display_name,
+        name=details.display_name,
+        given_name=details.given_name,
+        family_name=details.family_name,
         email=claims.email_of(state, user_id),
         groups=[each for each, member in found.items() if member is Membership.YES],
         unknown_groups=[each for each, member in found.items() if member is Membership.POSSIBLY],

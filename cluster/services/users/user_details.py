@@ -42,7 +42,7 @@ from cluster.state.users import local_groups
 from cluster.state.users import reads as user_reads
 from cluster.state.users.commands import InitialPin, MoveUser, Presence, PutUser, SetMembership
 from cluster.state.users.details import changed_fields
-from cluster.state.users.fields import ALLOWED, FIELDS, GROUP_BYTES_MAX, PHONES
+from cluster.state.users.fields import ALLOWED, FIELDS, GROUP_BYTES_MAX, PERSONAL_NAMES, PHONES
 from cluster.state.users.records import Method
 from factors import pin as pins
 from watchword.v1 import people_pb2 as messages
@@ -100,9 +100,10 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         return SetMembershipResponse()
 
     def _command(self, change: messages.PersonChange, lease: tuple[str, int]) -> PutUser:
-        """Until all nodes are upgraded, a display name is ignored, so that files with such a column still import."""
-        if self._gateway.state.identity.command_version < FIELDS["display_name"].since:
-            change.person.ClearField("display_name")
+        """Until all nodes are upgraded, a newer name is ignored, so that files with such a column still import."""
+        for name in PERSONAL_NAMES:
+            if self._gateway.state.identity.command_version < FIELDS[name].since:
+                change.person.ClearField(name)
         return details_command(change, lease)
 
     def _check(self, change: messages.PersonChange, lease: tuple[str, int]) -> messages.PersonResult:

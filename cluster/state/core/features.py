@@ -74,6 +74,7 @@ EXEMPT_GROUP_EVENTS: Final = 9  # joining a group that skips the second factor h
 FAMILIAR_NETWORKS: Final = 9  # an IPv6 address is familiar together with its /64 network
 GROUP_IDENTITIES: Final = 9  # groups have one spelling everywhere, and are bound to their sources and permanent IDs
 EVENT_VALUES: Final = 9  # events have old and new values, and say when users made a change themselves
+KEPT_OPTIONS: Final = 9  # the console keeps some options of web applications, and gives new ones a token lifetime
 LATE_CODES: Final = 9  # a correct code that has just expired or was just accepted is no failure
 LINKED_PASSKEYS: Final = 9  # a passkey records the account with whose password it was used; adoptions are recorded
 MAINTENANCE_LEASE: Final = 9  # only agents hold the lease of `watchword drain`

@@ -23,8 +23,8 @@ from cluster.state.core.vocabulary import handles
 from cluster.state.rules import permitted
 from cluster.state.rules.deciding import folded
 from cluster.state.rules.sourced_groups import SourcedGroup, is_spelling
-from cluster.state.site import contents, kept, revisions, upgrades, writing
-from cluster.state.site.commands import ChangeApplication, ChangeDetailedApplication
+from cluster.state.site import contents, kept, kept_options, revisions, upgrades, writing
+from cluster.state.site.commands import AddSamlApplication, ChangeApplication, ChangeDetailedApplication
 from cluster.state.site.peers import has_plain_peers, wrong_details
 from cluster.state.site.records import (
     APPLICATION_GROUPS_BYTES_MAX,
@@ -62,6 +62,19 @@ _values: Final = msgspec.msgpack.Decoder(dict[str, bytes])
 
 def index_of(reads: Reads) -> ApplicationIndex:
     return reads.read(APPLICATION_INDEX, SINGLE) or ApplicationIndex()
+
+
+@handles(AddSamlApplication)
+def add_saml_application(transaction: Transaction, command: AddSamlApplication, context: Context) -> Result:
+    """As `change_detailed_application`. An existing application keeps its NameID, by which it knows its users."""
+    wanted = command.application
+    if wanted is None or wanted.kind != "saml" or not command.choices.are_valid(len(wanted.peers)):
+        raise Refused(Code.INVALID_ARGUMENT, "saml")
+    if upgrades.oldest_in_use(transaction):
+        raise Refused(Code.FAILED_PRECONDITION, "machine_outdated")
+    if command.name in index_of(transaction).editable:
+        raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
+    return change_detailed_application(transaction, command, context)
 
 
 @handles(ChangeDetailedApplication)
@@ -124,6 +137,8 @@ def change_application(transaction: Transaction, command: ChangeApplication, con
     elif secret:
         transaction.delete(SECRETS, secret.encode())
     table = _table(name, wanted, details) + _method_line(transaction, wanted, former) if command.application else b""
+    if context.command_version >= features.KEPT_OPTIONS:
+        table += _kept_lines(transaction, command, before, former)
     table += writing.permitted_line(table, permitted.of(transaction, name).written) if command.application else b""
     file, index = _edited(file, index, name, command.application, table)
     if command.application is not None and len(file) > FILE_BYTES_MAX:
@@ -263,6 +278,20 @@ def _method_line(reads: Reads, application: Application, former: bytes | None) -
         return b""
     has_line = upgrades.takes_options_of_0_4(reads) if former is None else METHOD_LINE in former.splitlines()
     return METHOD_LINE + b"\n" if has_line else b""
+
+
+def _kept_lines(reads: Reads, command: ChangeApplication, before: Editable | None, former: bytes | None) -> bytes:
+    if (wanted := command.application) is None or wanted.kind not in WEB_KINDS:
+        return b""
+    if before is not None:
+        lines = kept_options.lines_in(former or b"")
+        if b"acs_indexes" in lines and wanted.peers != before.application.peers:  # they would no longer fit
+            raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
+        return lines
+    if isinstance(command, AddSamlApplication):
+        return command.choices.lines()
+    has_lifetime = wanted.kind == "oidc" and not upgrades.oldest_in_use(reads)
+    return b"token_lifetime_s = %d\n" % kept_options.NEW_TOKEN_LIFETIME_S if has_lifetime else b""
 
 
 def _edited(

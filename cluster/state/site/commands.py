@@ -3,6 +3,7 @@
 from cluster.state.core import answers
 from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Role
+from cluster.state.site.kept_options import SamlChoices
 from cluster.state.site.records import Application, Branding, Details, Kit, MachineReport, Parts
 
 
@@ -64,6 +65,15 @@ class ChangeDetailedApplication(ChangeApplication, frozen=True):
     SINCE = 8
     ACCESS = ChangeApplication.ACCESS
     details: Details = Details()
+
+
+class AddSamlApplication(ChangeDetailedApplication, frozen=True):
+    """Adds a SAML application with the options that its metadata has decided."""
+
+    KIND = 993
+    SINCE = 9
+    ACCESS = ChangeApplication.ACCESS
+    choices: SamlChoices = SamlChoices()
 
 
 class PermitGroups(Command, frozen=True):

@@ -28,6 +28,9 @@ LANGUAGE_CHARACTERS_MAX: Final = 35  # RFC 5646, section 4.4.1
 GROUP_BYTES_MAX: Final = 128
 FURTHER_GROUPS_BYTES_MAX: Final = 1_024
 DISPLAY_NAME_BYTES_MAX: Final = 256
+NAME_PART_BYTES_MAX: Final = 128
+# These decide nothing, so a cluster whose version lacks one ignores it instead of refusing the user.
+PERSONAL_NAMES: Final = ("display_name", "given_name", "family_name")
 LANGUAGE_TAG: Final = r"[A-Za-z]{2,8}(?:-[A-Za-z0-9]{1,8})*"
 
 
@@ -97,6 +100,9 @@ _PHONE: Final = Field(
     typed=True,
     parse_first=_text(r"\+[1-9][0-9]{6,14}(?:x[0-9]{1,11})?", PHONE_CHARACTERS_MAX),
 )
+_NAME_PART: Final = Field(
+    _text(_NAMES, NAME_PART_BYTES_MAX), f"must be a name of at most {NAME_PART_BYTES_MAX} bytes", since=9
+)
 
 FIELDS: Final[Mapping[str, Field]] = {
     "phone": _PHONE,
@@ -127,6 +133,8 @@ FIELDS: Final[Mapping[str, Field]] = {
         since=7,
         typed=True,
     ),
+    "given_name": _NAME_PART,
+    "family_name": _NAME_PART,
 }
 TYPED_FIELDS: Final = tuple(name for name, field in FIELDS.items() if field.typed)
 _PASSKEY_PREFERRED: Final = ("method", str(int(Method.PASSKEY)))

@@ -58,6 +58,8 @@ class UserDetails(Record, frozen=True):
     barred: tuple[str, ...] = ()  # the numbers of lost phones, without extensions, until the helpdesk releases them
     display_name: str = ""  # only shown and searched: it never identifies a user
     added_groups: tuple[str, ...] = ()  # see `local_groups`
+    given_name: str = ""
+    family_name: str = ""
 
     @property
     def other_groups(self) -> str:
