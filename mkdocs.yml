@@ -110,6 +110,7 @@ nav:
           - moving/radius.md
       - Operation:
           - locations.md
+          - host-name.md
           - backups.md
           - offsite.md
           - restore.md

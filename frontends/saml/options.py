@@ -87,5 +87,5 @@ class SamlOptions(Struct, frozen=True, forbid_unknown_fields=True):
             check_groups(each.groups, where)
             if each.acs_indexes and len(each.acs_indexes) != len(each.acs_urls):
                 raise ConfigurationError(
-                    f"{where}.acs_indexes: its length differs from that of acs_urls; list one index for each URL, or write []"
+                    f"{where}.acs_indexes: this doesn't fit acs_urls; list one index for each URL, or write []"
                 )

@@ -113,6 +113,19 @@ def with_tables(text: str, tables: Tables) -> str:
     return _as_text(tables, "\n".join([text, *added])) if added else text
 
 
+def with_option(text: str, option: str, values: Mapping[str, str]) -> str:
+    """The text with a further option directly below the headers of applications. `values` are by application."""
+    tables, lines = parsed(text.encode()), []
+    for name, value in values.items():
+        tables["applications"][name][option] = value
+    for line in text.split("\n"):
+        lines.append(line)
+        if _HEADER.fullmatch(line) and _is_header_in(line, ("applications",)):
+            named = (name for name, below in dict(tomllib.loads(line)["applications"]).items() if not below)
+            lines += [dumped({option: values[name]}).rstrip() for name in named if name in values]
+    return _as_text(tables, "\n".join(lines)) if values else text
+
+
 def without_application(text: str, name: str) -> str:
     tables = parsed(text.encode())
     del tables["applications"][name]

@@ -32,6 +32,7 @@ QUESTIONS: Final = {
     "web.load_balancer": "IP addresses of a load balancer (optional)",
     "web.machines": "Number of machines (3 tolerate a failure, 1 does not)",
     "web.floating_address": "Floating IP address for browsers (Enter skips)",
+    "web.apply_anyway": "Apply it anyway?",
     "directory.domain": "Domain or LDAP URLs (Enter skips)",
     "directory.ca_file": "File with the directory's root CA",
     "directory.account": "Account that reads the directory",

@@ -21,7 +21,7 @@ from tools.install.dialog import Dialog
 from tools.install.draft import Draft
 from tools.output import ExitCode, Output
 from tools.session import Session
-from tools.site import changes
+from tools.site import changes, interruptions
 from watchword.client import Client
 from watchword.errors import AlreadyExists, FailedPrecondition, NotFound, Unavailable, WatchwordError
 from watchword.v1.administration_pb2 import ROLE_OPERATOR
@@ -97,9 +97,10 @@ async def _apply(client: Client, draft: Draft, output: Output, *, is_first: bool
         await changes.check_new_options(client, text)
         for name, value in draft.used_secrets().items():
             await changes.store_secret(client, name, value)
-    settings = changes.settings_to_change(
-        {}, services.validated(text.encode()), settings_document(await client.get_settings())
-    )
+    tables, before = services.validated(text.encode()), settings_document(await client.get_settings())
+    wanted = interruptions.following(reading.parsed(present.file), tables, before)
+    settings = changes.settings_to_change(wanted, tables, before)
+    interruptions.warn_of_passkeys(tables, before | wanted, output)
     if settings.ListFields():
         await client.set_settings(settings)
     if text != present.file.decode() or any(each.report.problem for each in found.machines):
@@ -177,10 +178,7 @@ async def add_topic(session: Session, host: Host, dialog: Dialog, topic: str) ->
         _check_open(topic, before)
         draft = Draft(tables=copy.deepcopy(before))
         await topics.ask_one(dialog, draft, host, topic)
-        diff = texts.difference(present.file.decode(), texts.with_tables(present.file.decode(), draft.tables))
-        for line in diff:
-            dialog.say(f" {line}")
-        if diff and not dialog.confirms("Apply this?"):
+        if not await _is_confirmed(client, present.file.decode(), draft, host, dialog):
             dialog.say("Nothing was changed.")
             return ExitCode.REJECTED
         if (await client.get_site()).revision != present.revision:
@@ -197,6 +195,23 @@ async def add_topic(session: Session, host: Host, dialog: Dialog, topic: str) ->
     if failure is not None:
         raise failure
     return ExitCode.OK
+
+
+async def _is_confirmed(client: Client, text: str, draft: Draft, host: Host, dialog: Dialog) -> bool:
+    """Show the change, and ask. A change that interrupts sign-ins needs an explicit yes, also in a file of answers."""
+    before, settings = reading.parsed(text.encode()), settings_document(await client.get_settings())
+    draft.tables = reading.parsed(interruptions.with_entity_ids(before, texts.with_tables(text, draft.tables)).encode())
+    settings |= interruptions.following(before, draft.tables, settings)
+    found = await interruptions.find(client, before, draft.tables, settings, host)
+    diff = texts.difference(text, texts.with_tables(text, draft.tables))
+    for line in (*(f" {each}" for each in diff), *interruptions.lines_of(found)):
+        dialog.say(line)
+    if not found:
+        return not diff or dialog.confirms("Apply this?")
+    if not dialog.is_asking and not dialog.has("web.apply_anyway"):
+        advice = "to apply it anyway, add apply_anyway = true to [web] in the file of answers"
+        raise FailedPrecondition("nothing was changed, because this can interrupt sign-ins", advice=advice)
+    return dialog.flag("web.apply_anyway")
 
 
 def _check_open(topic: str, tables: dict[str, Any]) -> None:

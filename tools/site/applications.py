@@ -218,7 +218,7 @@ async def _completed(client: "Client", kind: str, options: dict[str, Any], outpu
             options["subject"] = Subject.PERMANENT_ID.value
         options["token_lifetime_s"] = NEW_TOKEN_LIFETIME_S
     attributes = options.get("attributes", {})
-    later = [(options, "", each) for each in ("token_lifetime_s", "acs_indexes") if each in options]
+    later = [(options, "", str(each)) for each in ("token_lifetime_s", "acs_indexes") if each in options]
     later += [(attributes, "attributes.", each) for each in ("given_name", "family_name") if each in attributes]
     if later and (await changes.unfinished_upgrade(client))[0]:
         for table, prefix, option in later:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from tools.output import ExitCode, Output
+from tools.prompt import confirmed, is_interactive
 from tools.scopes import warn_of_groups
 from tools.session import Session, command, group
 from tools.site import reviews
@@ -17,14 +18,16 @@ from watchword.errors import FailedPrecondition
 
 if TYPE_CHECKING:
     from frontends.site.texts import Written
+    from tools.site.interruptions import Interruption
     from watchword.client import Client
     from watchword.v1.rules_pb2 import ReplaceRulesResponse
-    from watchword.v1.site_pb2 import KeptWithRevision
+    from watchword.v1.site_pb2 import GetSiteResponse, KeptWithRevision
 
 site = group("site", "The configuration of all services, in one file that the cluster stores.")
 
 DESTINATIONS_HEADING = "Review who receives backups, passwords or other data:"
 DryRunOption = Annotated[bool, typer.Option("--dry-run", help="Only check it, and show what would change.")]
+YesOption = Annotated[bool, typer.Option("--yes", help="Don't ask, even if this can interrupt sign-ins.")]
 
 
 def register(app: typer.Typer) -> None:
@@ -72,68 +75,68 @@ async def apply(
     session: Session,
     file: Annotated[Path, typer.Argument(metavar="FILE", help="The whole site file.", show_default=False)],
     dry_run: DryRunOption = False,
+    yes: YesOption = False,
 ) -> ExitCode:
     """Check a site file, store it, and wait until the machines run it.
 
     Machines take the change one at a time. If it fails on one, that machine keeps its last good revision, and
     those that share a service with it don't take the change. A file from `site show` is refused if another operator has
-    changed the site since. For new rules or permitted groups, it shows who gains and who loses.
+    changed the site since. For new rules or permitted groups, it shows who gains and who loses. It asks before a new
+    host name or floating address interrupts sign-ins.
 
-    Exit codes: 1 if another operator was first, or if the change has failed on a machine; 2 if the file is wrong.
+    Exit codes: 1 if another operator was first, if you don't confirm, or if the change has failed on a machine; 2 if
+    the file is wrong.
 
-    With --json: {"revision", "changed", "diff", "destinations", "changes"}; changes are as in `rules apply`
+    With --json: {"revision", "changed", "diff", "destinations", "changes", "interruptions": [{"kind", "text",
+    "names"}]}; changes are as in `rules apply`
     """
     from frontends.site import texts
 
     given = texts.written(read_file(file))
     async with session.client() as client:
-        return await apply_written(client, given, session.output, dry_run=dry_run)
+        return await apply_written(client, given, session.output, dry_run=dry_run, yes=yes)
 
 
 async def apply_written(
-    client: "Client", given: "Written", output: Output, *, dry_run: bool = False, kept: "KeptWithRevision | None" = None
+    client: "Client",
+    given: "Written",
+    output: Output,
+    *,
+    dry_run: bool = False,
+    yes: bool = False,
+    kept: "KeptWithRevision | None" = None,
 ) -> ExitCode:
     """Do what `site apply` does. `kept`: the secrets and rules to restore with the file."""
-    from cluster.services.site.file_facts import facts_of
+    from agent.machine.host import this_host
     from frontends.site import services, texts
     from tools.cluster.settings import as_text, settings_document
-    from tools.site import changes
+    from tools.site import changes, interruptions
 
     tables = services.validated(given.text.encode())
     present, before = await client.get_site(), settings_document(await client.get_settings())
+    old = interruptions.tables_of(present.file)
+    given = given._replace(text=interruptions.with_entity_ids(old, given.text))
+    new = interruptions.tables_of(given.text.encode())
     lines = texts.difference(present.file.decode(errors="replace"), given.text)
-    settings = changes.settings_to_change(given.settings, tables, before)
-    is_stale = given.revision not in {None, present.revision} and bool(lines)
-    overwrites = any(field.name in given.settings and before[field.name] != "" for field, _ in settings.ListFields())
-    if is_stale or (overwrites and given.settings_digest not in {"", texts.digest_of(before)}):
-        raise FailedPrecondition(
-            f"the {'site file has' if is_stale else 'settings have'} changed since this file came from `site show`",
-            reason="SITE_CHANGED",
-            advice="get the present file with `watchword site show`, and make your change there",
-        )
+    wanted = {**given.settings, **interruptions.following(old, new, {**before, **given.settings})}
+    settings = changes.settings_to_change(wanted, tables, before)
+    names = [field.name for field, _ in settings.ListFields()]
+    _check_unchanged(given, present.revision, before, names, differs=bool(lines))
     await changes.check_new_options(client, given.text)
     await changes.check_secrets(client, tables, coming=kept.secrets if kept else ())
     groups = changes.other_permitted_groups(present.file, given.text)
     await warn_of_groups(client, _groups_in(tables, groups, settings.protected_groups), output.note)
     rule_lines, rules_revision = await _checked_rules(client, given)
     review = None if kept else await _reviewed(client, (given.rules or "").encode() if rule_lines else None, groups)
-    after = settings_document(settings)
-    names = [field.name for field, _ in settings.ListFields()]
+    after = before | {name: value for name, value in settings_document(settings).items() if name in names}
     diff = [*lines, *(f"setting {name}: {as_text(before[name])} -> {as_text(after[name])}" for name in names)]
     diff += rule_lines + (await _restored(client, kept) if kept else [])
-    facts = facts_of(present.file, given.text.encode())
-    destinations = [*(f"-{each}" for each in facts.removed), *(f"+{each}" for each in facts.added)]
-    if not output.as_json:
-        output.answer({}, *(f" {line}" for line in diff))
-        if destinations:
-            output.answer({}, "", DESTINATIONS_HEADING, *(f" {line}" for line in destinations), "")
+    destinations = _show(diff, present.file, given.text, output)
     if review is not None:
         reviews.show(review, output)
+    _confirm(found := await interruptions.find(client, old, new, after, this_host()), output, yes=yes or dry_run)
     revision = present.revision
-    # The same file again makes machines retry, for example after a port was freed.
-    is_new = bool(lines or kept) or any(each.report.problem for each in (await client.list_machines()).machines)
-    if revision and not is_new:  # after an upgrade, it also lets the console add the new kinds of applications
-        is_new = not (await changes.index_for(client, given.text, tables)).offers.keys() <= {*present.addable}
+    is_new = bool(lines or kept) or await _is_worth_repeating(client, present, given.text, tables)
     if not dry_run and names:
         await client.set_settings(settings)
     if not dry_run and is_new:
@@ -147,11 +150,71 @@ async def apply_written(
             client, (given.rules or "") if rule_lines else None, rules_revision, output, waits=bool(groups)
         )
     changes.warn_without_password(given.text, output)
+    _warn_of_short_tokens(old, new, output)
+    interruptions.warn_of_passkeys(new, after, output)
     verdict = "The file is valid. Nothing was changed." if dry_run else f"Revision {revision} is active."
     document = {"revision": revision, "changed": not dry_run and bool(is_new or names or rule_lines), "diff": diff}
     document |= {"destinations": destinations, "changes": [] if review is None else reviews.changes_document(review)}
+    document["interruptions"] = [each._asdict() for each in found]
     output.answer(document, verdict if is_new or names or rule_lines else "There is nothing to change.")
     return ExitCode.OK
+
+
+def _show(diff: list[str], present: bytes, text: str, output: Output) -> list[str]:
+    """Show the differences and the changed destinations, and return those."""
+    from cluster.services.site.file_facts import facts_of
+
+    facts = facts_of(present, text.encode())
+    destinations = [*(f"-{each}" for each in facts.removed), *(f"+{each}" for each in facts.added)]
+    if not output.as_json:
+        output.answer({}, *(f" {line}" for line in diff))
+        if destinations:
+            output.answer({}, "", DESTINATIONS_HEADING, *(f" {line}" for line in destinations), "")
+    return destinations
+
+
+def _check_unchanged(
+    given: "Written", revision: int, before: dict[str, Any], names: list[str], *, differs: bool
+) -> None:
+    """Raises FailedPrecondition if the file would undo another operator's change. It changes the settings `names`."""
+    from frontends.site import texts
+
+    is_stale = given.revision not in {None, revision} and differs
+    overwrites = any(name in given.settings and before[name] != "" for name in names)
+    if is_stale or (overwrites and given.settings_digest not in {"", texts.digest_of(before)}):
+        raise FailedPrecondition(
+            f"the {'site file has' if is_stale else 'settings have'} changed since this file came from `site show`",
+            reason="SITE_CHANGED",
+            advice="get the present file with `watchword site show`, and make your change there",
+        )
+
+
+async def _is_worth_repeating(client: "Client", present: "GetSiteResponse", text: str, tables: dict[str, Any]) -> bool:
+    """The same file again makes machines retry. After an upgrade, it lets the console add new kinds of applications."""
+    from tools.site import changes
+
+    if any(each.report.problem for each in (await client.list_machines()).machines):
+        return True
+    return bool(present.revision) and not (await changes.index_for(client, text, tables)).offers.keys() <= {
+        *present.addable
+    }
+
+
+def _confirm(found: "list[Interruption]", output: Output, *, yes: bool) -> None:
+    """Show what the change would interrupt. Raises FailedPrecondition unless the operator accepts that."""
+    from tools.site.interruptions import lines_of
+
+    if not output.as_json:
+        output.answer({}, *lines_of(found))
+    if found and not (yes or (is_interactive() and not output.as_json and confirmed("Apply it anyway?", yes))):
+        advice = "review that with --dry-run, and add --yes to apply it anyway"
+        raise FailedPrecondition("nothing was changed, because this can interrupt sign-ins", advice=advice)
+
+
+def _warn_of_short_tokens(before: dict[str, Any], after: dict[str, Any], output: Output) -> None:
+    for name, each in after.get("applications", {}).items():
+        if each["kind"] == "oidc" and "token_lifetime_s" not in each and name not in before.get("applications", {}):
+            output.note(f"the tokens of {name} last five minutes; if its sessions end with them, set token_lifetime_s")
 
 
 def _groups_in(tables: dict[str, Any], permitted: dict[str, tuple[str, ...]], protected: str) -> list[str]:
@@ -214,7 +277,7 @@ async def _reviewed(
 
 
 @command(site, "edit")
-def edit(session: Session) -> ExitCode:
+def edit(session: Session, yes: YesOption = False) -> ExitCode:
     """Open the site file in $VISUAL or $EDITOR, and then apply it.
 
     If it can't be applied, your text is kept in a file.
@@ -227,7 +290,7 @@ def edit(session: Session) -> ExitCode:
 
     async def put(data: bytes) -> ExitCode:
         async with session.client() as client:
-            return await apply_written(client, texts.written(data), session.output)
+            return await apply_written(client, texts.written(data), session.output, yes=yes)
 
     return edited("site", get, put)
 
@@ -309,17 +372,19 @@ async def revert(
     session: Session,
     revision: Annotated[int, typer.Argument(min=1, metavar="N", help="From `site history`.", show_default=False)],
     dry_run: DryRunOption = False,
+    yes: YesOption = False,
 ) -> ExitCode:
     """Apply an earlier revision again.
 
     The last revision that a certificate wrote also gets back the secrets and access rules that were changed in the
     console since. Other secrets and rules, and all settings, keep their present values.
 
-    With --json: {"revision", "changed", "diff", "destinations", "changes"}; changes are as in `rules apply`
+    With --json: {"revision", "changed", "diff", "destinations", "changes", "interruptions": [{"kind", "text",
+    "names"}]}; changes are as in `rules apply`
     """
     from frontends.site.texts import Written
 
     async with session.client() as client:
         found = await client.get_site(revision)
         given, kept = Written(found.file.decode(errors="replace"), {}), found.kept if found.HasField("kept") else None
-        return await apply_written(client, given, session.output, dry_run=dry_run, kept=kept)
+        return await apply_written(client, given, session.output, dry_run=dry_run, yes=yes, kept=kept)

@@ -64,6 +64,7 @@ class _UserSelectionEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_UserSel
     """Users who are in a group of another domain that Watchword follows."""
     USER_SELECTION_OPERATOR_WITHOUT_PASSKEY: _UserSelection.ValueType  # 7
     """Operators of the console who have no passkey."""
+    USER_SELECTION_WITH_PASSKEY: _UserSelection.ValueType  # 8
 
 class UserSelection(_UserSelection, metaclass=_UserSelectionEnumTypeWrapper): ...
 
@@ -80,6 +81,7 @@ USER_SELECTION_IN_FOREIGN_GROUP: UserSelection.ValueType  # 6
 """Users who are in a group of another domain that Watchword follows."""
 USER_SELECTION_OPERATOR_WITHOUT_PASSKEY: UserSelection.ValueType  # 7
 """Operators of the console who have no passkey."""
+USER_SELECTION_WITH_PASSKEY: UserSelection.ValueType  # 8
 Global___UserSelection: _TypeAlias = UserSelection  # noqa: Y015
 
 @_typing.final

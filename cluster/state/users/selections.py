@@ -56,4 +56,5 @@ SELECTIONS: Final[Mapping[str, Callable[[Reads, bytes], bool]]] = {
     "WITHOUT_SECOND_PROOF": _lacks_second_proof,
     "IN_FOREIGN_GROUP": _is_in_foreign_group,
     "OPERATOR_WITHOUT_PASSKEY": _is_operator_without_passkey,
+    "WITH_PASSKEY": working_factors.has_passkey,
 }

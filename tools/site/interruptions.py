@@ -1,0 +1,176 @@
+"""Finds the sign-ins that a new host name or floating address would interrupt, and keeps what can be kept.
+
+`before` and `after` are the tables of the present and of a valid new site file, as they are written.
+"""
+
+import asyncio
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import Any, Final, NamedTuple
+from urllib.parse import urlsplit
+
+from agent.machine.host import Host
+from frontends.saml.names import urls_of
+from frontends.site import texts
+from frontends.site.keepalived import parse_addresses
+from frontends.site.reading import SiteError, Tables, parsed
+from tools.output import Output
+from watchword.client import Client
+from watchword.errors import FailedPrecondition
+from watchword.identity_calls import CLUSTER_VERSION
+from watchword.v1.identities_pb2 import USER_SELECTION_WITH_PASSKEY
+
+HEADING: Final = "This change can interrupt sign-ins (see docs/host-name.md):"
+NAMES_SHOWN_MAX: Final = 20
+ENTITY_ID: Final = "idp_entity_id"
+# What an application needs after a change of `web.address`, by its kind.
+NEEDS: Final = {
+    "saml": "These SAML applications need the new sign-in URL:",
+    "oidc": "These OpenID Connect applications need the new issuer, and may take users for new ones:",
+    "plugin": "These plug-ins need the new server URL:",
+    "entra": "Microsoft Entra ID needs the new discovery URL and redirect URI:",
+    "ldap": "These LDAP applications get a certificate with the new name:",
+}
+
+
+class Interruption(NamedTuple):
+    """`names` are the users, applications or addresses that it concerns."""
+
+    kind: str
+    text: str
+    names: Sequence[str] = ()
+
+
+def tables_of(file: bytes) -> Tables:
+    """An operator must be able to replace a stored file that can't be read."""
+    with suppress(SiteError):
+        return parsed(file)
+    return {}
+
+
+def _origin(tables: Tables, table: str = "web") -> str:
+    return str(tables.get(table, {}).get("address", "")).lower().removesuffix(":443")
+
+
+def _of_kind(tables: Tables, kind: str) -> Tables:
+    return {name: each for name, each in tables.get("applications", {}).items() if each.get("kind") == kind}
+
+
+def _other_entity_ids(before: Tables, after: Tables) -> dict[str, str]:
+    """The present entity IDs that would change, by application."""
+    old, new = (
+        {
+            name: urls_of(tables.get("web", {}).get("address", ""), name, each.get(ENTITY_ID)).entity_id
+            for name, each in _of_kind(tables, "saml").items()
+        }
+        for tables in (before, after)
+    )
+    return {name: each for name, each in old.items() if new.get(name, each) != each}
+
+
+def with_entity_ids(before: Tables, text: str) -> str:
+    """The valid text, in which each SAML application keeps its entity ID unless it names another one."""
+    after = parsed(text.encode())
+    changed = _other_entity_ids(before, after).items()
+    return texts.with_option(
+        text, ENTITY_ID, {name: each for name, each in changed if ENTITY_ID not in after["applications"][name]}
+    )
+
+
+def _passkey_origins(settings: Mapping[str, Any]) -> list[str]:
+    listed = str(settings["passkey_origins"]).split() or [f"https://{settings['passkey_domain']}"]
+    return [each.removesuffix(":443") for each in listed]
+
+
+def _is_in_domain(origin: str, settings: Mapping[str, Any]) -> bool:
+    return f".{urlsplit(origin).hostname}".endswith(f".{settings['passkey_domain']}")
+
+
+def following(before: Tables, after: Tables, settings: Mapping[str, Any]) -> dict[str, str]:
+    """The setting with which passkeys keep working at a new address in their domain.
+
+    The former origin stays, since machines serve it until they have taken the change. Links use the first one.
+    """
+    old, new, origins = _origin(before), _origin(after), _passkey_origins(settings)
+    if old == new or old not in origins or not new or not _is_in_domain(new, settings):
+        return {}
+    return {"passkey_origins": " ".join(dict.fromkeys((new, *origins)))}
+
+
+async def find(
+    client: Client, before: Tables, after: Tables, settings: Mapping[str, Any], host: Host
+) -> list[Interruption]:
+    """`settings` are those after the change."""
+    found = [*await _of_passkeys(client, before, after, settings), *_of_applications(before, after)]
+    return found + await asyncio.to_thread(_of_floating_addresses, before, after, host)
+
+
+async def _of_passkeys(
+    client: Client, before: Tables, after: Tables, settings: Mapping[str, Any]
+) -> list[Interruption]:
+    if _origin(before) == _origin(after) or not (problem := _passkey_problem(after, settings)):
+        return []
+    try:
+        users = await client.select_users(USER_SELECTION_WITH_PASSKEY)
+    except FailedPrecondition as error:
+        if error.reason != CLUSTER_VERSION:
+            raise
+        return [Interruption("passkeys", f"The {problem}. Their users can't be listed until all nodes are upgraded.")]
+    return [Interruption("passkeys", f"The {problem}. Users with a passkey ({len(users):,}):", users)] if users else []
+
+
+def warn_of_passkeys(tables: Tables, settings: Mapping[str, Any], output: Output) -> None:
+    if problem := _passkey_problem(tables, settings):
+        output.note(f"warning: {problem}: see docs/host-name.md")
+
+
+def _passkey_problem(tables: Tables, settings: Mapping[str, Any]) -> str:
+    """Why passkeys don't work at the site's address, or an empty text."""
+    origin, domain = _origin(tables), settings["passkey_domain"]
+    if not (origin and domain):
+        return ""
+    if not _is_in_domain(origin, settings):
+        return f"passkeys don't work at {origin}, because the setting passkey_domain is {domain}"
+    is_listed = origin in _passkey_origins(settings)
+    return "" if is_listed else f"passkeys don't work at {origin}, because the setting passkey_origins lacks it"
+
+
+def _of_applications(before: Tables, after: Tables) -> Iterator[Interruption]:
+    old, new = _origin(before), _origin(after)
+    keeps_ldap = after.get("ldap", {}).get("certificate_file") or urlsplit(old).hostname == urlsplit(new).hostname
+    for kind, text in NEEDS.items() if old and old != new else ():
+        names = sorted(_of_kind(before, kind).keys() & _of_kind(after, kind).keys())
+        if names and not (kind == "ldap" and keeps_ldap):
+            yield Interruption(kind, text, names)
+    if names := sorted(_other_entity_ids(before, after)):
+        yield Interruption("entity_id", "These SAML applications need Watchword's new entity ID:", names)
+    if len({_origin(before, "app"), _origin(after, "app")} - {""}) > 1:
+        yield Interruption(
+            "app", "All users of the Watchword app must activate it again. Also change the setting app_address."
+        )
+
+
+def _of_floating_addresses(before: Tables, after: Tables, host: Host) -> list[Interruption]:
+    """Machines give up the old addresses before they check the new ones. It blocks while it asks the neighbors."""
+    old, new = (tables.get("web", {}).get("floating_addresses", ()) for tables in (before, after))
+    found, listed = [], parse_addresses(new)
+    added = [each for each in listed if str(each) not in old]
+    if removed := [each for each in old if each not in new]:
+        text = "Browsers can't sign in while DNS still points to these floating addresses, which are given up:"
+        found.append(Interruption("floating_address_removed", text, removed))
+    if added and host.is_member:
+        near = [each for each in listed if host.is_in_subnet(each)]
+        reasons = [host.why_taken(each) for each in added if each in near or not near]
+    else:
+        reasons = [f"only a machine in its subnet can check whether {each} is unused" for each in added if removed]
+    doubts = (f"The machines may refuse a new floating address: {each}." for each in reasons if each)
+    return found + [Interruption("floating_address_unusable", each) for each in doubts]
+
+
+def lines_of(found: Sequence[Interruption]) -> list[str]:
+    lines = []
+    for each in found:
+        more = len(each.names) - NAMES_SHOWN_MAX
+        rest = f", and {more:,} more (`site apply --dry-run --json` lists all)" if more > 0 else ""
+        lines.append(f"- {each.text} {', '.join(each.names[:NAMES_SHOWN_MAX])}{rest}".rstrip())
+    return ["", HEADING, *lines, ""] if lines else []
