@@ -22,3 +22,9 @@ def test_the_directory_supplies_the_name(names: tuple[str, ...], name: str | Non
     attributes = AttributeOptions(user_name=("uid",), display_name=names)
     found = desired_users([(ItemOptions("all"), [entry])], attributes, {})
     assert found.people["1"].person.display_name == name
+
+
+def test_the_directory_supplies_the_first_and_last_name() -> None:
+    entry = Entry("1", {"uid": ("anna",), "givenname": (" Anna",), "sn": ("ü" * 100,)})
+    user = desired_users([(ItemOptions("all"), [entry])], AttributeOptions(user_name=("uid",)), {}).people["1"].person
+    assert (user.given_name, FIELDS["family_name"].parse(user.family_name)) == ("Anna", "ü" * 64)

@@ -41,6 +41,7 @@ from tests.mutants import (
     site_file,
     site_guards,
     speed,
+    web_applications,
     web_tokens,
 )
 from tests.mutants.mutant import Mutant, Scenario
@@ -62,6 +63,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *access.MUTANTS,
     *access_changes.MUTANTS,
     *claims.MUTANTS,
+    *web_applications.MUTANTS,
     *api.API,
     *ldap_proxy.LDAP_PROXY,
     *gateways.GATEWAYS,

@@ -10,6 +10,7 @@ import subprocess
 import threading
 import warnings
 from collections.abc import Iterator
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
@@ -207,8 +208,19 @@ def test_mod_auth_openidc(site: Site, tmp_path: Path) -> None:
         process.wait(30)
 
 
+class Callback(BaseHTTPRequestHandler):
+    """An application that redirects onward to its desktop client, which has another origin."""
+
+    def do_GET(self) -> None:
+        path, _, query = self.path.partition("?")
+        self.send_response(302 if path == "/private/back" else 200)
+        self.send_header("Location", f"http://127.0.0.1:{self.server.server_port}/desktop?{query}")
+        self.send_header("Content-Type", "text/plain")
+        self.end_headers()
+
+
 def test_a_browser_finds_its_way_back(site: Site) -> None:
-    """The policy of our pages lets the answer lead to the application. axe finds no barrier on the page."""
+    """The policy of our pages lets the answer lead to the application, and beyond. axe finds no barrier."""
     site.cluster.codes.add(CODE)
     asked = {
         "client_id": "phone",
@@ -231,6 +243,10 @@ def test_a_browser_finds_its_way_back(site: Site) -> None:
         page.get_by_label("User name").fill(USER)
         page.get_by_role("button", name="Continue").click()
         page.get_by_label("Code", exact=True).fill(CODE)
-        with page.expect_request(f"{site.application}/private/back?*") as request:
-            page.get_by_role("button", name="Continue").click()
-        assert "code=" in request.value.url
+        with ThreadingHTTPServer(("127.0.0.1", site.port + 1), Callback) as server:
+            threading.Thread(target=server.serve_forever, daemon=True).start()
+            try:
+                page.get_by_role("button", name="Continue").click()
+                page.wait_for_url(f"http://127.0.0.1:{site.port + 1}/desktop?code=*")
+            finally:
+                server.shutdown()

@@ -36,6 +36,7 @@ CLIENTS = {
     "wiki": f'secret = "file:wiki"\nfirst_factor = "directory"\nsubject = "permanent_id"\n{GROUPS}',
     "public": 'first_factor = "directory"',
     "earlier": 'secret = "file:wiki"',
+    "hour": 'secret = "file:wiki"\nfirst_factor = "directory"\ntoken_lifetime_s = 3600',
 }
 NO_PKCE = {"code_challenge": "", "code_challenge_method": ""}
 
@@ -112,6 +113,41 @@ async def test_an_application_gets_what_it_asks_for_and_its_own_groups(org, wiki
     assert await wiki.user_info() == always | asked, TOLD
     assert await wiki.user_info(scope="openid", claims='{"userinfo": {"name": null}}') == always | {"name": "Alice <A>"}
     assert await wiki.user_info("earlier", scope="openid email groups") == {"sub": "alice"}, TOLD
+
+
+async def test_first_and_last_names_belong_to_the_profile_and_only_requested_scopes_are_named(org, wiki):
+    names = {"given_name": "Alice", "family_name": "Ärmel"}
+    await org.add("alice", token=False, **names)
+    assert names.items() <= (await wiki.user_info()).items()
+    for scope in ("openid email", "openid groups"):
+        tokens = await wiki.tokens(await wiki.sign_in(scope=scope))
+        assert (tokens["scope"], "given_name" in id_token(tokens)) == (scope, False)
+
+
+async def test_userinfo_refuses_a_user_who_has_lost_access(org, wiki, monkeypatch):
+    async def status(**more):
+        return (
+            await wiki._request("POST", "/oidc/userinfo", data={"access_token": tokens["access_token"]}, **more)
+        ).status_code
+
+    tokens = await wiki.tokens(await wiki.sign_in(client_id="hour"), client_id="hour")
+    assert tokens["expires_in"] == id_token(tokens)["exp"] - id_token(tokens)["iat"] == 3600
+    org.node.now_ms += 3_601_000
+    assert await status() == 401, TOLD
+    tokens = await wiki.tokens(await wiki.sign_in(client_id="hour"), client_id="hour")
+    org.node.now_ms += 3_500_000
+    assert (await status(), await status(headers={"authorization": "Bearer other"})) == (200, 400)
+    with monkeypatch.context() as patched:
+        patched.setattr(Client, "is_user_active", AsyncMock(side_effect=Unavailable("no quorum")))
+        assert await status() == 503
+    await org.operator.disable_user("alice")
+    assert await status() == 401, TOLD
+    await org.operator.enable_user("alice")
+    await org.operator.block_user("alice", "a test")
+    assert await status() == 401, TOLD
+    await org.operator.delete_user("alice")
+    await org.add("alice", token=False)
+    assert await status() == 401, TOLD
 
 
 async def test_an_email_address_that_another_user_has_is_withheld(org, wiki):
@@ -206,6 +242,13 @@ async def test_only_a_passkey_is_phishing_resistant_and_earlier_applications_kee
     wiki.cookie = answer.headers["set-cookie"].partition(";")[0]
     assert await reported(await wiki.send(await wiki.prompt())) == ("possession", "pwd", "mfa"), TOLD
     assert is_prompt(await wiki.prompt(claims='{"id_token": {"acr": {"essential": true, "value": "phr"}}}'))
+    org.node.now_ms += 86_400_000
+    for essential, days in (("false", 0), ("true", 1)):
+        page = await wiki.prompt(
+            claims=f'{{"id_token": {{"acr": {{"essential": {essential}, "value": "possession"}}}}}}'
+        )
+        token = id_token(await wiki.tokens(await wiki.send(page)))
+        assert round((token["iat"] - token["auth_time"]) / 86_400) == days
 
 
 @pytest.mark.parametrize(

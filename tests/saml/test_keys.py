@@ -60,7 +60,7 @@ async def test_the_console_adds_an_application_from_its_metadata(desk):
     (certificate,) = await desk.operator.get_saml_certificates("vpn")
     assert [each in page.text for each in ("/saml/vpn/sso", certificate.sha256, "PRIVATE")] == [True, True, False]
     expected = {"kind": "saml", "acs_urls": [ACS, OTHER_ACS], "entity_ids": [ENTITY], "first_factor": "directory"}
-    assert (await desk.applications())["vpn"] == expected
+    assert (await desk.applications())["vpn"] == expected | {"acs_indexes": []}
     assert f">{ENTITY}</textarea>" in (await desk.get("/application/edit?name=vpn")).text
 
 

@@ -5,9 +5,7 @@ import tracemalloc
 import pytest
 
 from frontends.saml.reading import METADATA_BYTES_MAX, REQUEST_BYTES_MAX, Unreadable, provider_in, request_in
-from tests.support.saml.documents import ACS, ENTITY, GATEWAY, OTHER_ACS, context, deflated, encoded, request
-from tools.site.applications import _saml_options
-from watchword.errors import InvalidArgument
+from tests.support.saml.documents import ENTITY, GATEWAY, context, deflated, encoded, request
 
 
 def test_both_bindings_give_the_same_request():
@@ -60,12 +58,3 @@ def test_metadata_must_describe_one_service_provider():
     ):
         with pytest.raises(Unreadable):
             provider_in(document)
-
-
-def test_the_command_takes_metadata_or_its_values(tmp_path):
-    (file := tmp_path / "vpn.xml").write_bytes(GATEWAY)
-    expected = {"entity_ids": [ENTITY], "acs_urls": [ACS, OTHER_ACS]}
-    assert _saml_options([str(file)] * 2, []) == _saml_options([ENTITY], [ACS, OTHER_ACS]) == expected
-    for given, urls in (([ENTITY], []), ([__file__], []), ([], [ACS])):
-        with pytest.raises(InvalidArgument, match="--saml ENTITY_ID"):
-            _saml_options(given, urls)

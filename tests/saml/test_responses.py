@@ -40,7 +40,8 @@ class Provider:
             self.folder,
             'posts_per_second = 1000\n[[saml.clients]]\napplication_key = "vpn"\nname = "VPN"\n'
             'signing_key = "file:key"\n'
-            f'entity_ids = ["{ENTITY}"]\nacs_urls = {[*urls]}\nfirst_factor = "directory"\npasswordless = true\n{more}',
+            f'entity_ids = ["{ENTITY}", "urn:second"]\nacs_urls = {[*urls]}\n'
+            f'first_factor = "directory"\npasswordless = true\n{more}',
         )
         self.web.cluster.get_claims = self._claims
         self.web.cluster.recheck_first_factor = AsyncMock(return_value=True)
@@ -144,7 +145,58 @@ def test_only_a_passkey_is_reported_as_phishing_resistant(provider):
         assert bool({"fido", "pop"} & {*attribute(page, "amr")}) == (method == PASSKEY), UNTRUE
     remembered = provider.finish(PASSKEY, remembered_s=86_400)
     assert attribute(remembered, "amr") == ["pwd", "mfa", "multipleauthn"], UNTRUE
-    assert values(remembered, "//@AuthnInstant") == ["1970-01-02T00:00:00Z"]
+
+
+def test_a_remembered_browser_is_old_only_for_a_requested_second_factor(provider):
+    for inner, is_old in (("", False), (context(PASSWORD, "minimum"), False), (context(REFEDS), True)):
+        provider.ask(request(inner))
+        (instant,) = values(provider.finish(remembered_s=86_400), "//@AuthnInstant")
+        assert (instant == "1970-01-02T00:00:00Z") == is_old, UNTRUE
+
+
+def test_an_index_is_followed_and_an_ambiguous_request_is_refused(provider):
+    def answered_at(**changes):
+        is_refused = provider.ask(request(**changes)).status_code == 400
+        return None if is_refused else values(provider.finish(), "//@Destination")[0]
+
+    requests = [*({"AssertionConsumerServiceIndex": each} for each in "701"), {}, {"issuer": "urn:second"}]
+    for option, expected in {
+        "acs_indexes = [7, 0]": [ACS, OTHER_ACS, None, ACS, None],
+        "acs_indexes = [0, 0]": [None, None, None, ACS, None],
+        "": [ACS] * 5,  # as in release 0.4.0
+    }.items():
+        provider.configure(option)
+        assert [answered_at(**each) for each in requests] == expected, SENT
+        assert f"{ENTITY} with index 1" in provider.web.log.getvalue()
+
+
+def test_a_request_changes_no_name_id_and_the_log_says_so(provider):
+    provider.ask(
+        request('<p:NameIDPolicy Format="urn:oasis:names:tc:SAML:2.0:nameid-format:persistent"/>'),
+        RelayState="ä" * 2048,
+    )
+    page = provider.finish()
+    assert (values(page, "//a:NameID/text()"), "ä" * 2048 in page.text) == (["anna"], True)
+    assert "nameid-format:persistent" in provider.web.log.getvalue()
+
+
+def test_a_kept_entity_id_is_the_issuer(provider):
+    provider.configure('idp_entity_id = "https://former.example/saml"')
+    provider.ask(request())
+    assert values(provider.finish(), "//a:Issuer/text()") == ["https://former.example/saml"] * 2
+    assert 'entityID="https://former.example/saml"' in provider.web.client.get("/saml/vpn/metadata").text
+
+
+def test_first_and_last_names_go_with_the_full_name_and_displace_nothing(provider):
+    provider.claims = {"name": "Anna Roth", "given_name": "Anna", "family_name": "Roth"}
+    for attributes, expected in {
+        "": [["Anna"], ["Roth"]],
+        'name = ""': [[], []],
+        'name = "given_name"': [["Anna Roth"], ["Roth"]],
+    }.items():
+        provider.configure(f"attributes = {{{attributes}}}")
+        provider.ask(request())
+        assert [attribute(provider.finish(), each) for each in ("given_name", "family_name")] == expected
 
 
 def test_a_requested_class_is_earned_or_refused(provider):
@@ -175,5 +227,5 @@ def test_a_refusal_has_neither_assertion_nor_signature(provider):
         "NoAuthnContext": provider.ask(request(context("urn:smartcard"))),
     }.items():
         assert (status(page), re.search(b"Assertion|Signature", response_in(page))) == (expected, None), SENT
-    assert provider.ask(b"<").status_code == provider.ask(request(), RelayState="a" * 1025).status_code == 400
+    assert provider.ask(b"<").status_code == provider.ask(request(), RelayState="a" * 2049).status_code == 400
     assert provider.web.client.get("/saml/other/metadata").status_code == 404

@@ -1,0 +1,117 @@
+"""A new host name or floating address says first what it interrupts, by every command that can change it."""
+
+import json
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from agent.machine import host
+from frontends.site import texts
+from tests.support.console.desk import SITE, desk
+from tools.install import ask_services
+from tools.site import changes
+
+__all__ = ["desk"]
+APPLIED, ENTITY_ID = "it was applied", "https://mfa.example.org/saml/gate/metadata"
+FILE = f"""{SITE}
+# The VPN
+[applications.gate]
+kind = "saml"
+acs_urls = ["https://vpn.example.org/acs"]
+entity_ids = ["gate"]
+first_factor = "directory"
+
+[applications.wiki]
+kind = "oidc"
+redirect_uris = ["https://wiki.example.org/back"]
+"""
+MOVED = FILE.replace("mfa.example.org", "login.example.com")
+
+
+@pytest.fixture
+async def run(desk, tmp_path, capsys, monkeypatch):
+    """Runs a command on a machine in 192.0.2.0/24. A text of several lines is passed as a file."""
+
+    async def run(*words):
+        file = tmp_path / "given.toml"
+        file.write_text("".join(each for each in words if "\n" in each))
+        file.chmod(0o600)
+        code = await desk.cluster.command(*(str(file) if "\n" in each else each for each in words))
+        said = capsys.readouterr()
+        return code, json.loads(said.out) if "--json" in words else said.out + said.err
+
+    monkeypatch.setattr(host.Host, "is_member", True)
+    monkeypatch.setattr(host.Host, "is_in_subnet", lambda _, address: str(address).startswith("192.0.2."))
+    monkeypatch.setattr(
+        host.Host, "why_taken", lambda _, each: "" if str(each).startswith("192.0.2.3") else "it is not free"
+    )
+    monkeypatch.setattr(host.Host, "check_installed", Mock())
+    monkeypatch.setattr(host, "this_host", lambda: host.Host(tmp_path))
+    monkeypatch.setattr(ask_services, "_resolves", AsyncMock(return_value=set()))
+    await changes.activate(desk.operator, FILE, 1)
+    return run
+
+
+async def interrupted(run, text):
+    _, found = await run("site", "apply", text, "--dry-run", "--json")
+    return {each["kind"]: each["names"] for each in found["interruptions"]}
+
+
+async def entity_id(run):
+    return (await run("application", "show", "gate", "--json"))[1]["entity_id"]
+
+
+async def test_each_command_lists_what_is_affected_and_changes_nothing(desk, run, monkeypatch, tmp_path):
+    monkeypatch.setenv("VISUAL", "sed -i /^address/s/mfa.example.org/login.example.com/")
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    answers = '[web]\nname = "login.example.com"\ncertificate = "temporary"\n'
+    assert await interrupted(run, MOVED) == {"passkeys": ["olga"], "saml": ["gate"], "oidc": ["wiki"]}
+    for words in (("site", "apply", MOVED), ("site", "edit"), ("setup", "web", "--answers", answers)):
+        code, said = await run(*words)
+        assert (await desk.operator.get_site()).revision == 2, APPLIED
+        assert (code, [f": {each}\n" in said for each in ("olga", "gate", "wiki")]) == (1, [True] * 3), said
+    assert (await run("setup", "web", "--answers", answers + "apply_anyway = true\n"))[0] == 0
+    assert await entity_id(run) == ENTITY_ID
+    assert [(await run("site", "revert", "2", *each))[0] for each in ((), ("--yes",))] == [1, 0], APPLIED
+
+
+async def test_a_saml_application_keeps_its_entity_id_until_it_names_another(desk, run):
+    assert (await run("site", "apply", MOVED, "--yes"))[0] == 0
+    assert await entity_id(run) == ENTITY_ID, "the entity ID has changed"
+    assert b"# The VPN" in (await desk.operator.get_site()).file
+    assert "nothing to change" in (await run("site", "apply", MOVED))[1]
+    await desk.send(await desk.get("/application/edit?name=gate"), "/application/edit", name="VPN", entity_ids="gate")
+    assert ((await desk.applications())["gate"]["name"], await entity_id(run)) == ("VPN", ENTITY_ID)
+    assert await interrupted(run, texts.with_option(MOVED, "idp_entity_id", {"gate": "urn:new"})) == {
+        "entity_id": ["gate"]
+    }
+
+    assert "passkeys don't work" in (await run("site", "apply", MOVED))[1]
+    settings = ("passkey_domain=login.example.com", "passkey_origins=", "app_address=", "--and-lose-passkeys")
+    assert (await run("settings", "set", *settings))[0] == 0
+    assert "passkeys don't work" not in (await run("site", "apply", MOVED))[1]
+
+
+async def test_passkeys_keep_working_at_a_name_in_their_domain(desk, run):
+    below = FILE.replace("mfa.example.org", "eu.mfa.example.org")
+    assert "passkeys" not in await interrupted(run, below)
+    assert await interrupted(run, FILE.replace("mfa.example.org", "mfa.example.org:443")) == {}
+    await run("site", "apply", below, "--yes")
+    desk.passkey.origin = "https://eu.mfa.example.org"
+    assert (await desk.cluster.frontend.verify("olga", passkey=await desk.cluster.signed(desk.passkey))).accepted
+
+
+async def test_a_mistyped_floating_address_replaces_no_working_one_unasked(run):
+    def floating(*addresses):
+        return FILE.replace("[web]", f"[web]\nfloating_addresses = {[*addresses]}")
+
+    assert (await run("site", "apply", floating("192.0.2.30")))[0] == 0
+    removed, unusable = {"floating_address_removed": ["192.0.2.30"]}, {"floating_address_unusable": []}
+    for addresses, expected in {
+        ("192.0.2.31",): removed,
+        ("192.0.20.30",): removed | unusable,
+        ("192.0.2.30", "192.0.2.1"): unusable,
+        ("192.0.2.30", "198.51.100.30"): {},  # for the machines of another subnet
+    }.items():
+        assert await interrupted(run, floating(*addresses)) == expected, APPLIED
+    assert (await run("site", "apply", floating("192.0.2.1")))[0] == 1, APPLIED
