@@ -45,7 +45,7 @@ MUTANTS = (
          ("hidden-ldap", groups._is_empty, "not absent", "True", "lost its members"),
          ("hidden-leaves", run.compare, "each.id not in undecided", "True", "hidden member has left"),
          ("hidden-known", rule_groups._report, "last.known and not is_new", "True", "unread group is known")),
-    *_of(UNKNOWN, f"{ENTRIES}a_deleted_group_that_selects_users_is_gone_and_they_stay[Kiosks]",
+    *_of(UNKNOWN, f"{ENTRIES}a_deleted_group_that_selects_users_is_gone_and_they_stay",
          ("missing-selects-all", reading._Items._certain, "if rest.groups", "if True", "it was a guess"),
          ("missing-all-gone", run.Run.run, "if compared.people", "if True", "it was a guess")),
     *_of(UNKNOWN, f"{HIDDEN}rules_find_the_members_of_a_dynamic_group_that_lists_none",

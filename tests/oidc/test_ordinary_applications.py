@@ -20,7 +20,7 @@ from tests.support.first_factor.wiki import Wiki, is_in, is_prompt, says
 from tests.support.oidc import flow
 from tests.support.radius.in_process import written
 from tests.support.radius.openldap import PASSWORD, SERVICE_PASSWORD
-from tests.support.rules.examples import WEEK
+from tests.support.rules.examples import rule
 from tests.support.rules.fixtures import org
 from tests.support.rules.organization import Organization, problems
 from tests.support.web.entra import form_in
@@ -234,7 +234,7 @@ async def test_only_a_passkey_is_phishing_resistant_and_earlier_applications_kee
     assert await reported(await wiki.sign_in()) == ("possession", "pwd", "otp", "mfa"), TOLD
     assert await reported(await wiki.sign_in(client_id="earlier"), client_id="earlier") == ("phrh", "otp")
     signed = await wiki.signed(await passkey_of(org, "alice"))
-    await org.apply(WEEK)
+    await org.apply(rule('applications = ["wiki"]', 'remember = "7d"'))
     org.node.now_ms += 1000
     page = await wiki.send(await wiki.prompt())  # the page that collects the cookies
     answer = await wiki.send(await wiki.send(page, passkey=signed), do="remember")

@@ -14,8 +14,8 @@ from cluster.state.site.commands import ActivateSite, PutPart, SetSecret
 from cluster.state.site.records import NEEDS, Application, options_of
 from cluster.state.staff.commands import OpenConsoleByCode
 from cluster.state.staff.records import PROOF_MS
-from frontends.addresses import may_be_redirect
 from frontends.site.reading import parsed
+from frontends.web_applications import is_return_url
 from tests.support.state.accounts import CONSOLE, person
 from tests.support.state.applications import FILE, INVALID, VPN, WIKI, Desk
 from tests.support.state.site import Site
@@ -154,7 +154,7 @@ def test_the_site_stays_within_its_limits() -> None:
 @settings(max_examples=30, deadline=None)
 @given(st.from_regex(peers._URI, fullmatch=True))
 def test_the_oidc_service_takes_every_uri_that_the_cluster_takes(uri) -> None:
-    assert may_be_redirect(uri) or not peers.has_plain_peers(Application("oidc", (uri,)))
+    assert is_return_url(uri, is_posted=True) or not peers.has_plain_peers(Application("oidc", (uri,)))
 
 
 NAMES = st.sampled_from(["berlin", "paris", "a.b", "wiki"])
