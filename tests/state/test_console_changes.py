@@ -56,6 +56,7 @@ def test_any_order_of_changes_gives_what_a_certificate_would_have_stored():
             assert brand(desk, logo, name=text) == desk.change(name, application, details=details) == "ok"
             expected["applications"][name] = options_of(name, application, details)
             desk.check()
+        expected["applications"]["wiki"]["token_lifetime_s"] = 3600
         expected["organization"] = expected.get("organization", {}) | {"name": text, "logo": f"secret:{LOGO}"}
         assert parsed(desk.file) == expected
         assert desk.change("berlin", VPN, details=Details()) == desk.change("berlin", VPN) == "ok"
