@@ -33,6 +33,7 @@ from frontends.console import rule_texts
 from frontends.console.application_names import id_for, names_of
 from frontends.console.group_checks import unusable
 from frontends.console.pages import Console, Staff, address, number_in, signed_in, with_passkey
+from frontends.errors import ConfigurationError
 from frontends.saml import importing
 from frontends.saml.reading import Unreadable, provider_in
 from frontends.site import editable, services, texts
@@ -40,6 +41,7 @@ from frontends.site.reading import SiteError, Tables, parsed
 from frontends.site.running import connection_details
 from frontends.web.forms import form_of
 from frontends.web.languages import said, translated
+from frontends.web_applications import check_groups
 from watchword import errors
 from watchword.v1.site_pb2 import ApplicationDetails, EditableApplication, GetSiteResponse, SamlChoices
 
@@ -416,6 +418,10 @@ def objections_to(entered: Entered, tables: Tables) -> dict[str, str]:
     if entered.unreadable_metadata:
         return found | {"metadata": WRONG_METADATA}
     found |= {field: WRONG_DETAILS[field] for field in wrong_details(application.kind, details or Details())}
+    try:
+        check_groups(details.groups if details else (), name)
+    except ConfigurationError:
+        found["groups"] = WRONG_DETAILS["groups"]
     if not has_plain_peers(application):
         found["peers"] = WRONG_PEERS.get(application.kind, WRONG_NETWORKS)
     if not found:
