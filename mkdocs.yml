@@ -78,6 +78,7 @@ nav:
           - saml.md
           - oidc.md
           - Passwords and passwordless sign-in: first-factor.md
+          - Expired passwords: expired-passwords.md
           - ldap.md
           - api.md
           - web.md

@@ -32,6 +32,9 @@ READ_BYTES: Final = 64 * 1024
 RESPONSE_BYTES_MAX: Final = 256 << 20  # of one page, or of a whole search if the server ignores paging
 PASSWORD_POLICY: Final = "1.3.6.1.4.1.42.2.27.8.5.1"  # noqa: S105  # the control of draft-behera-ldap-password-policy
 UNBIND: Final = bytes.fromhex("3008 02047fffffff 4200")  # sansldap's own has an invalid message ID and tag
+_MODIFY_ID: Final = 0x7FFFFFFE  # sansldap has no Modify, and counts its own message IDs from 1
+_MODIFY, _MODIFIED = (asn1.ASN1Tag(asn1.TagClass.APPLICATION, number, True) for number in (6, 7))
+_ADD, _DELETE = 0, 1
 NOT_HERE: Final = frozenset({Code.NO_SUCH_OBJECT, Code.REFERRAL})
 _SERVER_PROBLEMS: Final[dict[int, str]] = {
     Code.STRONG_AUTH_REQUIRED: "it demands TLS",
@@ -121,6 +124,20 @@ class Session:
             if error.code not in NOT_HERE:
                 raise
             return []
+
+    async def swap_value(self, name: str, attribute: str, old: bytes, new: bytes, *, timeout_s_min: float = 0) -> None:
+        """Delete one value of an entry's attribute and add another, in a single Modify."""
+        data = b""
+        async with asyncio.timeout(max(self._timeout_s, timeout_s_min)):
+            if self._writer.is_closing():
+                raise ConnectionResetError
+            self._writer.write(_modify_request(name, attribute, ((_DELETE, old), (_ADD, new))))
+            while (result := _modify_result(data)) is None:
+                if not (received := await self._reader.read(READ_BYTES)):
+                    raise ConnectionResetError
+                data += received
+        if result[0]:
+            raise LdapError(*result)
 
     def close(self) -> None:
         if not self._writer.is_closing():
@@ -232,6 +249,40 @@ def _decoded(codec: sansldap.LDAPClient, data: bytes) -> list[sansldap.LDAPMessa
         if isinstance(getattr(error, "request", None), sansldap.ExtendedResponse):  # a notice of disconnection
             raise ConnectionResetError from None
         raise ServerFailed("its response is not valid LDAP") from None
+
+
+def _modify_request(name: str, attribute: str, changes: Sequence[tuple[int, bytes]]) -> bytes:
+    """RFC 4511, section 4.6. Each change is an operation and its value."""
+    writer = asn1.ASN1Writer()
+    with writer.push_sequence() as message:
+        message.write_integer(_MODIFY_ID)
+        with message.push_sequence(_MODIFY) as request:
+            request.write_octet_string(name.encode())
+            with request.push_sequence() as listed:
+                for operation, value in changes:
+                    with listed.push_sequence() as change:
+                        change.write_enumerated(operation)
+                        with change.push_sequence() as modification:
+                            modification.write_octet_string(attribute.encode())
+                            with modification.push_set() as values:
+                                values.write_octet_string(value)
+    return bytes(writer.get_data())
+
+
+def _modify_result(data: bytes) -> tuple[int, str] | None:
+    """The result code and the server's text, or None if the response is incomplete."""
+    try:
+        message = asn1.ASN1Reader(data).read_sequence()
+        if message.read_integer() == _MODIFY_ID:
+            result = message.read_sequence(_MODIFIED)
+            code, _, text = result.read_enumerated(int), result.read_octet_string(), result.read_octet_string()
+            return code, text.decode(errors="replace")
+    except asn1.NotEnougData:
+        if len(data) < READ_BYTES:
+            return None
+    except (ValueError, LookupError):
+        pass
+    raise ServerFailed("its response is not valid LDAP")
 
 
 def _check(response: Response, policy: int | None = None) -> None:

@@ -5,8 +5,15 @@ from typing import Final, NamedTuple
 
 from watchword.browser_calls import SignIn
 from watchword.calls import Calls, newer_call
+from watchword.password_change import PasswordChange
 from watchword.v1 import first_factor_pb2 as messages
-from watchword.v1.authentication_pb2 import BeginPasskeyRequest, IdentifyByCodeRequest, IdentifyByPasskeyRequest, Proof
+from watchword.v1.authentication_pb2 import (
+    BeginPasskeyRequest,
+    BeginPasswordChangeRequest,
+    IdentifyByCodeRequest,
+    IdentifyByPasskeyRequest,
+    Proof,
+)
 from watchword.verification import describe_client, name_of, text
 
 REFUSALS_MAX: Final = 64  # in one call
@@ -21,6 +28,15 @@ class CodeIdentity(NamedTuple):
     user_id: str
     method: str
     proved_ms: int
+
+
+class ChangeProof(NamedTuple):
+    """The account whose password has expired, and the user's second factor or portal session."""
+
+    directory_id: str
+    method: str = ""
+    proved_ms: int = 0
+    session: bytes = b""
 
 
 class FirstFactorCalls(Calls):
@@ -61,6 +77,35 @@ class FirstFactorCalls(Calls):
         )
         with newer_call():
             return (await self._call(lambda stubs: stubs.authentication.ReleasePasswordTry, request)).permanent_id
+
+    async def begin_password_change(
+        self, sign_in: SignIn, proof: ChangeProof, change_id: bytes, *, request_id: str
+    ) -> PasswordChange:
+        """Ask whether an expired password may be changed. Send the change only if this returns SEND."""
+        request = BeginPasswordChangeRequest(
+            request_id=self._request_id(request_id),
+            user_id=text("user_id", sign_in.user_id),
+            directory_id=text("directory_id", proof.directory_id),
+            change_id=change_id,
+            method=Proof.Value(f"PROOF_{proof.method or 'UNSPECIFIED'}"),
+            proved_ms=proof.proved_ms,
+            session=proof.session,
+        )
+        describe_client(request.client, sign_in.application, sign_in.address, sign_in.access)
+        with newer_call():
+            state = (await self._call(lambda stubs: stubs.authentication.BeginPasswordChange, request)).state
+        return PasswordChange(state) if state in map(int, PasswordChange) else PasswordChange.NOT_ALLOWED
+
+    async def finish_password_change(self, user_id: str, begin_request_id: str, outcome: PasswordChange) -> None:
+        """Record what has become of a password change."""
+        request = messages.FinishPasswordChangeRequest(
+            request_id=self._request_id(None),
+            user_id=text("user_id", user_id),
+            begin_request_id=text("begin_request_id", begin_request_id),
+            outcome=messages.PasswordChange.ValueType(outcome),
+        )
+        with newer_call():
+            await self._call(lambda stubs: stubs.authentication.FinishPasswordChange, request)
 
     async def record_refusals(self, refusals: Sequence[messages.RefusedSignIn]) -> None:
         """Add up to 64 sign-ins that this program has refused to the users' histories and the audit trail."""

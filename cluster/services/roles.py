@@ -55,6 +55,8 @@ from cluster.state.core.commands import Access, Passkey, allow
 from cluster.state.core.names import KEY, STAFF_USER
 from cluster.state.core.records import Role
 from cluster.state.first_factor.commands import (
+    BeginPasswordChange,
+    FinishPasswordChange,
     IdentifyByPasskey,
     ReleasePasswordTry,
     ReportLockoutPolicy,
@@ -210,6 +212,8 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "GetClaims": allow(Role.FRONTEND),
         "ReservePasswordTry": ReservePasswordTry.ACCESS,
         "ReleasePasswordTry": ReleasePasswordTry.ACCESS,
+        "BeginPasswordChange": BeginPasswordChange.ACCESS,
+        "FinishPasswordChange": FinishPasswordChange.ACCESS,
         "RecordRefusals": RecordRefusals.ACCESS,
         "IdentifyByCode": IdentifyByCode.ACCESS,
         "IdentifyByPasskey": IdentifyByPasskey.ACCESS,

@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
-CHANGES: Final = ("phone", "mail", "pin", "device", "recovery_codes")
+CHANGES: Final = ("phone", "mail", "pin", "password", "device", "recovery_codes")
 EXAMPLE_LINK: Final = "https://mfa.example.org/enrol?t=EXAMPLE"
 SHOWN_PIN: Final = "274915"  # in previews
 PIN_WITH_ZEROS: Final = "005316"

@@ -71,6 +71,7 @@ KINDS: Final = {
         "token_unassigned": said("Token unassigned"),
         "token_numbered": said("Serial number set"),
         "tokens_exported": said("Tokens exported"),
+        "password_changed": said("Expired password changed"),
         "pin_set": said("PIN set"),
         "pin_changed": said("PIN changed"),
         "recovery_codes_issued": said("Recovery codes issued"),

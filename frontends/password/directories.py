@@ -11,6 +11,7 @@ from frontends.password.directory import Directory
 from frontends.password.domains import responsible
 from frontends.password.options import LdapOptions
 from frontends.password.results import BeforeBind, RefusedPassword, RightPassword
+from watchword.password_change import PasswordChange
 
 
 class Directories:
@@ -36,7 +37,7 @@ class Directories:
         if isinstance(found, RightPassword) and not self._owns(index, found.name):
             return RefusedPassword("name_outside_domains")
         if isinstance(found, RefusedPassword) and not self._owns(index, found.account.name):
-            return replace(found, account=RightPassword())
+            return replace(found, account=RightPassword(), is_changeable=False)
         return found
 
     async def look_up(self, user: str, typed: str = "") -> RightPassword:
@@ -64,6 +65,12 @@ class Directories:
         if index is None:
             raise NoDecision("no directory checks the passwords of this domain")
         return await self._directories[index].is_enabled(directory_id, now_s)
+
+    async def change_password(self, user: str, directory_id: str, old: str, new: str) -> tuple[PasswordChange, str]:
+        index = responsible(self._tables, user)
+        if index is None:
+            return PasswordChange.REFUSED, "no_directory_for_domain"
+        return await self._directories[index].change_password(directory_id, old, new)
 
     def _owns(self, index: int, name: str) -> bool:
         return not name or responsible(self._tables, name) == index

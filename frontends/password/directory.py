@@ -33,9 +33,10 @@ from frontends.password.access import LdapAccess
 from frontends.password.connections import AccountRefused, Connections
 from frontends.password.domains import split_domain
 from frontends.password.options import BIND_S, LdapOptions
-from frontends.password.refusals import is_barred, refusal_of
+from frontends.password.refusals import is_barred, refusal_of, refusal_of_change
 from frontends.password.results import BeforeBind, RefusedPassword, RightPassword
 from watchword.names import normalised_name
+from watchword.password_change import PasswordChange
 from watchword.problems import BIND_NAME_REFUSED
 
 # After so many unanswered passwords in a row, and with no other server left, pages send none for a while.
@@ -44,6 +45,7 @@ SLOW_SHARE = 1 / 3  # of `timeout_s`, for all requests of a check together
 _AS_MEANT = str.maketrans("\u2019İ", "'i")
 _PREFIXES = {"proxyaddresses": "smtp:"}  # the prefix that Exchange adds to each value
 _UUID, _GUID = "entryUUID", "objectGUID"  # an entry's permanent ID: the standard one, and Active Directory's
+_IS_GUID = re.compile("[0-9a-f]{32}")
 _NO_ACCOUNTS = frozenset({b"contact", b"group"})  # Active Directory's entries with an email address and no password
 
 T = TypeVar("T")
@@ -129,9 +131,7 @@ class Directory:
 
         Raises NoDecision if no server answers, or if the service account may not read that.
         """
-        is_guid = re.fullmatch("[0-9a-f]{32}", directory_id) is not None
-        value = re.sub("..", r"\\\g<0>", directory_id) if is_guid else escaped(directory_id)
-        condition = f"({_GUID if is_guid else _UUID}={value})"
+        is_guid, condition = _IS_GUID.fullmatch(directory_id), _with_id(directory_id)
         wanted = active_directory.ATTRIBUTES if is_guid else account_marks.ATTRIBUTES
 
         async def read(server: str) -> bool | None:
@@ -148,6 +148,41 @@ class Directory:
         if enabled is None:
             raise NoDecision("ldap.bind_name is missing, or may not read whether accounts are enabled")
         return enabled
+
+    async def change_password(self, directory_id: str, old: str, new: str) -> tuple[PasswordChange, str]:
+        """Change an account's password in Active Directory, and bind with the new one at the same server.
+
+        The old password is the permission. The bind is needed because even a disabled account can change its password.
+        Returns the outcome, and the reason unless that is ACCEPTED.
+        """
+        outcome = PasswordChange.NOT_SENT
+
+        async def change(server: str) -> tuple[PasswordChange, str]:
+            nonlocal outcome
+            async with self._service_session(server) as session:
+                entries = await session.find(self._options.base, Scope.SUBTREE, _with_id(directory_id), self._wanted)
+                if len(entries) != 1:
+                    return PasswordChange.REFUSED, "not_in_directory"
+                name, outcome = entries[0].name, PasswordChange.UNKNOWN
+                try:
+                    await session.swap_value(name, "unicodePwd", _quoted(old), _quoted(new), timeout_s_min=BIND_S)
+                    outcome = PasswordChange.CHANGED
+                    await session.bind(name, new, timeout_s_min=BIND_S)
+                except LdapError as error:
+                    if outcome is PasswordChange.UNKNOWN:
+                        return refusal_of_change(error.diagnosis)
+                    return outcome, refusal_of(error.code, error.diagnosis, error.policy) or "directory_error"
+                except (ServerFailed, OSError) as error:
+                    self._note_unanswered(server, problem_of(error))
+                    raise BindUnanswered(problem_of(error)) from None  # the next server would count the old password
+                return PasswordChange.ACCEPTED, ""
+
+        if not self._options.change_passwords:
+            return PasswordChange.REFUSED, "change_refused"
+        try:
+            return await self._ask(change)
+        except NoDecision:
+            return outcome, "no_directory" if outcome is PasswordChange.NOT_SENT else "change_not_answered"
 
     async def connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         """Open a connection to the first server that responds. Raises NoDecision if none does."""
@@ -214,7 +249,10 @@ class Directory:
                 return [entry]
 
             found = await self._send_password(server, session, entry.name, password, find)
-            return replace(found, account=account) if isinstance(found, RefusedPassword) else found
+            if isinstance(found, RightPassword):
+                return found
+            is_changeable = self._options.change_passwords and found.is_expired and bool(account.directory_id)
+            return replace(found, account=account, is_changeable=is_changeable)
 
     async def _send_password(
         self, server: str, session: Session, name: str, password: str, find: Callable[[], Awaitable[list[LdapEntry]]]
@@ -361,6 +399,17 @@ def _refusal(error: Exception) -> RefusedPassword | None:
     if isinstance(error, LdapError) and (because := refusal_of(error.code, error.diagnosis, error.policy)):
         return RefusedPassword(because, is_barred(error.diagnosis))
     return None
+
+
+def _quoted(password: str) -> bytes:
+    return f'"{password}"'.encode("utf-16-le")
+
+
+def _with_id(directory_id: str) -> str:
+    """The search filter for an entry's permanent ID."""
+    if _IS_GUID.fullmatch(directory_id):
+        return "({}={})".format(_GUID, re.sub("..", r"\\\g<0>", directory_id))
+    return f"({_UUID}={escaped(directory_id)})"
 
 
 def _searchable(names: Sequence[str]) -> list[str]:

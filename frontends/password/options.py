@@ -6,6 +6,7 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from connectors.configuration import Secret
+from connectors.ldap import GLOBAL_CATALOG_PORTS
 from frontends.options import Seconds
 
 BIND_S = 10.0  # for the answer to a user's password, unless `timeout_s` is longer
@@ -36,11 +37,21 @@ class LdapOptions(Struct, frozen=True, forbid_unknown_fields=True):
     allow_plain: bool = False
     timeout_s: Seconds = 3.0
     binds_max: Annotated[int, Meta(ge=1, le=1000)] = 50
+    change_passwords: bool = False
 
     def __post_init__(self) -> None:
         # msgspec corrupts memory if a string with a pattern is in a union with a list.
         if isinstance(self.name_attribute, str) and not re.match(_ATTRIBUTE, self.name_attribute):
             raise ValueError("name_attribute is not the name of an attribute")
+        if self.change_passwords and (need := self._need_of_changes()):
+            raise ValueError(f"change_passwords needs {need}")
+
+    def _need_of_changes(self) -> str:
+        if self.allow_plain and not all(each.startswith("ldaps://") for each in self.servers):
+            return "TLS; remove allow_plain"
+        if any(each.rstrip("/").endswith(f":{port}") for each in self.servers for port in GLOBAL_CATALOG_PORTS):
+            return "a domain's own servers, since a global catalog is read-only"
+        return "" if self.bind_name else "bind_name and password instead of bind_as"
 
     @property
     def name_attributes(self) -> tuple[str, ...]:

@@ -6,6 +6,8 @@ Most directories answer with one code (invalidCredentials) for several reasons, 
 import re
 from typing import Final
 
+from watchword.password_change import PasswordChange
+
 INVALID_NAME, INVALID_CREDENTIALS, INSUFFICIENT_ACCESS = 34, 49, 50
 # Some directories return these codes for a locked or disabled account: constraintViolation, unwillingToPerform.
 ACCOUNT_REFUSED: Final = frozenset({19, 53})
@@ -34,6 +36,17 @@ _BY_MESSAGE: Final = (
     (re.compile(r"account.{0,20}expired", re.IGNORECASE), "account_expired"),
     (re.compile(r"locked|retry limit", re.IGNORECASE), "account_locked"),
 )
+# The Windows error code at the start of Active Directory's answer to a password change.
+_OF_CHANGES: Final = {
+    "00000056": (PasswordChange.WRONG_PASSWORD, "wrong_password"),
+    "0000052D": (PasswordChange.AGAINST_POLICY, "new_password_refused"),  # too short, simple, recent or young
+    "00000775": (PasswordChange.REFUSED, "account_locked"),
+}
+
+
+def refusal_of_change(message: str) -> tuple[PasswordChange, str]:
+    """The outcome of a refused password change, and its reason."""
+    return _OF_CHANGES.get(message[:8].upper(), (PasswordChange.REFUSED, "change_refused"))
 
 
 def is_barred(message: str) -> bool:

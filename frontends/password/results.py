@@ -28,11 +28,13 @@ class RefusedPassword:
 
     `is_barred`: the password is known to be correct, but the account is disabled or has expired.
     `account` is empty unless the directory has found the account.
+    `is_changeable`: the password has expired, and the user may change it after a second factor.
     """
 
     because: str = "wrong_password"
     is_barred: bool = field(default=False, compare=False)
     account: RightPassword = field(default=NO_ACCOUNT, compare=False, repr=False)
+    is_changeable: bool = field(default=False, compare=False)
 
     @property
     def is_wrong(self) -> bool:

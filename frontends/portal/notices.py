@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Final
 
+from frontends.web import new_password
 from frontends.web.languages import said
 from frontends.web.sign_in_flow import PASSWORD_EXPIRED
 from watchword.v1 import self_service_pb2 as self_service
@@ -19,6 +20,7 @@ DONE: Final[Mapping[str, str]] = {
     "renamed": said("The device was renamed."),
     "removed": said("The sign-in method was removed."),
     "browser_forgotten": said("The browser is no longer remembered."),
+    "password_changed": said("Your password was changed."),
     "pin_set": said("Your new PIN is set."),
     "first_pin_set": said("Your PIN is set. When you sign in, enter it directly before the code."),
     "code_mailed": said("We sent a code to your email address. It may take a minute to arrive."),
@@ -38,6 +40,8 @@ WRONG: Final[Mapping[str, str]] = {
     "no_user": said("Enter your user name."),
     "password_wrong": said("That didn’t work. Check your password and try again."),
     "password_expired": PASSWORD_EXPIRED,
+    "passwords_differ": new_password.DIFFERENT,
+    **{outcome.name: text for outcome, text in (new_password.CORRECTABLE | new_password.FINAL).items()},
     "no_directory": said("We can’t check your password right now. Try again in a minute."),
     "session_over": said("Your session has expired. Sign in again."),
     "not_confirmed": said("That didn’t work. Check your entry. After several failed attempts, you’ll have to wait."),

@@ -77,9 +77,9 @@ class PhoneSignIn:
             if self.portal.passwords is not None and not by_pin:
                 visit = visit.but(user=(await self.portal.passwords.account_of(visit.user)).name or visit.user)
                 refusal = await self.portal.passwords.refusal(visit.user, secret, sign_in_address(request))
-                has_password = refusal is None
-                if refusal is not None:
+                if refusal is not None and not refusal.is_changeable:
                     return visit.but(call="", notice="password_expired") if refusal.is_expired else None
+                has_password, visit = True, visit.but(expired=refusal.account.directory_id if refusal else "")
             begun = await self.portal.site.sign_ins.cluster.begin(
                 visit.user,
                 bytes.fromhex(request_id)[:SESSION_BYTES],
@@ -126,6 +126,6 @@ class PhoneSignIn:
             **origin_at(APPLICATION, request),
             request_id=self.portal.request_id(form, visit.call),
         )
-        return await self.sign_in.open(opened, has_password=visit.has_password) or self.portal.go(
-            "/phone", Visit(user=visit.user, notice="no_answer")
-        )
+        return await self.sign_in.open(
+            opened, has_password=visit.has_password, expired=visit.expired
+        ) or self.portal.go("/phone", Visit(user=visit.user, notice="no_answer"))

@@ -1,6 +1,7 @@
 """Portal sign-in with a passkey, or with a name and a code, followed by the directory password."""
 
 from dataclasses import dataclass
+from functools import partial
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -11,9 +12,12 @@ from frontends.password.results import NO_ACCOUNT
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
 from frontends.portal.visit import Visit
+from frontends.web import new_password
 from frontends.web.forms import form_of
 from frontends.web.site import origin_at, sign_in_address
 from watchword import errors
+from watchword.first_factor_calls import ChangeProof
+from watchword.password_change import PasswordChange
 from watchword.v1.authentication_pb2 import DECISION_ACCEPT
 from watchword.v1.self_service_pb2 import OpenSessionResponse
 
@@ -30,6 +34,7 @@ class SignIn:
             *self.portal.route("/code", self.portal_code, self.portal_code_sent),
             *self.portal.route("/passkey", self.portal_passkey_options, self.portal_passkey_sent),
             *self.portal.route("/password", self.portal_password, self.portal_password_sent),
+            *self.portal.route("/password/new", self.portal_new_password, self.portal_new_password_sent),
             self.portal.form("/sign-out", self.portal_sign_out),
         )
 
@@ -67,7 +72,7 @@ class SignIn:
                 return self.portal.go("/code", visit.but(notice="try_again"))
         again = "/phone/answer" if visit.by_text else "/code"
         notice = "text_wrong" if visit.by_text else "not_confirmed" if visit.by_fallback else "try_again"
-        return await self.open(opened, has_password=visit.has_password) or self.portal.go(
+        return await self.open(opened, has_password=visit.has_password, expired=visit.expired) or self.portal.go(
             again, visit.but(notice=notice)
         )
 
@@ -95,17 +100,20 @@ class SignIn:
         from_link: Visit | None = None,
         has_password: bool = False,
         for_pin: bool = False,
+        expired: str = "",
     ) -> Response | None:
         """Continue with a new session. Returns None if the sign-in was rejected."""
         if opened.decision != DECISION_ACCEPT:
             return None
         self.portal.site.sign_ins.admission.note_accepted(opened.user_id)
         due = self.portal.passwords is not None and not opened.local and (opened.needs_password or not opened.confirmed)
-        if due and has_password and self.portal.passwords is not None:
+        if due and has_password and not expired and self.portal.passwords is not None:
             due = not await self.portal.passwords.confirm(opened.session)
         visit = Visit(
             session=opened.session, user=opened.user_id, password_due=due, for_pin=for_pin, is_local=opened.local
         )
+        if expired:
+            return self.portal.go("/password/new", visit.but(password_due=True, expired=expired))
         if from_link is not None:
             visit = visit.but(is_new=True, then=from_link.then, methods=from_link.methods)
         return self.portal.go("/password" if due else next_page(visit), visit)
@@ -124,11 +132,33 @@ class SignIn:
         except NoDecision as error:
             self.portal.site.log.warning("no_directory", why=str(error))
             return self.portal.go("/password", visit.but(notice="no_directory"))
+        if refusal is not None and refusal.is_changeable:
+            return self.portal.go("/password/new", visit.but(expired=refusal.account.directory_id))
         if refusal is not None:
             notice = "password_expired" if refusal.is_expired else "password_wrong"
             return self.portal.go("/password", visit.but(notice=notice))
-        visit = visit.but(password_due=False)
+        visit = visit.but(password_due=False, expired="")
         return self.portal.go(next_page(visit), visit)
+
+    async def portal_new_password(self, _: Request, visit: Visit) -> Response:
+        if not (visit.session and visit.expired):
+            return self.portal.go("/", visit)
+        return self.portal.show("new-password", visit, shown=visit.user)
+
+    async def portal_new_password_sent(self, request: Request, visit: Visit) -> Response:
+        form = await form_of(request)
+        if not (visit.session and visit.expired) or self.portal.passwords is None:
+            return self.portal.go("/", visit)
+        entered = new_password.entered_in(form, partial(self.portal.request_id, form, visit.session.hex()))
+        if entered is None:
+            return self.portal.go("/password/new", visit.but(notice="passwords_differ"))
+        proof = ChangeProof(visit.expired, session=visit.session)
+        outcome = await self.portal.passwords.change(visit.user, sign_in_address(request), proof, entered)
+        if outcome in new_password.CORRECTABLE:
+            return self.portal.go("/password/new", visit.but(notice=outcome.name))
+        if outcome is not PasswordChange.ACCEPTED:
+            return self.portal.go("/password", visit.but(expired="", notice=outcome.name))
+        return self.portal.go(next_page(visit), visit.but(expired="", password_due=False, notice="password_changed"))
 
     async def portal_sign_out(self, _: Request, visit: Visit) -> Response:
         if visit.session:

@@ -30,6 +30,7 @@ class Visit(msgspec.Struct, frozen=True, array_like=True):
     - `then`: the service whose sign-in page sent the user to enroll, and continues afterwards. `methods`: those that
       it accepts.
     - `is_local`: the session's user has no directory password.
+    - `expired`: the permanent ID of the account whose password was correct, but must be changed.
     - `notice`: the message for the next page; see `notices.py`.
     """
 
@@ -53,6 +54,7 @@ class Visit(msgspec.Struct, frozen=True, array_like=True):
     then: str = ""
     methods: tuple[str, ...] = ()
     is_local: bool = False
+    expired: str = ""
 
     def __repr__(self) -> str:
         return "Visit()"  # without names and secrets

@@ -9,6 +9,7 @@ from typing import Final
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.packets import Request, Type
 from frontends.radius.real_addresses import is_real_address
+from frontends.radius.state import Expired
 from frontends.radius.typed import Typed
 from frontends.sign_in.gateways import Gateway
 from frontends.sign_in.sign_in import Address, Application, Proved, Purpose, Screen, SignIn, SignIns, Turn
@@ -48,6 +49,7 @@ class Attempt:
     deadline: float
     code: Typed | None = field(default=None)
     method: str = ""
+    expired: Expired | None = None
 
     @property
     def is_in_exempt_network(self) -> bool:

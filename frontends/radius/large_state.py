@@ -1,7 +1,10 @@
 """States of any size: the cluster stores, encrypted, the part that does not fit into the State attribute.
 
 The key is only in the State, so the cluster can't read that part. Passcodes and PINs always fit, and stay in the State.
+An expired password is always in the cluster's part, so that recorded packets don't hold it.
 """
+
+from dataclasses import dataclass
 
 import msgspec
 from cryptography.exceptions import InvalidTag
@@ -10,7 +13,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.errors import StateTooLarge
 from frontends.radius.packets import Request, Type
-from frontends.radius.state import Progress, SplitProgress, StateSealer
+from frontends.radius.state import Expired, Progress, SplitProgress, StateSealer
 from frontends.radius.typed import name_of
 from frontends.sealing import NONCE
 from frontends.sign_in.cluster import Storage
@@ -28,6 +31,14 @@ class _Large(msgspec.Struct, frozen=True, array_like=True):
     group: str
 
 
+@dataclass(frozen=True, slots=True)
+class _WithExpired:
+    """It is encoded as a map, so a server that knows nothing of expired passwords refuses the State."""
+
+    large: _Large
+    expired: Expired
+
+
 class LargeStateSealer:
     """Seals and opens States as `StateSealer` does, and raises the errors of `watchword.errors` too."""
 
@@ -42,18 +53,21 @@ class LargeStateSealer:
         Raises:
             StateTooLarge: the cluster can't store more for this user.
         """
+        too_large = StateTooLarge("the State can't hold a password")
         try:
-            return self._sealer.seal(progress, client, name)
+            if progress.expired is None:
+                return self._sealer.seal(progress, client, name)
         except StateTooLarge as error:
             too_large = error
         key = AESGCM.generate_key(KEY_BITS)
         large = _Large(progress.attributes, progress.user, progress.group)
-        contents = AESGCM(key).encrypt(NONCE, msgspec.msgpack.encode(large), None)
+        stored = large if progress.expired is None else _WithExpired(large, progress.expired)
+        contents = AESGCM(key).encrypt(NONCE, msgspec.msgpack.encode(stored), None)
         try:
             continuation_id = await self._cluster.put_continuation(user, contents, seconds=self._valid_s + CLOCKS_S)
         except (errors.FailedPrecondition, errors.Unexpected) as error:  # Unexpected: a node without this call
             raise StateTooLarge(f"{too_large}, and the cluster can't store the rest: {error.message}") from error
-        rest = msgspec.structs.replace(progress, attributes=b"", user="", group="")
+        rest = msgspec.structs.replace(progress, attributes=b"", user="", group="", expired=None)
         return self._sealer.seal(SplitProgress(rest, continuation_id, key), client, name)
 
     def is_valid(self, request: Request, client: RadiusClient) -> bool:
@@ -72,7 +86,10 @@ class LargeStateSealer:
         if contents is None:
             return None
         try:
-            large = msgspec.msgpack.decode(AESGCM(opened.key).decrypt(NONCE, contents, None), type=_Large)
+            stored = msgspec.msgpack.decode(
+                AESGCM(opened.key).decrypt(NONCE, contents, None), type=_Large | _WithExpired
+            )
         except (InvalidTag, msgspec.DecodeError):
             return None
-        return msgspec.structs.replace(opened.progress, **msgspec.structs.asdict(large))
+        large, expired = (stored, None) if isinstance(stored, _Large) else (stored.large, stored.expired)
+        return msgspec.structs.replace(opened.progress, expired=expired, **msgspec.structs.asdict(large))

@@ -97,6 +97,13 @@ class Prompts(PinPrompts, frozen=True, forbid_unknown_fields=True):
     still_ringing: Text = "Not yet."  # precedes one of the four prompts above
     texted: Text = "We sent a code to {where}. Code:"
     not_reached: Text = "That did not work."  # precedes the prompt for a code
+    expired: Text = "Your password has expired. Change it in the self-service portal, or contact your helpdesk."
+    change: Text = "You need to change your password. New password:"
+    change_again: Text = "Confirm your new password:"
+    change_differs: Text = "The passwords don't match. New password:"
+    change_refused: Text = "This password doesn't meet your organization's requirements. New password:"
+    change_failed: Text = "Your password was not changed. Sign in again, or contact your helpdesk."
+    change_unconfirmed: Text = "We couldn't sign you in. Try your new password first, or contact your helpdesk."
 
     def for_code(self, methods: Collection[str]) -> str:
         """The prompt for a code, which also offers these methods."""

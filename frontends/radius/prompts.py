@@ -10,6 +10,7 @@ Calls, text messages and approval requests work in two modes, for two kinds of g
 import asyncio
 import hmac
 from contextlib import suppress
+from hashlib import sha256
 from typing import assert_never
 
 from msgspec.structs import replace
@@ -22,18 +23,22 @@ from frontends.radius.errors import StateTooLarge
 from frontends.radius.large_state import LargeStateSealer
 from frontends.radius.options import Prompts
 from frontends.radius.packets import VALUE_BYTES_MAX, Type
-from frontends.radius.state import Progress
+from frontends.radius.state import Expired, Progress
 from frontends.radius.typed import DUO_WORDS
-from frontends.sign_in import steps
+from frontends.sign_in import password_changes, steps
 from frontends.sign_in.cluster import Storage, await_until, claim
 from frontends.sign_in.dialog import NOT_POSSIBLE, Dialog, Phones
+from frontends.sign_in.finishing import ENDED
+from frontends.sign_in.gateways import GatewayDialog
 from frontends.sign_in.sign_in import Outcome
 from frontends.sign_in.steps import Obstacle, Stage
 from watchword import errors
 from watchword.challenge import Challenge
 from watchword.methods import APP, CALL, TEXT
+from watchword.password_change import PasswordChange
+from watchword.verification import Verification
 
-CHOICES_MAX = 5  # challenges in one sign-in; some gateways answer every prompt with the same word
+CHOICES_MAX = 5  # challenges, or new passwords, in one sign-in; some gateways give every prompt the same answer
 WAIT_S = 1.3  # for the end of a call, before the next prompt
 LOOK_S = 1.0  # for the list of the user's methods; without it, the prompt asks only for a code
 LAST_LOOK_S = 1.0  # the client library may poll once more after its timeout
@@ -81,6 +86,33 @@ class Prompter:
             await dialog.sign_in.cancel(challenge_id)
         return answer
 
+    async def change_password(self, attempt: Attempt, dialog: GatewayDialog, progress: Progress) -> Answer:
+        """Continue with a new password, or with its confirmation."""
+        expired, typed, prompts = progress.expired, attempt.typed.text, self._prompts
+        assert expired is not None, "only such a sign-in reaches this stage"
+        digest, again = sha256(typed.encode()).digest(), replace(expired, new=b"", rounds=expired.rounds + 1)
+        if not typed or typed.isdigit():  # a client that hides the prompt must not turn a code into the password
+            return await self._ask_password(attempt, progress, again, prompts.change_refused)
+        if not expired.new:
+            return await self._ask_password(attempt, progress, replace(expired, new=digest), prompts.change_again)
+        if not hmac.compare_digest(digest, expired.new):
+            return await self._ask_password(attempt, progress, again, prompts.change_differs)
+        entered = password_changes.NewPassword(expired.password, typed, attempt.id_for("change"))
+        outcome = await password_changes.change(dialog.sign_in, dialog.directory, expired.proof, entered)
+        if outcome is PasswordChange.ACCEPTED:
+            return self._admit(attempt, dialog, progress, "password_changed")
+        if outcome is PasswordChange.AGAINST_POLICY:
+            return await self._ask_password(attempt, progress, again, prompts.change_refused)
+        is_unchanged = outcome in {PasswordChange.NO_TRIES_LEFT, PasswordChange.REFUSED, PasswordChange.NOT_SENT}
+        return _told(
+            f"password_change_{outcome.name.lower()}",
+            prompts.change_failed if is_unchanged else prompts.change_unconfirmed,
+        )
+
+    def to_portal(self, because: str) -> Rejected:
+        """Reject a user whose expired password can't be changed at this gateway."""
+        return _told(because, self._prompts.expired)
+
     async def render(
         self, attempt: Attempt, dialog: Dialog, progress: Progress, outcome: Outcome, *, again: bool = False
     ) -> Answer:
@@ -95,13 +127,12 @@ class Prompter:
             case steps.Reject():
                 return Rejected("decided", why=outcome.because) if outcome.answer else Rejected(outcome.because)
             case steps.Tell():
-                message = self._prompts.for_obstacle(step).encode()[:VALUE_BYTES_MAX]
-                return Rejected(OBSTACLES.get(step.obstacle, "no_factor"), ((int(Type.REPLY_MESSAGE), message),))
+                return _told(OBSTACLES.get(step.obstacle, "no_factor"), self._prompts.for_obstacle(step))
             case steps.Ask():
                 try:
                     return await self._ask(attempt, dialog, progress, step, again=again)
                 except StateTooLarge:
-                    if outcome.answer is None or not outcome.answer.accepted:
+                    if outcome.answer is None or not outcome.answer.accepted or progress.expired:
                         raise
                     return accept(attempt, progress, "decided")  # only the PIN change is skipped
             case _:
@@ -133,7 +164,21 @@ class Prompter:
             claiming = claim(self._storage, dialog.sign_in.user, mark, attempt.request_id.encode(), seconds=1)
             if not await await_until(attempt.deadline, claiming):
                 return Rejected("call_already_used")
-        answer = accept(attempt, progress, outcome.because)
+        if (expired := progress.expired) is None:
+            return self._admit(attempt, dialog, progress, outcome.because)
+        method = outcome.answer.method if isinstance(outcome.answer, Verification | Challenge) else ""
+        if (proof := await password_changes.proof_after(dialog.sign_in, expired.proof.directory_id, method)) is None:
+            return Rejected(ENDED)
+        return await self._ask_password(attempt, progress, replace(expired, proof=proof), self._prompts.change)
+
+    async def _ask_password(self, attempt: Attempt, progress: Progress, expired: Expired, prompt: str) -> Answer:
+        if expired.rounds >= CHOICES_MAX:
+            return _told("new_password_refused", self._prompts.change_failed)
+        progress = replace(progress, stage=Stage.NEW_PASSWORD, challenge=b"", expired=expired)
+        return ask(prompt, await self.state(attempt, progress), "new_password", is_secret=True)
+
+    def _admit(self, attempt: Attempt, dialog: Dialog, progress: Progress, because: str) -> Answer:
+        answer = accept(attempt, progress, because)
         if isinstance(answer, Rejected):
             dialog.sign_in.refuse(answer.because)
         return answer
@@ -156,6 +201,10 @@ class Prompter:
             prompt = self._prompts.for_pin_change(step)
         is_secret = step.stage is not Stage.NEXT_CODE  # every other answer may contain a PIN
         return ask(prompt, await self.state(attempt, progress), step.stage.name.lower(), is_secret=is_secret)
+
+
+def _told(because: str, message: str) -> Rejected:
+    return Rejected(because, ((int(Type.REPLY_MESSAGE), message.encode()[:VALUE_BYTES_MAX]),))
 
 
 def _without_prompt(outcome: Outcome) -> Outcome:

@@ -24,7 +24,7 @@ from frontends.radius.options import ClientOptions, Options, PasswordCheck
 from frontends.radius.packets import Request, Type, attribute_bytes, attributes_of
 from frontends.radius.prompts import Prompter
 from frontends.radius.shared_answers import SharedAnswers
-from frontends.radius.state import Progress, StateSealer
+from frontends.radius.state import Expired, Progress, StateSealer
 from frontends.radius.typed import (
     Fields,
     Typed,
@@ -41,6 +41,7 @@ from frontends.sign_in.dialog import Phones
 from frontends.sign_in.gateways import CheckedBy, GatewayDialog, Gateways, status_s
 from frontends.sign_in.steps import Stage
 from watchword import errors
+from watchword.first_factor_calls import ChangeProof
 
 
 class AccessRequests:
@@ -87,7 +88,7 @@ class AccessRequests:
             )
             if progress is None:
                 return Rejected("state_refused")
-            attempt = replace(attempt, user=progress.user or attempt.user)
+            attempt = replace(attempt, user=progress.user or attempt.user, expired=progress.expired)
             return await self._held(attempt, await self._go_on(attempt, progress))
         except (AmbiguousDomain, AmbiguousName) as error:
             why = "ambiguous_domain" if isinstance(error, AmbiguousDomain) else "not_in_directory"
@@ -121,7 +122,8 @@ class AccessRequests:
     def dialog(self, attempt: Attempt) -> GatewayDialog:
         options = attempt.client.options
         sign_in = attempt.sign_in(self._shared, self._state_key)
-        return self._shared.dialog(sign_in, attempt.gateway, Phones(options.phones), change_pin=options.change_pin)
+        dialog = self._shared.dialog(sign_in, attempt.gateway, Phones(options.phones), change_pin=options.change_pin)
+        return dialog.after_expired_password() if attempt.expired else dialog
 
     def has_begun(self, request: Request, client: RadiusClient) -> bool:
         """Whether the request answers one of our challenges. This makes no call to the cluster."""
@@ -158,8 +160,15 @@ class AccessRequests:
         # Unlike an upstream server, a directory can be asked twice. That costs less than sharing each answer.
         found = await self.dialog(attempt).ask_directory(attempt.name, attempt.typed.text)
         if isinstance(found, RefusedPassword):
-            return Rejected(found.because)
+            return await self._after_expired(attempt, found) if found.is_changeable else Rejected(found.because)
         return await self._after_password(attempt, found, CheckedBy.DIRECTORY)
+
+    async def _after_expired(self, attempt: Attempt, refusal: RefusedPassword) -> Answer:
+        options = attempt.client.options
+        if options.phones == "hold" or not options.change_pin:  # the gateway can't show prompts
+            return self._prompter.to_portal(refusal.because)
+        expired = Expired(attempt.typed.text, ChangeProof(refusal.account.directory_id))
+        return await self._after_password(replace(attempt, expired=expired), refusal.account, CheckedBy.DIRECTORY)
 
     async def _verify_hidden(self, attempt: Attempt, response: ms_chap.Response) -> Answer:
         await (dialog := self.dialog(attempt)).resolve(attempt.name)
@@ -175,7 +184,9 @@ class AccessRequests:
         """The progress before the second factor. It stores the name in the cluster only if the typed name differs."""
         user, without_codes = dialog.sign_in.user, dialog.choice is not None and dialog.choice.is_without_codes
         is_typed = user == self._shared.domains.full_name(attempt.name)
-        return Progress(Stage.CODE, attributes, user="" if is_typed else user, without_codes=without_codes)
+        return Progress(
+            Stage.CODE, attributes, user="" if is_typed else user, without_codes=without_codes, expired=attempt.expired
+        )
 
     async def _check_once(self, attempt: Attempt, challenge: UpstreamChallenge | None = None) -> Answer:
         """Ask the upstream servers, unless another server has already done so for the same packet."""
@@ -219,6 +230,8 @@ class AccessRequests:
             return await render(await dialog.without_decision(why))
 
     async def _go_on(self, attempt: Attempt, progress: Progress) -> Answer:
+        if progress.stage is Stage.NEW_PASSWORD:
+            return await self._prompter.change_password(attempt, self.dialog(attempt), progress)
         if progress.stage is not Stage.UPSTREAM:
             return await self._prompter.go_on(attempt, self.dialog(attempt), progress)
         if attempt.client.options.password not in {"radius", "relay"}:

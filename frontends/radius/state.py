@@ -1,7 +1,8 @@
 """Encrypts the progress of a sign-in into the State attribute of a challenge (RFC 2865, section 5.24).
 
 Any server can continue from it. A State is valid for one user at one client, and for a limited time. It never replaces
-a code: a user who sends an old State again still needs a valid code.
+a code: a user who sends an old State again still needs a valid code. Only the State of a password change follows the
+code, and the cluster allows one change for it.
 """
 
 import time
@@ -14,8 +15,21 @@ from frontends.radius.errors import StateTooLarge
 from frontends.radius.packets import VALUE_BYTES_MAX
 from frontends.sealing import seal, unseal
 from frontends.sign_in.steps import Stage
+from watchword.first_factor_calls import ChangeProof
 
 PURPOSE = b"watchword radius state 1"
+
+
+class Expired(msgspec.Struct, frozen=True, array_like=True):
+    """A password that must be changed. `new` is a digest of the one to confirm, and `rounds` counts those entered."""
+
+    password: str
+    proof: ChangeProof
+    new: bytes = b""
+    rounds: int = 0
+
+    def __repr__(self) -> str:
+        return "Expired()"
 
 
 class Progress(msgspec.Struct, frozen=True, array_like=True):
@@ -29,6 +43,7 @@ class Progress(msgspec.Struct, frozen=True, array_like=True):
     - `method`: the method of the challenge, at the stages RINGING and PIN.
     - `choices`: how many challenges the user has requested.
     - `without_codes`: an access rule allows no codes, so prompts don't ask for one.
+    - `expired`: the second factor leads to a password change, and not to an acceptance.
     """
 
     stage: Stage
@@ -42,6 +57,7 @@ class Progress(msgspec.Struct, frozen=True, array_like=True):
     method: str = ""
     choices: int = 0
     without_codes: bool = False
+    expired: Expired | None = None
 
     def __repr__(self) -> str:
         return f"Progress({self.stage.name})"  # without passcode and PIN

@@ -5,6 +5,7 @@ from typing import Protocol
 from frontends.errors import AmbiguousDomain
 from frontends.names import Domains, spellings
 from frontends.password.results import RefusedPassword, RightPassword
+from watchword.password_change import PasswordChange
 
 
 class UserLookup(Protocol):
@@ -17,6 +18,8 @@ class PasswordCheck(Protocol):
     """A directory that checks passwords. See `Directory.check`."""
 
     async def check(self, user: str, password: str, typed: str) -> RightPassword | RefusedPassword: ...
+
+    async def change_password(self, user: str, directory_id: str, old: str, new: str) -> tuple[PasswordChange, str]: ...
 
 
 class Accounts:

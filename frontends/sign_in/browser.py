@@ -1,7 +1,7 @@
 """The calls of sign-ins in a browser: SAML, OpenID Connect and Entra ID. `finishing` has those that end one."""
 
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from structlog.typing import FilteringBoundLogger
@@ -31,7 +31,8 @@ class WebSignIns(SignIns):
     ) -> "BrowserSignIn":
         """The sign-in for one request, with that request's address. `offered` narrows the question's methods."""
         key, methods = question.key or question.application, frozenset(question.methods) if offered is None else offered
-        application = Application(key, question.application, methods, Screen.PAGE, question.needs_factor)
+        needs_factor = question.needs_factor or question.has_expired_password
+        application = Application(key, question.application, methods, Screen.PAGE, needs_factor)
         proved = Proved.NOTHING if question.without_password else Proved.PASSWORD
         return BrowserSignIn(self, question.user, application, address, proved, turn, question)
 
@@ -91,6 +92,9 @@ class BrowserSignIn(SignIn):
                 self.shared.log.warning("no_decision", why=error.reason)
         if required.disabled or required.blocked:
             return Tell(Obstacle.DISABLED if required.disabled else Obstacle.BLOCKED)
+        if self.question.has_expired_password:
+            kind = "NO_FACTOR" if required.kind in {"EMAIL_LINK", "ENROLL"} else required.kind
+            required = replace(required, kind=kind, remember_ms=0)
         return self.decide(required)
 
     async def start(self) -> Accept | Tell | Choose:

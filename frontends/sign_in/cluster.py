@@ -81,6 +81,9 @@ class WatchwordCluster:
         self.take_continuation = client.take_continuation
         self.find_continuation = client.find_continuation
         self.record_refusals = client.record_refusals
+        self.recheck_sign_in = client.recheck_sign_in
+        self.begin_password_change = client.begin_password_change
+        self.finish_password_change = client.finish_password_change
         self._client = client
 
     async def standing(self, user: str) -> Standing:

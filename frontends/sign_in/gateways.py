@@ -163,6 +163,13 @@ class GatewayDialog(Dialog):
     gateway: Gateway
     has_time: bool = True
 
+    def after_expired_password(self) -> "GatewayDialog":
+        """The dialog without any exemption. A PIN that is due waits for the next sign-in."""
+        gateway = self.gateway._replace(
+            fails_open=False, require_user_match=True, require_token=True, is_exempt_network=False, remember_call_s=0
+        )
+        return replace(self, sign_in=self.sign_in.without_exemptions(), gateway=gateway, change_pin=False)
+
     async def ask_directory(self, typed: str, password: str) -> RightPassword | RefusedPassword:
         """Check a password at the directory. `typed` is the name as the user gave it."""
         found = await self.sign_in.from_directory(self.directory.check(self.sign_in.user, password, typed))

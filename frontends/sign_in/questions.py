@@ -18,6 +18,7 @@ class FirstProof(IntEnum):
     PASSWORD = 1
     PASSKEY = 2
     PIN = 3  # it is checked later, with the code
+    EXPIRED_PASSWORD = 4  # it must be changed after the second factor, and ends no sign-in
 
 
 class FirstFactor(msgspec.Struct, frozen=True, array_like=True):
@@ -72,6 +73,11 @@ class Question(msgspec.Struct, frozen=True, array_like=True):
     def left_s(self, now_s: float) -> int:
         """The longest time for which a page or a cookie with this question may be sealed."""
         return self.dated(now_s).asked_s + ASKED_S - int(now_s)
+
+    @property
+    def has_expired_password(self) -> bool:
+        """Such a password earns no exemption, remembered browser or enrollment."""
+        return self.first is not None and self.first.proof is FirstProof.EXPIRED_PASSWORD
 
     @property
     def phone_methods(self) -> tuple[str, ...]:

@@ -11,11 +11,15 @@ from frontends.password.access import ldap_accesses
 from frontends.password.directories import Directories
 from frontends.password.options import LdapTables, tables_of
 from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPassword
+from frontends.sign_in import password_changes
 from frontends.sign_in.browser import WebSignIns
 from frontends.sign_in.sign_in import Address, Application, Proved, Screen, SignIn, Turn
 from frontends.sign_in.tries import try_password
+from watchword import errors
+from watchword.first_factor_calls import ChangeProof
 from watchword.methods import ALL
 from watchword.names import normalised_name
+from watchword.password_change import PasswordChange
 from watchword.self_service_calls import SelfServiceCalls
 
 LOOK_UP_S: Final = 5.0  # long enough to leave one silent server; staff must also get in while the directory is down
@@ -57,12 +61,27 @@ class Passwords:
             return found
         return None if _is_name(user, found.name) else RefusedPassword()
 
-    async def confirm(self, session: bytes) -> bool:
-        """Confirm a session whose user entered the correct password before a phone method. Returns True on success."""
-        request_id = uuid4().hex
-        if not (await self._shared.cluster.begin_password(session=session, request_id=request_id)).allowed:
+    async def change(
+        self, user: str, address: Address, proof: ChangeProof, entered: password_changes.NewPassword
+    ) -> PasswordChange:
+        """Change the expired password of a session's user. The new one confirms the session."""
+        sign_in = SignIn(self._shared, user, self._application, address, Proved.NOTHING, Turn())
+        outcome = await password_changes.change(sign_in, self._directory, proof, entered)
+        if outcome is not PasswordChange.ACCEPTED:
+            return outcome
+        with suppress(errors.Unavailable):
+            if await self.confirm(proof.session, proof.directory_id):
+                return outcome
+        return PasswordChange.CHANGED
+
+    async def confirm(self, session: bytes, directory_id: str = "") -> bool:
+        """Confirm a session whose user has given the correct password in another step. Returns True on success."""
+        cluster, request_id = self._shared.cluster, uuid4().hex
+        if not (
+            await cluster.begin_password(session=session, directory_id=directory_id, request_id=request_id)
+        ).allowed:
             return False
-        await self._shared.cluster.finish_password(request_id, session=session)
+        await cluster.finish_password(request_id, session=session, directory_id=directory_id)
         return True
 
 

@@ -31,6 +31,7 @@ class Stage(IntEnum):
     UPSTREAM = 5  # the response to an upstream RADIUS server's challenge, which is part of the first factor
     RINGING = 6  # to confirm a call, approve in the app, or reply to a text message
     PIN = 7  # the PIN that is required before a text message or an approval request
+    NEW_PASSWORD = 8  # after the second factor; the protocol reads this answer itself
 
 
 class Problem(Enum):
@@ -200,7 +201,7 @@ def after_answer(  # noqa: PLR0911  # one case for each stage
             return Ask(Stage.NEXT_CODE, None, asked.passcode, pin)
         case Stage.NEXT_CODE:
             return ChangePin(asked.passcode, entered.passcode, asked.new_pin)
-        case Stage.UPSTREAM:
+        case Stage.UPSTREAM | Stage.NEW_PASSWORD:
             return Reject()
 
 

@@ -14,8 +14,9 @@ If the cluster doesn't answer in time, a try that should not stay used is given 
 """
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import Final, Protocol
 from uuid import uuid4
 
@@ -56,12 +57,12 @@ async def try_password(
     """Check a password within the allowance. Raises NoDecision, which includes BindUnanswered, and WatchwordError."""
     request_id = uuid4().hex  # a form that arrives twice causes two binds, and so needs two tries
     obstacle: str | None = None
-    tried = NO_ACCOUNT
+    tried, give_back = NO_ACCOUNT, partial(allowance.release, request_id, None)
 
     async def reserve(account: RightPassword) -> str:
         nonlocal obstacle, tried
         tried = account
-        with _giving_back_if_unanswered(allowance, request_id):
+        with giving_back_if_unanswered(give_back):
             obstacle = await allowance.reserve(account, request_id)
         return obstacle
 
@@ -79,29 +80,29 @@ async def try_password(
     if obstacle is None:
         await allowance.without_account()
     elif not obstacle and not (isinstance(found, RefusedPassword) and found.is_wrong):
-        with _giving_back_if_unanswered(allowance, request_id):
+        with giving_back_if_unanswered(give_back):
             await allowance.release(request_id, found if isinstance(found, RightPassword) else None)
     return found
 
 
 @contextmanager
-def _giving_back_if_unanswered(allowance: Allowance, request_id: str) -> Iterator[None]:
+def giving_back_if_unanswered(give_back: Callable[[], Awaitable[None]]) -> Iterator[None]:
     """A reservation may have been applied although its answer is missing, and a release may not."""
     try:
         yield
     except errors.Unavailable:
         if len(_giving_back) < _GIVING_BACK_MAX:
-            _giving_back.add(task := asyncio.create_task(_give_back(allowance, request_id)))
+            _giving_back.add(task := asyncio.create_task(_give_back(give_back)))
             task.add_done_callback(_giving_back.discard)
         raise
 
 
-async def _give_back(allowance: Allowance, request_id: str) -> None:
+async def _give_back(give_back: Callable[[], Awaitable[None]]) -> None:
     with suppress(errors.WatchwordError):
         for pause_s in GIVE_BACK_PAUSES_S:
             await asyncio.sleep(pause_s)
             with suppress(errors.Unavailable):
-                await allowance.release(request_id, None)
+                await give_back()
                 return
 
 

@@ -50,7 +50,7 @@ ROUTES: Final = (
     *("fields", "unicode_fields", "headers", "send_as"),
 )
 # Of a directory, the options that only the check of passwords has.
-OF_PASSWORDS: Final = ("domains", "bind_as", "login_attributes", "name_attribute", "binds_max")
+OF_PASSWORDS: Final = ("domains", "bind_as", "login_attributes", "name_attribute", "binds_max", "change_passwords")
 
 Field = tuple[str, Any, Any]
 

@@ -174,10 +174,14 @@ def _check_directories(tables: Tables) -> None:
         needed: dict[str, str] = {}
         if checks and (not each.get("bind_as") or (needs_ids and each.get("items"))):
             needed |= dict.fromkeys(("bind_name", "password"), "to check passwords, add it or bind_as")
-            if not (base_of(each) or _is_global_catalog(each)):
+            if not (base_of(each) or is_global_catalog(each)):
                 needed["base"] = 'to check passwords, add it, such as base = "DC=corp,DC=example"'
         if each.get("items"):
             needed |= dict.fromkeys(("kind", "bind_name", "password"), f"add it, since [[{place}.items]] needs it")
+        if each.get("change_passwords") and each.get("kind") != "active-directory":
+            raise SiteError(
+                f'{place}.change_passwords: this needs kind = "active-directory"', advice="remove the option"
+            )
         for option, advice in needed.items():
             if not each.get(option):
                 raise SiteError(f"{place}.{option}: missing", advice=advice)
@@ -418,13 +422,13 @@ def _only(table: Tables, options: Collection[str]) -> Tables:
     return {option: value for option, value in table.items() if option in options}
 
 
-def _is_global_catalog(table: Tables) -> bool:
+def is_global_catalog(table: Tables) -> bool:
     return all(each.endswith(tuple(f":{port}" for port in GLOBAL_CATALOG_PORTS)) for each in table["servers"])
 
 
 def base_of(table: Tables) -> str:
     """Where users are searched. In Active Directory, the default is the domain of the account and of all servers."""
-    if table.get("base") or table.get("kind") != "active-directory" or _is_global_catalog(table):
+    if table.get("base") or table.get("kind") != "active-directory" or is_global_catalog(table):
         return str(table.get("base", ""))
     domain = table.get("bind_name", "").partition("@")[2].lower()
     if not domain or any(each.lower().partition(".")[2].partition(":")[0] != domain for each in table["servers"]):

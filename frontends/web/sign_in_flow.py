@@ -4,6 +4,7 @@ frontends/DESIGN.md says which proof each path rests on. Until a proof is given,
 """
 
 import os
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -16,30 +17,31 @@ from frontends.names import Domains
 from frontends.password.options import LdapTables
 from frontends.password.results import RefusedPassword
 from frontends.pins import without_separators
-from frontends.sign_in import finishing, passkeys
+from frontends.sign_in import finishing, passkeys, password_changes
 from frontends.sign_in.passwords import PagePasswords
 from frontends.sign_in.questions import VALID_S, Answered, FirstFactor, FirstProof, Question
 from frontends.sign_in.sign_in import Turn
+from frontends.web import new_password
 from frontends.web.claims import Claims, Unmet, outcome_of
 from frontends.web.forms import form_of
 from frontends.web.languages import said
+from frontends.web.new_password import NO_TRIES
 from frontends.web.pages import leading_to
 from frontends.web.passkeys import PasskeyDomain
 from frontends.web.second_factor import CHECK_ENTRY, NOT_ALLOWED, NOT_BY_PASSKEY, expired
 from frontends.web.sign_in_page import Finish, SignInPage
 from frontends.web.site import Site, sign_in_address
 from watchword import errors
+from watchword.first_factor_calls import ChangeProof
 from watchword.methods import CODE, PASSKEY
 from watchword.names import is_visible, normalised_name
+from watchword.password_change import PasswordChange
 
 NAME_BYTES_MAX: Final = 256
 _NONCE_BYTES: Final = 16
 
 WRONG: Final = said("Your user name or password is incorrect, or there were too many attempts.")
 WRONG_PASSWORD: Final = said("Your password is incorrect.")
-NO_TRIES: Final = said(
-    "There were too many incorrect passwords. Try again later, or ask your helpdesk to unlock your account."
-)
 PASSWORD_EXPIRED: Final = said("Your password has expired. Change it on your work computer, or contact your helpdesk.")
 NO_ANSWER: Final = said("Sign-in is temporarily unavailable. Try again in a minute.")
 NOT_ENABLED: Final = said("Your account can’t be used to sign in. Contact your helpdesk.")
@@ -58,7 +60,8 @@ class _Page(msgspec.Struct, frozen=True, array_like=True):
     """The sealed state of the first page. The question has a user once a passkey or a code has identified one.
 
     `passkey_ms` is the cluster's time of that passkey, if it counts as the second factor. After a code, `code_ms` is
-    its time, and `code_method` is set if it counts.
+    its time, and `code_method` is set if it counts. With `change`, the page asks for a new password, and `attempt` is
+    random.
     """
 
     question: Question
@@ -67,6 +70,8 @@ class _Page(msgspec.Struct, frozen=True, array_like=True):
     passkey_ms: int = 0
     code_ms: int = 0
     code_method: str = ""
+    change: ChangeProof | None = None
+    attempt: bytes = b""
 
     def __repr__(self) -> str:
         return "_Page()"  # without names
@@ -88,7 +93,7 @@ class SignInFlow:
         self._domains = domains
         self._passwords = PagePasswords(ldap, site.directory, site.sign_ins)
         self._passkey_domain = PasskeyDomain(site.sign_ins.passkey_options)
-        self.prompt = SignInPage(site, purpose, action, finish)
+        self.prompt = SignInPage(site, purpose, action, self._after_second_factor)
 
     async def start(self, question: Question, _request: Request, *, passwordless: bool = False) -> Response:
         """Respond to the application's request. `question.shown` only fills in the field for the name."""
@@ -121,8 +126,13 @@ class SignInFlow:
     async def _take(self, page: _Page, form: dict[str, str], request: Request) -> Response:
         if form.get("do") == "back":
             return await self._finish(request, Answered(False, page.question, page.shown_s, given_up=True))
+        if page.change is not None:
+            return await self._change_password(page, page.change, form, request)
         if passkey := form.get("passkey"):
             return await self._by_passkey(page, passkey, request)
+        return await self._by_name(page, form, request)
+
+    async def _by_name(self, page: _Page, form: dict[str, str], request: Request) -> Response:
         name = page.question.user or self._domains.full_name(page.question.shown)
         user = normalised_name(name)
         is_name = user and is_visible(user) and len(user.encode()) <= NAME_BYTES_MAX
@@ -142,9 +152,10 @@ class SignInFlow:
         if isinstance(found, RefusedPassword):
             wrong = WRONG if not sign_in.user else NO_TRIES if found.because == "no_tries_left" else WRONG_PASSWORD
             return await self._refuse(page, found.because, NOT_ENABLED if found.is_barred else wrong)
-        if found.expiry:
+        if found.expiry and not found.expiry.is_changeable:
             return await self._refuse(page, found.expiry.because, PASSWORD_EXPIRED)
-        question = await self._question(page, found.user, FirstProof.PASSWORD, found.directory_id, found.permanent_id)
+        proof = FirstProof.EXPIRED_PASSWORD if found.expiry else FirstProof.PASSWORD
+        question = await self._question(page, found.user, proof, found.directory_id, found.permanent_id)
         question = replace(question, without_password=False, phones=True, passkeys=True, asked_s=0)
         if page.passkey_ms or page.code_method:
             return await self._accept(page, question, request)
@@ -194,6 +205,36 @@ class SignInFlow:
             Answered(True, question, page.shown_s, method, visit=page.first.nonce, proved_ms=proved_ms), request
         )
 
+    async def _after_second_factor(self, request: Request, answered: Answered) -> Response:
+        question, first, now_s = answered.question, answered.question.first, int(self._site.now_s())
+        if first is None or not (answered.accepted and question.has_expired_password):
+            return await self._finish(request, answered)
+        sign_in = self._site.sign_ins.of(question, sign_in_address(request))
+        proof = await password_changes.proof_after(sign_in, first.directory_id, answered.method, answered.proved_ms)
+        if proof is None:
+            return expired(self._site)
+        page = _Page(question.dated(now_s), first, now_s, change=proof, attempt=os.urandom(_NONCE_BYTES))
+        return await self._show(page)
+
+    async def _change_password(
+        self, page: _Page, proof: ChangeProof, form: dict[str, str], request: Request
+    ) -> Response:
+        again = replace(page, shown_s=int(self._site.now_s()), attempt=os.urandom(_NONCE_BYTES))
+        entered = new_password.entered_in(form, partial(self._site.forms.request_id, "change", page.attempt.hex()))
+        if entered is None:
+            return await self._show(again, new_password.DIFFERENT)
+        sign_in = self._site.sign_ins.of(page.question, sign_in_address(request))
+        outcome = await password_changes.change(sign_in, self._passwords.directories, proof, entered)
+        if outcome in new_password.CORRECTABLE:
+            return await self._show(again, new_password.CORRECTABLE[outcome])
+        start = self._first_page(page.question, replace(page.first, nonce=again.attempt))
+        if outcome is not PasswordChange.ACCEPTED:
+            return await self._refuse(start, f"password_change_{outcome.name.lower()}", new_password.FINAL[outcome])
+        question = replace(page.question, first=replace(page.first, proof=FirstProof.PASSWORD))
+        return await self._finish(
+            request, Answered(True, question, page.shown_s, proof.method, proved_ms=proof.proved_ms)
+        )
+
     async def conclude(self, request: Request, answered: Answered, terms: finishing.Terms) -> Claims | Unmet | Response:
         """Decide a sign-in for the service's `finish`. Only now may a user learn that a PIN is not enough."""
         site, question, directories = self._site, answered.question, self._passwords.directories
@@ -219,8 +260,9 @@ class SignInFlow:
             has_passkeys = not question.user and await self._passkey_domain.is_set()
         except errors.WatchwordError:
             has_passkeys = False
+        template = "new-password" if page.change else "code-first" if asks_code else "first-factor"
         return self._site.pages.answer(
-            "web/pages/code-first.html" if asks_code else "web/pages/first-factor.html",
+            f"web/pages/{template}.html",
             status,
             form_action=leading_to(question.leads_to),
             action=self._action,

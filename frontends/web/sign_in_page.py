@@ -107,7 +107,7 @@ class SignInPage:
             return await self._remembered(step, request, wanted=button == "remember")
         if button == "back":
             return await self._finish(request, Answered(False, step.question, step.at_s, given_up=True))
-        if button in {"email", "enroll"}:
+        if button in {"email", "enroll"} and not step.question.has_expired_password:
             return await self._set_up(step, request, by_email=button == "email")
         return await self._ask(step, request)
 

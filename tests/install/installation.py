@@ -33,6 +33,7 @@ ANSWERS = {
     "directory.account": "watchword",
     "directory.password": domain.PASSWORD,
     "directory.group": domain.GROUP,
+    "directory.change_passwords": "yes",
     "mail.server": f"dc1.{DOMAIN}:25",
     "mail.user": "",
     "mail.sender": "",

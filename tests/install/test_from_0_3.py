@@ -36,7 +36,7 @@ def site(lab: Lab) -> Site:
     site = Site(lab, domain.start(lab))
     site.install_new_machines(12, released_package())
     first = site.machines[0]
-    answers = ANSWERS | {"mail.welcome": True}
+    answers = ANSWERS | {"mail.welcome": True, "directory.change_passwords": ""}
     first.write("answers.toml", "".join(f"{key} = {json.dumps(each)}\n" for key, each in answers.items() if each))
     made = json.loads(first.run("watchword setup --answers answers.toml --json"))
     site.passphrase = made["passphrase"]

@@ -68,7 +68,7 @@ GATEWAYS: tuple[Mutant, ...] = (
                 *(f"{_AT_RADIUS}silence_is_no_outage_if_it_may_be_overload", "overload let a user in"),
             ),
             (
-                *("keeps_the_try", tries._give_back, "await allowance.release(request_id, None)", "pass"),
+                *("keeps_the_try", tries._give_back, "await give_back()", "pass"),
                 "first_factor/test_overload.py::test_a_try_is_given_back_if_the_cluster_was_too_slow",
                 "overload used up a try",
             ),

@@ -177,6 +177,8 @@ def test_a_helpdesk_sees_no_secrets_and_an_auditor_changes_nothing() -> None:
         "/watchword.v1.Authentication/IdentifyByCode",
         "/watchword.v1.Authentication/FindKnownNames",
         "/watchword.v1.Authentication/RecordLogonNames",
+        "/watchword.v1.Authentication/BeginPasswordChange",
+        "/watchword.v1.Authentication/FinishPasswordChange",
         "/watchword.v1.Authentication/RecheckFirstFactor",
         "/watchword.v1.Cluster/GetStatus",
         "/watchword.v1.Cluster/ReportFailedServers",

@@ -137,8 +137,9 @@ def test_protected_users_and_a_missing_right_are_explained(new_host, tmp_path):
     with closing(samba.Domain(tmp_path / "dc", examples.domain_entries())) as domain:
         domain.change(modification(f"CN=Protected Users,CN=Users,{samba.BASE}", "member", f"CN=Anna,{examples.STAFF}"))
         directory = [domain.url, domain.ca_file, samba.READER, samba.READER_PASSWORD, "VPN"]
-        done = host.run("setup", typed=[*WEB, *directory, "", "192.0.2.10", "none", "anna", "6", "dora"])
+        done = host.run("setup", typed=[*WEB, *directory, "yes", "", "192.0.2.10", "none", "anna", "6", "dora"])
         assert done.stderr.count("Protected Users") == done.stderr.count("anna@example.test is in the group") == 1
+        assert draft.load(host).tables["directory"]["change_passwords"] is True
         assert "anna" not in str(draft.load(host).tables)
 
         domain.change(modification(COMPATIBLE, "member"))

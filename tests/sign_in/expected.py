@@ -38,6 +38,10 @@ BINDS_ACCOUNTS = {"entra"}
 BY_BIND = {"ldap"}
 # Windows logs on the name that was typed, so the same applies.
 BY_LOGON_NAME = {"windows"}
+# An expired password is changed after the factor. Other paths that check the password refuse it.
+CHANGES_PASSWORDS = {"radius-ask", "saml", "oidc", "portal"}
+# Windows has it changed after the logon.
+ACCEPTS_EXPIRED = {"windows"}
 # Roles decide who opens it, so that a group can't lock the operators out.
 WITHOUT_PERMITTED_GROUPS = {"console"}
 
@@ -49,6 +53,7 @@ class Row(NamedTuple):
     """`wrong` is as in `Attempt`. A wrong factor is given FAILURES_MAX times, and then the right one.
 
     If it is "group", the user makes no mistake, but is in none of the application's permitted groups.
+    `is_expired`: the password must be changed.
     """
 
     path: str
@@ -57,6 +62,7 @@ class Row(NamedTuple):
     version: int
     name: str = "principal"
     wrong: str = ""
+    is_expired: bool = False
 
 
 class Outcome(NamedTuple):
@@ -91,7 +97,8 @@ def proofs(row: Row) -> set[str]:
     has_pin = row.method != PASSKEY if row.pins == PIN_REQUIRED else row.pins == PIN_MODE and row.method in BY_PHONE
     is_enough = _opens_session_first(row) and (has_pin or row.method == PASSKEY) and not _links(row)
     has_password = row.path not in AFTER_PASSWORD | WITHOUT_PASSWORD and not is_enough
-    return {"factor", *["pin"] * has_pin, *["password"] * has_password}
+    has_new = row.is_expired and row.path in CHANGES_PASSWORDS
+    return {"factor", *["pin"] * has_pin, *["password"] * has_password, *["new password"] * has_new}
 
 
 def outcome(row: Row) -> Outcome:
@@ -111,7 +118,14 @@ def outcome(row: Row) -> Outcome:
             return _paused(row)
         case "factor":
             return _locked(row)
-    return Outcome(True, Counter(_accepted(row)))
+    return _expired(row) if row.is_expired else Outcome(True, Counter(_accepted(row)))
+
+
+def _expired(row: Row) -> Outcome:
+    is_changed, is_admitted = row.path in CHANGES_PASSWORDS, row.path in CHANGES_PASSWORDS | ACCEPTS_EXPIRED
+    events = ["sign_in_refused PASSWORD_EXPIRED", *["password_changed"] * is_changed]
+    events += _accepted(row) * (is_admitted or _opens_session_first(row))
+    return Outcome(is_admitted, Counter(events), ("UPDATED_USER",) * is_changed)
 
 
 def _links(row: Row) -> bool:

@@ -1,6 +1,7 @@
 """Things that happen to a company's accounts and users, and the promises that each sign-in is checked against.
 
-Safety: no assertion names an account that is disabled, or whose password was never given.
+Safety: no assertion names an account that is disabled, or whose password was never given. Only an account's own
+password and device change that password, and an expired one admits nobody until then.
 Access: an enabled user with the right password and device gets in, or `user show` names the reason.
 Groups: see `group_history`.
 
@@ -22,7 +23,7 @@ from connectors.directory.configuration import load_configuration
 from connectors.directory.run import synchronise
 from demo.directory.entries import BASE
 from demo.telephones.passkey import Browser
-from tests.sign_in.expected import AFTER_PASSWORD, FOR_STAFF, SESSIONS, WITH_PASSKEYS
+from tests.sign_in.expected import ACCEPTS_EXPIRED, AFTER_PASSWORD, FOR_STAFF, SESSIONS, WITH_PASSKEYS
 from tests.sign_in.group_history import GroupHistory
 from tests.support.radius.in_process import written
 from tests.support.rules.organization import ORIGIN
@@ -68,6 +69,7 @@ class History:
 
     async def start(self) -> None:
         firm = self._firm
+        await firm.allow_password_changes()
         for service in APPLICATIONS:
             await firm.servers.port(service)  # their certificates are dated by the node's clock, which will run ahead
         await self.groups.start()
@@ -105,6 +107,7 @@ class History:
         yield 4, self.create_account, free
         yield 3, self.set_account_enabled, self._accounts, [False, True, True]
         yield 2, self.rename_account, self._accounts, free
+        yield 4, self.expire_password, self._accounts
         yield 1, self.delete_account, self._accounts
         yield 6 * bool(self._accounts), self.synchronize  # it refuses an empty directory
         yield 6, self.import_user, [each for each in names if each not in users]
@@ -119,7 +122,7 @@ class History:
         for weight, among in ((40, working), (2, self._devices)):
             for device in random.sample(among, min(1, len(among))):
                 shortcuts = [path for path, (method, *_) in SHORTCUTS.items() if method == device.method]
-                paths = sorted(WITH_PASSKEYS) + shortcuts * 2
+                paths = sorted(WITH_PASSKEYS) + shortcuts * 2 + ["radius-ask"] * (device.method == CODE)
                 yield weight, self.sign_in, [device], paths, ["password", "factor", *[""] * 10]
 
     async def create_account(self, logon: str) -> Account:
@@ -128,6 +131,9 @@ class History:
 
     async def set_account_enabled(self, account: Account, enabled: bool) -> None:
         account.enabled = enabled
+
+    async def expire_password(self, account: Account) -> None:
+        account.is_expired = True
 
     async def rename_account(self, account: Account, logon: str) -> None:
         account.logon = logon
@@ -195,7 +201,12 @@ class History:
             return False  # the application refuses the password
         if user and path in FOR_STAFF:
             await self._operator.set_user_role(user.user_id, ROLE_AUDITOR)
+        passwords = {each: each.password for each in self._accounts}
         admitted = await sign_in(path, attempt)
+        for changed in (each for each, before in passwords.items() if each.password != before):
+            assert user, "a deleted device has changed a password"
+            assert changed is own is self._account_of(user.user_id), "another user's device has changed a password"
+            assert attempt.wrong not in attempt.given, "a wrong proof has changed a password"
         self._note(device, attempt)
         if admitted:
             assert user, "a deleted device was accepted"
@@ -212,12 +223,14 @@ class History:
         assert self._is_enabled(name), "a disabled user got in"
         assert attempt.wrong not in attempt.given, "a wrong proof was accepted"
         assert admitted.user in {"", name}, "the assertion names another user"
+        if "password" in attempt.given and path not in ACCEPTS_EXPIRED:
+            assert not device.holder.account.is_expired, "an expired password was accepted"
         source, account = self._source(name), self._account_of(name)
         if path == "portal" and source and not self._is_lenient and "password" not in attempt.given:
             assert device.method == PASSKEY, "a PIN replaced the password in the portal"
             assert (device.token_id, source) in self._earned, "the portal never got the account's password"
-        if path in AFTER_PASSWORD or path in SESSIONS:
-            return  # these tell no application that the password was right
+        if path in AFTER_PASSWORD or path in SESSIONS or path == "radius-ask":
+            return  # these issue no assertion about the account
         if name in self._local or (not source and not account):
             assert name in self._local or self._is_lenient, "an unmatched user got in"
             assert not admitted.email, "a user without an account got an account's email address"
@@ -248,7 +261,7 @@ class History:
         assert reasons, f"`user show` doesn't say why {path} refused"
         if is_in_order and self._is_enabled(name) and attempt.wrong not in attempt.given:
             typo = {"REASON_WRONG_PASSWORD"} if "code-first" in path else set()
-            reasons = await self._reasons_shown(attempt, but=typo)
+            reasons = await self._reasons_shown(attempt, but={*typo, "REASON_PASSWORD_EXPIRED"})
             assert reasons == {"REASON_NO_TRIES_LEFT"}, f"{path} kept out an honest user: {reasons}"
 
     async def _reasons_shown(self, attempt: Attempt, but: Iterable[str] = ()) -> set[str]:

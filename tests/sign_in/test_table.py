@@ -58,6 +58,7 @@ async def play(firm: Company, row: Row) -> Callable[[], Outcome]:
     """A new user makes the row's attempts. Returns a function that reads what has come of them so far."""
     firm.directory.accounts.clear()  # searches stay fast
     person, recorded = await hired(firm, row), firm.org.node.recorded
+    person.account.is_expired = row.is_expired
     events_before, emails_before, admitted = len(recorded), len(firm.emails(person)), None
     mistakes = [*["factor"] * expected.FAILURES_MAX, ""] if row.wrong == "factor" else [row.wrong]
     for wrong, address in zip(mistakes, ADDRESSES, strict=False):
@@ -118,6 +119,14 @@ async def test_only_members_of_the_permitted_groups_get_in(tmp_path, pins, metho
     async with company(tmp_path, pins) as firm:
         await limit_all(firm)
         await compare(firm, (row._replace(wrong=wrong) for row in rows for wrong in ("", "group")))
+
+
+@pytest.mark.parametrize(("pins", "method"), long_except(product(PINS, METHODS), (NO_PIN, CODE)))
+async def test_an_expired_password(tmp_path, pins, method):
+    rows = [row._replace(wrong="", is_expired=True) for row in rows_of(method, pins) if row.wrong == "password"]
+    async with company(tmp_path, pins) as firm:
+        await firm.allow_password_changes()
+        await compare(firm, rows)
 
 
 @pytest.mark.long

@@ -18,6 +18,7 @@ from connectors.ldap_entries import LdapEntry, domain_of, escaped
 from connectors.outgoing import ServerFailed, problem_of
 from datastore.private_files import replace_file
 from frontends.site.reading import PREFIX
+from frontends.site.services import is_global_catalog
 from tools.install.ask_mail import ask_welcome
 from tools.install.certificates import chain_in, is_untrusted
 from tools.install.dialog import Dialog
@@ -41,6 +42,8 @@ async def ask_directory(dialog: Dialog, draft: Draft, host: Host) -> None:
         table = await _reached(dialog, draft, host, servers)
         await dialog.until_right(lambda: _ask_account(dialog, draft, host, table))
         await dialog.until_right(lambda: _ask_group(dialog, draft, host, table))
+        if table["kind"] == "active-directory" and not is_global_catalog(table):
+            await dialog.until_right(lambda: _ask_changes(dialog, table))
         draft.check(directory=table)
         draft.tables["directory"] = table
         if "mail" in draft.done and "mail" in draft.tables:  # the topic is changed at the summary
@@ -144,6 +147,11 @@ async def _ask_group(dialog: Dialog, draft: Draft, host: Host, table: dict[str, 
     names = ", ".join(each.user_id for each in found.sample)
     dialog.say(f"{group} has {found.people} user{'s' * (found.people != 1)}{f', such as {names}' * bool(names)}.")
     table["items"] = [item]
+
+
+async def _ask_changes(dialog: Dialog, table: dict[str, Any]) -> None:
+    if dialog.flag("directory.change_passwords"):
+        table["change_passwords"] = True
 
 
 async def _previewed(configuration: Configuration) -> preview.ItemPreview:

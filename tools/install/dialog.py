@@ -38,6 +38,7 @@ QUESTIONS: Final = {
     "directory.account": "Account that reads the directory",
     "directory.password": "Its password",
     "directory.group": "Group whose members get accounts",
+    "directory.change_passwords": "Let users change expired passwords when they sign in?",
     "mail.server": "Mail server as HOST or HOST:PORT (Enter skips)",
     "mail.ca_file": "File with the mail server's root CA",
     "mail.allow_plain": "Is it an internal relay that you want to use without TLS?",

@@ -34,7 +34,12 @@ def _web(draft: Draft) -> list[str]:
 def _directory(draft: Draft) -> list[str]:
     if not (table := draft.tables.get("directory")):
         return []
-    return [*table["servers"], f"account {table['bind_name']}", f"group {table['items'][0]['groups'][0]}"]
+    return [
+        *table["servers"],
+        f"account {table['bind_name']}",
+        f"group {table['items'][0]['groups'][0]}",
+        *["users can change expired passwords"] * table.get("change_passwords", False),
+    ]
 
 
 def _mail(draft: Draft) -> list[str]:

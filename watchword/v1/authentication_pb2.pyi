@@ -484,6 +484,52 @@ class VerifyResponse(_message.Message):
 Global___VerifyResponse: _TypeAlias = VerifyResponse  # noqa: Y015
 
 @_typing.final
+class BeginPasswordChangeRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    USER_ID_FIELD_NUMBER: _builtins.int
+    DIRECTORY_ID_FIELD_NUMBER: _builtins.int
+    CHANGE_ID_FIELD_NUMBER: _builtins.int
+    CLIENT_FIELD_NUMBER: _builtins.int
+    METHOD_FIELD_NUMBER: _builtins.int
+    PROVED_MS_FIELD_NUMBER: _builtins.int
+    SESSION_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    """Use a new one each time, also if a form arrives twice."""
+    user_id: _builtins.str
+    directory_id: _builtins.str
+    """The permanent ID of the account whose password has expired."""
+    change_id: _builtins.bytes
+    """16 bytes, which are the same for a repeated form or packet."""
+    method: Global___Proof.ValueType
+    """A front end names the second factor, with the time that RecheckSignIn has returned for it."""
+    proved_ms: _builtins.int
+    session: _builtins.bytes
+    """A portal names its session instead. That of a link which the user has requested doesn't count."""
+    @_builtins.property
+    def client(self) -> Global___ClientInfo: ...
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        user_id: _builtins.str = ...,
+        directory_id: _builtins.str = ...,
+        change_id: _builtins.bytes = ...,
+        client: Global___ClientInfo | None = ...,
+        method: Global___Proof.ValueType = ...,
+        proved_ms: _builtins.int = ...,
+        session: _builtins.bytes = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["client", b"client"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["change_id", b"change_id", "client", b"client", "directory_id", b"directory_id", "method", b"method", "proved_ms", b"proved_ms", "request_id", b"request_id", "session", b"session", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___BeginPasswordChangeRequest: _TypeAlias = BeginPasswordChangeRequest  # noqa: Y015
+
+@_typing.final
 class BeginPasskeyRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

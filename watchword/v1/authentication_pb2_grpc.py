@@ -126,6 +126,16 @@ class AuthenticationStub:
                 request_serializer=watchword_dot_v1_dot_first__factor__pb2.RecordLogonNamesRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_first__factor__pb2.RecordLogonNamesResponse.FromString,
                 _registered_method=True)
+        self.BeginPasswordChange = channel.unary_unary(
+                '/watchword.v1.Authentication/BeginPasswordChange',
+                request_serializer=watchword_dot_v1_dot_authentication__pb2.BeginPasswordChangeRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_first__factor__pb2.BeginPasswordChangeResponse.FromString,
+                _registered_method=True)
+        self.FinishPasswordChange = channel.unary_unary(
+                '/watchword.v1.Authentication/FinishPasswordChange',
+                request_serializer=watchword_dot_v1_dot_first__factor__pb2.FinishPasswordChangeRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_first__factor__pb2.FinishPasswordChangeResponse.FromString,
+                _registered_method=True)
         self.IdentifyByPasskey = channel.unary_unary(
                 '/watchword.v1.Authentication/IdentifyByPasskey',
                 request_serializer=watchword_dot_v1_dot_authentication__pb2.IdentifyByPasskeyRequest.SerializeToString,
@@ -291,6 +301,21 @@ class AuthenticationServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def BeginPasswordChange(self, request, context):
+        """Decides whether a user may change an expired directory password now, and reserves a password try. The cluster sees
+        neither password.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def FinishPasswordChange(self, request, context):
+        """Records the directory's answer. After a change, the user is notified, and remembered browsers are forgotten.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def IdentifyByPasskey(self, request, context):
         """Verifies a passkey without a user name, and says whose it is and what it is worth.
         """
@@ -422,6 +447,16 @@ def add_AuthenticationServicer_to_server(servicer, server):
                     servicer.RecordLogonNames,
                     request_deserializer=watchword_dot_v1_dot_first__factor__pb2.RecordLogonNamesRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_first__factor__pb2.RecordLogonNamesResponse.SerializeToString,
+            ),
+            'BeginPasswordChange': grpc.unary_unary_rpc_method_handler(
+                    servicer.BeginPasswordChange,
+                    request_deserializer=watchword_dot_v1_dot_authentication__pb2.BeginPasswordChangeRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_first__factor__pb2.BeginPasswordChangeResponse.SerializeToString,
+            ),
+            'FinishPasswordChange': grpc.unary_unary_rpc_method_handler(
+                    servicer.FinishPasswordChange,
+                    request_deserializer=watchword_dot_v1_dot_first__factor__pb2.FinishPasswordChangeRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_first__factor__pb2.FinishPasswordChangeResponse.SerializeToString,
             ),
             'IdentifyByPasskey': grpc.unary_unary_rpc_method_handler(
                     servicer.IdentifyByPasskey,
@@ -930,6 +965,60 @@ class Authentication:
             '/watchword.v1.Authentication/RecordLogonNames',
             watchword_dot_v1_dot_first__factor__pb2.RecordLogonNamesRequest.SerializeToString,
             watchword_dot_v1_dot_first__factor__pb2.RecordLogonNamesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def BeginPasswordChange(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Authentication/BeginPasswordChange',
+            watchword_dot_v1_dot_authentication__pb2.BeginPasswordChangeRequest.SerializeToString,
+            watchword_dot_v1_dot_first__factor__pb2.BeginPasswordChangeResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def FinishPasswordChange(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Authentication/FinishPasswordChange',
+            watchword_dot_v1_dot_first__factor__pb2.FinishPasswordChangeRequest.SerializeToString,
+            watchword_dot_v1_dot_first__factor__pb2.FinishPasswordChangeResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -95,6 +95,12 @@ class AuthenticationStub:
     """
     RecordLogonNames: _grpc.UnaryUnaryMultiCallable[_first_factor_pb2.RecordLogonNamesRequest, _first_factor_pb2.RecordLogonNamesResponse]
     """Records other names under which users have signed in, for `FindKnownNames`. They never identify a user."""
+    BeginPasswordChange: _grpc.UnaryUnaryMultiCallable[_authentication_pb2.BeginPasswordChangeRequest, _first_factor_pb2.BeginPasswordChangeResponse]
+    """Decides whether a user may change an expired directory password now, and reserves a password try. The cluster sees
+    neither password.
+    """
+    FinishPasswordChange: _grpc.UnaryUnaryMultiCallable[_first_factor_pb2.FinishPasswordChangeRequest, _first_factor_pb2.FinishPasswordChangeResponse]
+    """Records the directory's answer. After a change, the user is notified, and remembered browsers are forgotten."""
     IdentifyByPasskey: _grpc.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByPasskeyRequest, _first_factor_pb2.IdentifyByPasskeyResponse]
     """Verifies a passkey without a user name, and says whose it is and what it is worth."""
     IdentifyByCode: _grpc.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByCodeRequest, _authentication_pb2.IdentifyByCodeResponse]
@@ -178,6 +184,12 @@ class AuthenticationAsyncStub(AuthenticationStub):
     """
     RecordLogonNames: _aio.UnaryUnaryMultiCallable[_first_factor_pb2.RecordLogonNamesRequest, _first_factor_pb2.RecordLogonNamesResponse]  # type: ignore[assignment]
     """Records other names under which users have signed in, for `FindKnownNames`. They never identify a user."""
+    BeginPasswordChange: _aio.UnaryUnaryMultiCallable[_authentication_pb2.BeginPasswordChangeRequest, _first_factor_pb2.BeginPasswordChangeResponse]  # type: ignore[assignment]
+    """Decides whether a user may change an expired directory password now, and reserves a password try. The cluster sees
+    neither password.
+    """
+    FinishPasswordChange: _aio.UnaryUnaryMultiCallable[_first_factor_pb2.FinishPasswordChangeRequest, _first_factor_pb2.FinishPasswordChangeResponse]  # type: ignore[assignment]
+    """Records the directory's answer. After a change, the user is notified, and remembered browsers are forgotten."""
     IdentifyByPasskey: _aio.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByPasskeyRequest, _first_factor_pb2.IdentifyByPasskeyResponse]  # type: ignore[assignment]
     """Verifies a passkey without a user name, and says whose it is and what it is worth."""
     IdentifyByCode: _aio.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByCodeRequest, _authentication_pb2.IdentifyByCodeResponse]  # type: ignore[assignment]
@@ -366,6 +378,24 @@ class AuthenticationServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_first_factor_pb2.RecordLogonNamesResponse, _abc.Awaitable[_first_factor_pb2.RecordLogonNamesResponse]]:
         """Records other names under which users have signed in, for `FindKnownNames`. They never identify a user."""
+
+    @_abc_1.abstractmethod
+    def BeginPasswordChange(
+        self,
+        request: _authentication_pb2.BeginPasswordChangeRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_first_factor_pb2.BeginPasswordChangeResponse, _abc.Awaitable[_first_factor_pb2.BeginPasswordChangeResponse]]:
+        """Decides whether a user may change an expired directory password now, and reserves a password try. The cluster sees
+        neither password.
+        """
+
+    @_abc_1.abstractmethod
+    def FinishPasswordChange(
+        self,
+        request: _first_factor_pb2.FinishPasswordChangeRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_first_factor_pb2.FinishPasswordChangeResponse, _abc.Awaitable[_first_factor_pb2.FinishPasswordChangeResponse]]:
+        """Records the directory's answer. After a change, the user is notified, and remembered browsers are forgotten."""
 
     @_abc_1.abstractmethod
     def IdentifyByPasskey(

@@ -9,6 +9,7 @@ from collections import abc as _abc
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 import builtins as _builtins
 import sys
 import typing as _typing
@@ -19,6 +20,61 @@ else:
     from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
 DESCRIPTOR: _descriptor.FileDescriptor
+
+class _PasswordChange:
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
+
+class _PasswordChangeEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_PasswordChange.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
+    PASSWORD_CHANGE_UNSPECIFIED: _PasswordChange.ValueType  # 0
+    PASSWORD_CHANGE_NOT_ALLOWED: _PasswordChange.ValueType  # 1
+    """No second factor stands, or it has been used for a change already, or the account is not the user's."""
+    PASSWORD_CHANGE_SEND: _PasswordChange.ValueType  # 2
+    """Send the change to one directory server, once, and then call FinishPasswordChange."""
+    PASSWORD_CHANGE_PENDING: _PasswordChange.ValueType  # 3
+    """A change of this user is on its way. Ask again with a new request ID."""
+    PASSWORD_CHANGE_NO_TRIES_LEFT: _PasswordChange.ValueType  # 4
+    PASSWORD_CHANGE_ACCEPTED: _PasswordChange.ValueType  # 5
+    """This and the following values are outcomes. Only this one continues the sign-in: the password was changed, and a
+    bind with the new one has succeeded.
+    """
+    PASSWORD_CHANGE_CHANGED: _PasswordChange.ValueType  # 6
+    """The password was changed, but that bind has failed."""
+    PASSWORD_CHANGE_WRONG_PASSWORD: _PasswordChange.ValueType  # 7
+    """The old password is incorrect."""
+    PASSWORD_CHANGE_AGAINST_POLICY: _PasswordChange.ValueType  # 8
+    PASSWORD_CHANGE_REFUSED: _PasswordChange.ValueType  # 9
+    """The directory has refused for another reason, such as a lockout."""
+    PASSWORD_CHANGE_NOT_SENT: _PasswordChange.ValueType  # 10
+    PASSWORD_CHANGE_UNKNOWN: _PasswordChange.ValueType  # 11
+    """The change was sent, but not answered."""
+
+class PasswordChange(_PasswordChange, metaclass=_PasswordChangeEnumTypeWrapper): ...
+
+PASSWORD_CHANGE_UNSPECIFIED: PasswordChange.ValueType  # 0
+PASSWORD_CHANGE_NOT_ALLOWED: PasswordChange.ValueType  # 1
+"""No second factor stands, or it has been used for a change already, or the account is not the user's."""
+PASSWORD_CHANGE_SEND: PasswordChange.ValueType  # 2
+"""Send the change to one directory server, once, and then call FinishPasswordChange."""
+PASSWORD_CHANGE_PENDING: PasswordChange.ValueType  # 3
+"""A change of this user is on its way. Ask again with a new request ID."""
+PASSWORD_CHANGE_NO_TRIES_LEFT: PasswordChange.ValueType  # 4
+PASSWORD_CHANGE_ACCEPTED: PasswordChange.ValueType  # 5
+"""This and the following values are outcomes. Only this one continues the sign-in: the password was changed, and a
+bind with the new one has succeeded.
+"""
+PASSWORD_CHANGE_CHANGED: PasswordChange.ValueType  # 6
+"""The password was changed, but that bind has failed."""
+PASSWORD_CHANGE_WRONG_PASSWORD: PasswordChange.ValueType  # 7
+"""The old password is incorrect."""
+PASSWORD_CHANGE_AGAINST_POLICY: PasswordChange.ValueType  # 8
+PASSWORD_CHANGE_REFUSED: PasswordChange.ValueType  # 9
+"""The directory has refused for another reason, such as a lockout."""
+PASSWORD_CHANGE_NOT_SENT: PasswordChange.ValueType  # 10
+PASSWORD_CHANGE_UNKNOWN: PasswordChange.ValueType  # 11
+"""The change was sent, but not answered."""
+Global___PasswordChange: _TypeAlias = PasswordChange  # noqa: Y015
 
 @_typing.final
 class ReservePasswordTryRequest(_message.Message):
@@ -414,3 +470,67 @@ class RecheckFirstFactorResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___RecheckFirstFactorResponse: _TypeAlias = RecheckFirstFactorResponse  # noqa: Y015
+
+@_typing.final
+class BeginPasswordChangeResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    STATE_FIELD_NUMBER: _builtins.int
+    state: Global___PasswordChange.ValueType
+    """For a repeated `change_id`, the outcome of the first request."""
+    def __init__(
+        self,
+        *,
+        state: Global___PasswordChange.ValueType = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["state", b"state"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___BeginPasswordChangeResponse: _TypeAlias = BeginPasswordChangeResponse  # noqa: Y015
+
+@_typing.final
+class FinishPasswordChangeRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    USER_ID_FIELD_NUMBER: _builtins.int
+    BEGIN_REQUEST_ID_FIELD_NUMBER: _builtins.int
+    OUTCOME_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    user_id: _builtins.str
+    """From the request of BeginPasswordChange."""
+    begin_request_id: _builtins.str
+    outcome: Global___PasswordChange.ValueType
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        user_id: _builtins.str = ...,
+        begin_request_id: _builtins.str = ...,
+        outcome: Global___PasswordChange.ValueType = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["begin_request_id", b"begin_request_id", "outcome", b"outcome", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___FinishPasswordChangeRequest: _TypeAlias = FinishPasswordChangeRequest  # noqa: Y015
+
+@_typing.final
+class FinishPasswordChangeResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___FinishPasswordChangeResponse: _TypeAlias = FinishPasswordChangeResponse  # noqa: Y015

@@ -20,10 +20,13 @@ from cluster.services.sign_in.sign_ins import Origin, PinChange, SignIns, withou
 from cluster.services.sign_in.streams import VerifyStreams
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.services.users.identities import IdentityAuthentication
+from cluster.state.core import expiring
 from cluster.state.core.records import NO_ACCESS, AccessContext, PageAccess, Role
 from cluster.state.core.results import Decision, Reason, Result
-from cluster.state.first_factor.commands import IdentifyByPasskey
+from cluster.state.first_factor.commands import BeginPasswordChange, IdentifyByPasskey
+from cluster.state.first_factor.records import CHANGE_ID_BYTES
 from cluster.state.rules.records import METHODS
+from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import commands
 from cluster.state.sign_in.commands import (
     IdentifyByCode,
@@ -43,7 +46,7 @@ from factors.ms_chap import Exchange
 from factors.passcode import normalise
 from watchword.names import normalised_name
 from watchword.v1 import authentication_pb2 as messages
-from watchword.v1.first_factor_pb2 import IdentifyByPasskeyResponse
+from watchword.v1.first_factor_pb2 import BeginPasswordChangeResponse, IdentifyByPasskeyResponse, PasswordChange
 
 # ruff: noqa: N802 - methods are named as in the contract
 
@@ -97,6 +100,23 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         )
         result = await self._sign_ins.verify(command, origin_of(request.request_id, context, access_of(request.client)))
         return identified_by_code(self._gateway.state, result, user_id)
+
+    async def BeginPasswordChange(
+        self, request: messages.BeginPasswordChangeRequest, context: Context
+    ) -> BeginPasswordChangeResponse:
+        if request.method not in map(int, Proof):
+            raise invalid("method", "must be a value of Proof")
+        command = BeginPasswordChange(
+            fields.user_id(request.user_id),
+            fields.visible_ascii("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX),
+            fields.exactly("change_id", request.change_id, CHANGE_ID_BYTES),
+            *client_info(request.client),
+            Proof(request.method),
+            request.proved_ms,
+            request.session and expiring.key_of(request.session),
+        )
+        result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
+        return BeginPasswordChangeResponse(state=PasswordChange.ValueType(command.ANSWER.of(result)))
 
     async def VerifyMsChap(
         self, request: messages.VerifyMsChapRequest, context: Context

@@ -14,12 +14,14 @@ from cluster.state.core.names import is_user_id
 from cluster.state.core.results import ACCEPTANCES, Reason, Result
 from cluster.state.first_factor import deciding
 from cluster.state.first_factor.commands import (
+    FinishPasswordChange,
     IdentifyByPasskey,
     PasskeyWorth,
     ReleasePasswordTry,
     ReserveFamiliarTry,
     ReservePasswordTry,
 )
+from cluster.state.first_factor.records import PasswordChange
 from cluster.state.rules import enforcement
 from cluster.state.sign_in.commands import RecordLogonNames
 from cluster.state.sign_in.proofs import proof_of
@@ -70,6 +72,16 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
         return messages.ReleasePasswordTryResponse(
             permanent_id=permanent_id(self._gateway.state, command.user_id).hex()
         )
+
+    async def FinishPasswordChange(
+        self, request: messages.FinishPasswordChangeRequest, context: Context
+    ) -> messages.FinishPasswordChangeResponse:
+        if request.outcome not in [int(each) for each in PasswordChange if each.is_outcome]:
+            raise invalid("outcome", "must be one of the outcomes of PasswordChange")
+        begun = fields.visible_ascii("begin_request_id", request.begin_request_id, limits.REQUEST_ID_CHARACTERS_MAX)
+        command = FinishPasswordChange(fields.user_id(request.user_id), begun, PasswordChange(request.outcome))
+        await self._gateway.change(command, request.request_id, context)
+        return messages.FinishPasswordChangeResponse()
 
     async def RecordRefusals(
         self, request: messages.RecordRefusalsRequest, context: Context

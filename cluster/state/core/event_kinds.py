@@ -67,6 +67,7 @@ EVENT_KINDS: Final[Mapping[str, Kind]] = {
     "token_unassigned": Kind(NO_ALERT, own=True),
     "token_numbered": Kind(NO_ALERT),
     "pin_set": Kind(NO_ALERT, own=True),
+    "password_changed": Kind(NO_ALERT, own=True),
     "pin_changed": Kind(NO_ALERT, own=True),
     "recovery_codes_issued": Kind(NO_ALERT, own=True),
     "client_revoked": Kind(NO_ALERT),

@@ -40,7 +40,9 @@ def reserve(transaction: Transaction, holder: str, source: Source, context: Cont
     tries = _counting(transaction, key, limit, context.now_ms)
     if not _has_try(transaction, key, tries, source, limit.tries):
         return False
-    transaction.write(TRIES, key, (*tries, PasswordTry(context.now_ms, source, _digest(context.request_id, context))))
+    transaction.write(
+        TRIES, key, (*tries, PasswordTry(context.now_ms, source, request_digest(context.request_id, context)))
+    )
     return True
 
 
@@ -71,7 +73,7 @@ def release(transaction: Transaction, holder: str, reserved: str, context: Conte
 
     If the directory has `accepted` the password, it has reset its own count, and so the user's earlier mistakes end.
     """
-    tries, request = transaction.read(TRIES, holder.encode()) or (), _digest(reserved, context)
+    tries, request = transaction.read(TRIES, holder.encode()) or (), request_digest(reserved, context)
     index = next((index for index, each in enumerate(tries) if each.request == request), None)
     if index is None:
         return False
@@ -98,5 +100,5 @@ def _write(transaction: Transaction, holder: str, tries: tuple[PasswordTry, ...]
         transaction.delete(TRIES, holder.encode())
 
 
-def _digest(request_id: str, context: Context) -> bytes:
+def request_digest(request_id: str, context: Context) -> bytes:
     return blake2b(f"{context.client_short} {request_id}".encode(), digest_size=_REQUEST_BYTES).digest()

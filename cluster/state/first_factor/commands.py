@@ -6,6 +6,8 @@ from cluster.state.clients.commands import UnderLease
 from cluster.state.core import answers
 from cluster.state.core.commands import Command, Effect, allow
 from cluster.state.core.records import Role
+from cluster.state.first_factor.records import PasswordChange
+from cluster.state.sessions.records import Proof
 
 
 class PasskeyWorth(IntEnum):
@@ -47,6 +49,36 @@ class ReleasePasswordTry(Command, frozen=True):
     user_id: str
     reserved: str
     accepted: bool
+
+
+class BeginPasswordChange(Command, frozen=True):
+    """Decides whether an expired password may be changed after a second factor, and counts a try."""
+
+    KIND = 1040
+    SINCE = 9
+    ACCESS = allow(Role.FRONTEND, Role.PORTAL, effect=Effect.OWN_USE)
+    ANSWER = answers.numbered(PasswordChange)
+    COST = 5
+    user_id: str
+    directory_id: str
+    change_id: bytes
+    application: str = ""
+    address: str = ""
+    method: Proof = Proof.NONE
+    proved_ms: int = 0
+    session: bytes = b""
+
+
+class FinishPasswordChange(Command, frozen=True):
+    """Records the outcome of the change that this client began with the request `begun`."""
+
+    KIND = 1041
+    SINCE = 9
+    ACCESS = BeginPasswordChange.ACCESS
+    COST = 3
+    user_id: str
+    begun: str
+    outcome: PasswordChange
 
 
 class ReportLockoutPolicy(UnderLease, frozen=True):

@@ -6,6 +6,7 @@ from typing import Final
 from cluster.state.core.records import Record
 from cluster.state.core.store import RESTORED, Table
 
+CHANGE_ID_BYTES: Final = 16
 # The limits of a LockoutPolicy.
 WINDOW_MS_MAX: Final = 99_999 * 60_000  # as in Active Directory
 EXCEPTIONS_MAX: Final = 1_000
@@ -27,6 +28,46 @@ class PasswordTry(Record, frozen=True):
     request: bytes
 
 
+class PasswordChange(IntEnum):
+    """first_factor.proto describes these states, and has the same numbers."""
+
+    UNSPECIFIED = 0
+    NOT_ALLOWED = 1
+    SEND = 2
+    PENDING = 3
+    NO_TRIES_LEFT = 4
+    ACCEPTED = 5
+    CHANGED = 6
+    WRONG_PASSWORD = 7
+    AGAINST_POLICY = 8
+    REFUSED = 9
+    NOT_SENT = 10
+    UNKNOWN = 11
+
+    @property
+    def is_outcome(self) -> bool:
+        return self >= PasswordChange.ACCEPTED
+
+
+class BegunChange(Record, frozen=True):
+    """A password change. `request` is as in PasswordTry."""
+
+    change_id: bytes
+    request: bytes
+    directory_id: str
+    at_ms: int
+    application: str
+    address: str
+    state: PasswordChange = PasswordChange.PENDING
+
+
+class PasswordChanges(Record, frozen=True):
+    """A user's latest changes, oldest first, and when one has last succeeded."""
+
+    latest: tuple[BegunChange, ...] = ()
+    changed_ms: int = 0
+
+
 class LockoutPolicy(Record, frozen=True):
     """A domain's policy, as its connector reported it at `at_ms`. people.proto describes the fields."""
 
@@ -37,6 +78,6 @@ class LockoutPolicy(Record, frozen=True):
 
 
 LOCKOUT_POLICIES: Final = Table("lockout_policies", LockoutPolicy)  # by the connector's lease
-TRIES: Final = Table(
-    "password_tries", tuple[PasswordTry, ...], of_user=RESTORED
-)  # by `allowance.holder_of`, oldest first
+# By `allowance.holder_of`, oldest first.
+TRIES: Final = Table("password_tries", tuple[PasswordTry, ...], of_user=RESTORED)
+PASSWORD_CHANGES: Final = Table("password_changes", PasswordChanges, of_user=RESTORED)  # by user id

@@ -15,7 +15,7 @@ from cluster.state.challenges.records import COUNTRIES, LEASE_OF, USER_CHALLENGE
 from cluster.state.clients.records import LEASES, ROLES
 from cluster.state.core.results import ACCEPTANCES, BYPASS, RECOVERY_CODE, Reason
 from cluster.state.first_factor import allowance
-from cluster.state.first_factor.records import Source
+from cluster.state.first_factor.records import PASSWORD_CHANGES, PasswordChanges, Source
 from cluster.state.mail.records import MAILS, MAILS_FAILED, USER_MAILS, MailKind
 from cluster.state.sessions import links, sessions
 from cluster.state.sessions.records import LINKS
@@ -288,7 +288,8 @@ def _of_allowance(case: _Case) -> Iterator[Problem]:
 
 def _of_refusals(case: _Case) -> Iterator[Problem]:
     """Yield a problem for each reason among the refusals since the last acceptance, newest first."""
-    since_ms = max(refusals.accepted_ms(case.state, case.key), case.now_ms - REFUSED_MS)
+    changed_ms = (case.state.read(PASSWORD_CHANGES, case.key) or PasswordChanges()).changed_ms
+    since_ms = max(refusals.accepted_ms(case.state, case.key), changed_ms, case.now_ms - REFUSED_MS)
     recent = [each for each in reversed(refusals.of_user(case.state, case.key)) if each.latest.at_ms >= since_ms]
     for reason in dict.fromkeys(each.latest.reason for each in recent if each.latest.reason not in _OF_THE_PRESENT):
         same = [each for each in recent if each.latest.reason == reason]

@@ -40,17 +40,18 @@ EVENTS_MAX: Final = 500
 _CAUSES: Final = {
     Reason.WRONG_PASSWORD: ("wrong_password",),
     Reason.NO_TRIES_LEFT: ("no_tries_left",),
-    Reason.PASSWORD_EXPIRED: ("password_expired", "password_must_be_changed"),
+    Reason.PASSWORD_EXPIRED: ("password_expired", "password_must_be_changed", "new_password_refused"),
     Reason.ACCOUNT_DISABLED: ("account_disabled", "account_expired"),
     Reason.ACCOUNT_LOCKED: ("account_locked",),
     Reason.ACCOUNT_RESTRICTED: (
         *("account_restricted", "outside_logon_hours", "not_from_this_computer", "too_many_groups"),
+        "change_refused",
     ),
     Reason.ACCOUNT_NOT_MATCHED: (
         *("not_in_directory", "account_not_synchronized", "no_directory_for_domain", "name_outside_domains"),
         *("ambiguous_name", "ambiguous_domain"),
     ),
-    Reason.DIRECTORY_UNAVAILABLE: ("bind_not_answered", "directory_error", "no_directory"),
+    Reason.DIRECTORY_UNAVAILABLE: ("bind_not_answered", "directory_error", "change_not_answered", "no_directory"),
     Reason.UPSTREAM_UNAVAILABLE: ("no_upstream_server", "no_previous_server"),
     Reason.PASSWORD_NEEDED: ("passkey_not_sufficient", "pin_not_sufficient"),
     Reason.METHOD_NOT_POSSIBLE: ("method_not_possible", "no_code", "pin_needs_pap"),

@@ -53,6 +53,10 @@ class Attempt:
         account = self.person.account
         return account.password if self._is_right("password") and account else "a wrong password"
 
+    def new_password(self) -> str:
+        self.given.add("new password")
+        return f"{self.person.account.password}+ä"
+
     def pin(self) -> str:
         return self.person.pin if self._is_right("pin") else "481937"
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import secrets
+import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
@@ -23,6 +24,7 @@ from cluster.state.settings.records import Settings
 from demo.directory.entries import BASE, SERVICE_ACCOUNT
 from demo.telephones.passkey import Browser
 from tests.support.app_phone import Phone
+from tests.support.directory.servers import certified
 from tests.support.rules.organization import Organization, organization
 from tests.support.services.certificates import CLUSTER_ID
 from tests.support.services.direct_node import MEMBER_ID
@@ -74,6 +76,16 @@ class Company:
         self.servers = self.machine("present")
         self.route: Callable[[], Awaitable[Sequence[Servers]]] = self._to_the_present
         self.http = await stack.enter_async_context(httpx.AsyncHTTPTransport(verify=False))
+
+    async def allow_password_changes(self) -> None:
+        """The front ends that start from now on have `change_passwords`, and the TLS that it needs."""
+        ca_file, tls = certified(self.folder / "tls", "127.0.0.1"), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(ca_file.with_name("cert.pem"), ca_file.with_name("key.pem"))
+        listener = await asyncio.start_server(self.directory.serve, "127.0.0.1", 0, ssl=tls)
+        self._stack.callback(listener.close)
+        url = f"ldaps://127.0.0.1:{listener.sockets[0].getsockname()[1]}"
+        ldap = self.ldap | {"servers": [url, f"{url}/"], "ca_file": str(ca_file), "change_passwords": True}
+        self.servers = Servers(self.org, self.folder / "changing", ldap, self._stack)
 
     async def _store_site(self) -> None:
         """Of the site file, the node needs only the plug-ins' origins."""

@@ -29,6 +29,7 @@ class Account:
     wrong_passwords: int = 0
     chosen: str = ""  # the password, once it has been changed
     is_expired: bool = False
+    changes: int = 0  # the requests to change it
 
     def __repr__(self) -> str:
         return f"{self.logon}/{self.id[:8]}"
@@ -102,9 +103,26 @@ class Directory(LdapServer):
 
     def _answer(self, request: frames.Message, is_bound: bool) -> tuple[bytes, bool]:
         try:
+            if request.tag == frames.Operation.MODIFY and is_bound:
+                self.change_password(request.body)
+                return frames.response_frame(request, Code.SUCCESS), True
             return super()._answer(request, is_bound)
         except Refusal as refusal:
             return frames.response_frame(request, *refusal.args), is_bound and request.tag != frames.Operation.BIND
+
+    def change_password(self, body: bytes) -> None:
+        """Answer as Samba does in tests/sso/test_password_changes.py."""
+        (_, name), (_, changes) = frames.elements(body)
+        (account,) = (each for each in self.accounts if each.distinguished_name.encode() == name)
+        values = (frames.elements(frames.elements(each)[1][1])[1][1] for _, each in frames.elements(changes))
+        old, new = (frames.elements(each)[0][1].decode("utf-16-le")[1:-1] for each in values)
+        account.changes += 1
+        if old != account.password:
+            account.wrong_passwords += 1
+            raise Refusal(Code.CONSTRAINT_VIOLATION, "00000056: the old password doesn't match")
+        if len(new) < 8 or new == old:
+            raise Refusal(Code.CONSTRAINT_VIOLATION, "0000052D: the password is too short, or was used")
+        account.chosen, account.is_expired = new, False
 
     def _bind(self, body: bytes) -> tuple[Code, bool]:
         _, (_, name), (_, password) = frames.elements(body)

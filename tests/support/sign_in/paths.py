@@ -17,6 +17,7 @@ import jwt
 from lxml import etree
 from pyrad.packet import AuthPacket
 
+from frontends.radius.options import Prompts
 from tests.support.ldap_proxy.proxy import Application
 from tests.support.oidc import flow
 from tests.support.radius.asking import ACCEPT, CHALLENGE, STATE, Gateway, access_request, proven
@@ -56,6 +57,9 @@ async def _by_prompts(attempt: Attempt, send: Dialog, first: str, *, has_chosen:
             answer = await send("")
         else:
             answer = await send(attempt.passcode())
+    for prompt in (Prompts().change, Prompts().change_again):
+        if answer == prompt:
+            answer = await send(attempt.new_password())
     return Admitted() if answer is True else None
 
 
@@ -73,7 +77,7 @@ async def _in_one_field(attempt: Attempt, send: Dialog) -> Admitted | None:
     return Admitted() if answer else None
 
 
-def _gateway(application: str, attempt: Attempt) -> Dialog:
+def gateway_of(application: str, attempt: Attempt) -> Dialog:
     state = None
 
     async def send(typed: str) -> bool | str:
@@ -94,16 +98,16 @@ def _gateway(application: str, attempt: Attempt) -> Dialog:
 
 
 async def radius_ask(application: str, attempt: Attempt) -> Admitted | None:
-    return await _by_prompts(attempt, _gateway(application, attempt), attempt.password(), has_chosen=False)
+    return await _by_prompts(attempt, gateway_of(application, attempt), attempt.password(), has_chosen=False)
 
 
 async def radius_hold(application: str, attempt: Attempt) -> Admitted | None:
-    return await _in_one_field(attempt, _gateway(application, attempt))
+    return await _in_one_field(attempt, gateway_of(application, attempt))
 
 
 async def radius_passcode(application: str, attempt: Attempt) -> Admitted | None:
     first = attempt.pin() + WORDS[attempt.method] if attempt.method in BY_PHONE else attempt.passcode()
-    return await _by_prompts(attempt, _gateway(application, attempt), first)
+    return await _by_prompts(attempt, gateway_of(application, attempt), first)
 
 
 async def ldap(_application: str, attempt: Attempt) -> Admitted | None:
@@ -138,6 +142,10 @@ async def with_password(tab: Tab, attempt: Attempt) -> None:
     await tab.enter(user=attempt.name, password=attempt.password())
 
 
+async def change_password(tab: Tab, old: str, new: str) -> None:
+    await tab.enter(old_password=old, new_password=new, new_password_again=new)
+
+
 async def with_passkey(tab: Tab, attempt: Attempt) -> None:
     await tab.enter(passkey=attempt.signed(await tab.passkey_options()))
 
@@ -163,6 +171,8 @@ async def _through_pages(tab: Tab, attempt: Attempt) -> None:
             return
         if tab.has(onward := "//form[@data-submit][starts-with(@action, '/')]//button"):
             await tab.press(onward)
+        elif tab.asks("new_password"):
+            await change_password(tab, attempt.password(), attempt.new_password())
         elif tab.asks("password"):
             await tab.enter(password=attempt.password())
         elif tab.asks("pin") and "factor" not in attempt.given:
@@ -181,9 +191,14 @@ async def _through_pages(tab: Tab, attempt: Attempt) -> None:
     raise AssertionError(f"the pages don't end: {tab.text('//main')}")
 
 
-async def saml(application: str, attempt: Attempt, begin: FirstPage = with_password) -> Admitted | None:
+async def saml_page(application: str, attempt: Attempt) -> Tab:
     tab, request = Tab(attempt.company, attempt.address), documents.encoded(documents.deflated(documents.request()))
     await tab.open(f"/saml/{application}/sso", headers=OTHER_SITE, params={"SAMLRequest": request})
+    return tab
+
+
+async def saml(application: str, attempt: Attempt, begin: FirstPage = with_password) -> Admitted | None:
+    tab = await saml_page(application, attempt)
     await begin(tab, attempt)
     await _through_pages(tab, attempt)
     response = etree.fromstring(base64.b64decode(tab.value("SAMLResponse")) or b"<none/>")
