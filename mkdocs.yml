@@ -77,6 +77,7 @@ nav:
           - entra.md
           - saml.md
           - oidc.md
+          - oauth2-proxy.md
           - Passwords and passwordless sign-in: first-factor.md
           - Expired passwords: expired-passwords.md
           - ldap.md
@@ -115,6 +116,7 @@ nav:
           - backups.md
           - offsite.md
           - restore.md
+          - emergency-access.md
           - disaster-recovery.md
           - recovery-by-hand.md
           - keys-and-certificates.md

@@ -189,7 +189,7 @@ def _unavailable(code: grpc.StatusCode, details: Details, endpoint: str) -> erro
     if "certificate has expired" in details.message:
         error = errors.NoConnection(
             f"the certificate of {endpoint} has expired, according to this machine's clock",
-            advice="check the clock; if it is right, stop that node and run `watchword node renew` on its machine",
+            advice="if the clock is right, stop that node and run `watchword node renew --dir NODE_DIR` there",
         )
     elif _CERTIFICATE_REFUSED.search(details.message):
         error = errors.NoConnection(

@@ -17,7 +17,7 @@ class RolledBack(RaftError):
     def __init__(self, told_by: str) -> None:
         super().__init__(
             f"member {told_by} has seen this node acknowledge entries that its journal lacks: its files are an "
-            "older copy. Run `watchword node recover` on this machine"
+            "older copy. Run `watchword node recover --dir NODE_DIR` on this machine"
         )
         self.told_by = told_by
 

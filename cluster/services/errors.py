@@ -417,7 +417,7 @@ class ErrorKind(Enum):
         reason="CLUSTER_VERSION",
     )
     NO_NEXT_KEY = _precondition(
-        "the application {name} has no prepared key", "run `watchword application prepare-key` first", "name"
+        "the application {name} has no prepared key", "run `watchword application prepare-key NAME` first", "name"
     )
     SAML_KEY_IN_USE = _precondition(
         "{name} is the key of a SAML application", "change it with `watchword application prepare-key`", "name"

@@ -44,7 +44,7 @@ STATES: Final = {
         said("Deleted"),
         said(
             "The directory no longer has this group. It grants nothing, and still restricts and protects its last"
-            " members. Stop using it, or run “watchword group rebind” if it was created again."
+            " members. Stop using it, or run “watchword group rebind SOURCE:NAME” if it was created again."
         ),
         True,
     ),

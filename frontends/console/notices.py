@@ -69,7 +69,7 @@ WRONG: Final[Mapping[str, str]] = {
     "no_directory": said("Your password can’t be checked at the moment. Try again in a minute."),
     "session_over": said("Your session has expired. Sign in again."),
     "has_account": said("The directory has an account with this name, so the user can’t be local."),
-    "account_unknown": said("The console can’t ask the directory. Try again, or run “watchword user local”."),
+    "account_unknown": said("The console can’t ask the directory. Try again, or run “watchword user local USER”."),
     "proof_needed": said("To create a bypass code, confirm your identity."),
     "not_allowed": said("Your role doesn’t allow this action."),
     "protected_user": said("Only an operator can change this user, who is in a protected group."),

@@ -110,8 +110,8 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     "saml_certificate_expiring": Plain(
         said("The SAML certificate of %(subject)s expires %(until)s."),
         said(
-            "Run “watchword application prepare-key”, upload the new certificate there, and then run “watchword "
-            "application activate-key”."
+            "Run “watchword application prepare-key NAME”, upload the new certificate there, and then run “watchword "
+            "application activate-key NAME”."
         ),
     ),
     "key_rotation_unfinished": Plain(said("A key rotation is not finished.")),
@@ -155,7 +155,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     "group_empty": Plain(said("The group %(subject)s has no members.")),
     "group_gone": Plain(
         said("The group %(subject)s was deleted from the directory."),
-        said("Stop using it, or run “watchword group rebind” if it was created again."),
+        said("Stop using it, or run “watchword group rebind SOURCE:NAME” if it was created again."),
     ),
     "group_ambiguous": Plain(said("Several groups are named %(subject)s, so the name grants nothing.")),
     "group_namesake": Plain(said("Another group has the name %(subject)s.")),

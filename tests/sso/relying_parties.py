@@ -1,9 +1,11 @@
 """Real OpenID Connect applications. Of OpenID Connect, each gets only connection details, scopes and claim names."""
 
 import os
+import re
 import secrets
 import subprocess
 from contextlib import contextmanager
+from pathlib import Path
 
 from tests.sso.apache import apache
 from tests.support.conda_packages import conda_program
@@ -80,20 +82,23 @@ def oauth2_proxy(organization, directory):
     program, port = conda_program("oauth2-proxy", "7.15.1"), free_ports()
     url = f"https://127.0.0.1:{port}"
     added = _add(organization, "proxy", f"{url}/oauth2/callback")
-    options = {
-        "provider": "oidc",
-        "oidc-issuer-url": added["issuer"],
-        "client-id": added["client_id"],
-        "client-secret": added["secret"],
-        "email-domain": "*",
-        "cookie-secret": secrets.token_hex(16),
-        "http-address": "",
-        "https-address": f"127.0.0.1:{port}",
-        "tls-cert-file": organization.tls / "cert.pem",
-        "tls-key-file": organization.tls / "key.pem",
-        "upstream": "static://200",
-    }
-    command = [program, *(f"--{name}={value}" for name, value in options.items())]
+    options = re.search(
+        r"```ini\n(.*?)```", (Path(__file__).parents[2] / "docs/oauth2-proxy.md").read_text(), re.DOTALL
+    )[1]
+    for in_manual, value in {
+        "ISSUER": added["issuer"],
+        "CLIENT_ID": added["client_id"],
+        "CLIENT_SECRET": added["secret"],
+        "COOKIE_SECRET": secrets.token_hex(16),
+        ":443": f"127.0.0.1:{port}",
+        "intranet.pem": organization.tls / "cert.pem",
+        "intranet.key": organization.tls / "key.pem",
+        "http://127.0.0.1:8080": "static://200",
+    }.items():
+        assert f'"{in_manual}"' in options
+        options = options.replace(f'"{in_manual}"', f'"{value}"')
+    (directory / "oauth2-proxy.cfg").write_text(options)
+    command = [program, "--config", directory / "oauth2-proxy.cfg"]
     with listening(command, port, _environment(organization, directory)):
         yield url
 

@@ -67,7 +67,7 @@ OF_NODES: Final = {
     "last_data_file_skipped": "The node stopped without a last snapshot; the next start takes longer.",
     "leadership_returns": "This leader transfers leadership to a node at the preferred location.",
     "leader_changed": "There is a new leader, or none.",
-    "member_rolled_back": "A node came back with older data, and is refused: run `watchword node recover` there.",
+    "member_rolled_back": "A node has older data, and is refused: run `watchword node recover --dir NODE_DIR` there.",
     "node_key_not_sealed": "The file of the node's private key could not be encrypted.",
     "authority_request": "The node asks for new certificates: confirm this fingerprint to replace the CA.",
     "node_key_sealed": "The file of the node's private key was encrypted.",

@@ -163,7 +163,7 @@ def closed_lines(document: dict[str, Any]) -> Iterable[str]:
     tokens = [(row["user"], row["token"]) for row in document["hotp_tokens"]]
     yield from _listed(
         f"These counter-based tokens skip {document['counter_jump']} codes. If one is rejected, press its button five"
-        " times and try again, or run `watchword token resync`",
+        " times and try again, or run `watchword token resync TOKEN_ID CODE1 CODE2`",
         tokens,
     )
     tokens = [(row["user"], row["token"]) for row in document["closed_tokens"]]

@@ -87,7 +87,7 @@ async def lost(
     whatever the directory says. Hardware tokens with a serial number stay.
 
     No new link is sent, since the phone may give access to the user's mailbox. Secure that first, then run `watchword
-    user enroll`.
+    user enroll USER`.
 
     Exit codes: 1 if you did not confirm.
 

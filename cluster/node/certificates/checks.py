@@ -52,7 +52,7 @@ def check_own(chain_pem: bytes, key_pem: bytes, expected: CertificateIdentity, n
     if at(now_ms) > ends:
         raise CertificateError(
             f"{path}: expired {ends:%Y-%m-%d %H:%M} UTC, and a node renews it only while it runs;"
-            " install a valid one, or stop the node and run `watchword node renew`"
+            " install a valid one, or stop the node and run `watchword node renew --dir NODE_DIR`"
         )
     if at(now_ms) < begins:
         raise CertificateError(f"{path}: is not valid before {begins:%Y-%m-%d %H:%M} UTC; check this machine's clock")

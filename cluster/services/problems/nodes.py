@@ -23,7 +23,7 @@ def of_status(status: GetStatusResponse, created_ms: int, now_ms: int) -> Iterat
         scheduled_ms = max((each.until_ms for each in status.leases if each.name == "node:backups"), default=0)
     made_ms = max(status.last_backup.made_ms, scheduled_ms)
     if max(made_ms, created_ms) < now_ms - BACKUP_OLD_MS:
-        text = "no backup was made in the last week: run `watchword backup create`, or check the scheduled backups"
+        text = "no backup was made in the last week: run `watchword backup create DIR`, or check the schedule"
         yield warning("no_backup", text, since_ms=made_ms)
     for node in (status.node, *status.peers):
         if status.locations and not node.location:
