@@ -8,10 +8,11 @@ from typing import Final
 
 from agent.machine import sealing
 from agent.machine.host import Host
+from cluster.node.directory import FENCED
 from cluster.state.site.records import PROBLEM_BYTES_MAX
 from watchword.client import Client
 from watchword.errors import one_line
-from watchword.problems import MACHINE_PROBLEMS_MAX, notice
+from watchword.problems import MACHINE_PROBLEMS_MAX, notice, warning
 from watchword.v1.problems_pb2 import SiteProblem
 
 REPORT_S: Final = 3.0
@@ -31,6 +32,9 @@ class ProblemReports:
 
 def of_machine(directory: Path) -> Iterator[SiteProblem]:
     """The problems of the installation to which an agent's directory belongs. Blocks on the disk."""
-    for host in map(Host, directory.parents):
-        if host.agent == directory and os.path.exists(host.etc / sealing.PLAIN):
+    for host in (each for each in map(Host, directory.parents) if each.agent == directory):
+        if os.path.exists(host.etc / sealing.PLAIN):
             yield notice("key_not_sealed", sealing.NO_TPM)
+        if os.path.exists(host.node / FENCED):
+            text = "a failover has replaced this machine's node: run `watchword rejoin HOST CODE` there"
+            yield warning("node_fenced", f"{text}, with a code from `watchword machine code`")

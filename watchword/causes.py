@@ -19,6 +19,7 @@ _UNUSABLE: Final = (*_FOLDER, *_here("share_unwritable", "backup_hanging"))
 CONSEQUENCES: Final[Mapping[str, tuple[str, ...]]] = {
     "no_quorum": ("problems_unknown", "connector_away", "mail_waits"),
     "disk_full": _here("node_away", "change_failed"),
+    "node_fenced": (*_SERVICE, *_here("service_failed:offsite")),
     "node_stopped": _here("node_away", "older_copy"),
     **dict.fromkeys(("older_copy", "address_unreachable"), _here("node_away")),
     "node_away": (*_SERVICE, *_here("machine_silent", "service_failed:offsite", "records_not_compared")),

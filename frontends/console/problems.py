@@ -179,7 +179,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     "service_unassigned": Plain(said("No machine runs the service %(subject)s.")),
     "service_failed": Plain(said("The service %(subject)s has failed.")),
     "machine_silent": Plain(said("The agent of %(subject)s is offline."), said("Start that machine, or its agent.")),
-    "node_stopped": Plain(said("%(subject)s is offline.")),
+    **dict.fromkeys(("node_stopped", "node_fenced"), Plain(said("%(subject)s is offline."))),
     "disk_full": Plain(
         said("The disk of %(subject)s is full."), said("Free up space there. The server then starts by itself.")
     ),

@@ -52,8 +52,13 @@ def without_a_failed_sign_in(company: Company) -> Iterator[None]:
             ended.set()
     browsing.result()
     print(f"sign-ins: {seen.gateway.count} by RADIUS, {seen.browser.count + carol.count} by SAML")  # noqa: T201
-    assert (seen.gateway.failures, seen.browser.failures, carol.failures) == ([], [], [])
+    assert (seen.gateway.failures, seen.browser.failures, carol.failures) == ([], [], []), logged_trouble(company)
     assert min(seen.gateway.count, carol.count) > 3
+
+
+def logged_trouble(company: Company) -> str:
+    search = "journalctl -u 'watchword*' | grep -iE 'warning|error|unavailable|refused' | tail -n 80"
+    return "".join(each.run(search) for each in company.site.machines)
 
 
 def inhibits(machine: Machine) -> bool:
