@@ -109,7 +109,10 @@ class GroupHistory:
         is_denied = (await explain(user, f"deny-{name}")).action == RULE_ACTION_DENY
         assert not is_exempt or (was_member and misses < 2), f"{user} is exempt without being in {name}"
         if not misses:
-            assert is_exempt == is_denied == was_member, f"{user}'s membership of {name} is wrong"
+            # A member with the user's name may be the user's account with a new ID, so restrictions may stay.
+            has_namesake = any(each.name == user for each in self.bound[name].members)
+            assert is_exempt == was_member, f"{user}'s membership of {name} is wrong"
+            assert is_denied in {was_member, was_member or has_namesake}, f"{user}'s membership of {name} is wrong"
         elif was_member and account not in self._deleted:
             assert is_denied, f"{user} escaped the restrictions of {name}"
         if was_member:

@@ -270,10 +270,11 @@ class History:
         Until a rename is synchronized, the typed name may be another user's, who then gets the refusal.
         """
         until_s = time.monotonic() + RECORDED_S
+        names = {attempt.person.user, attempt.name}
+        if named := self._account_named(attempt.name):
+            names |= {each for each in self._users if self._source(each) == named.id}
         while True:
-            shown = [
-                await self._operator.get_user(each) for each in self._users.keys() & {attempt.person.user, attempt.name}
-            ]
+            shown = [await self._operator.get_user(each) for each in self._users.keys() & names]
             latest = [each for user in shown for each in user.attempts if each.client.address == attempt.address]
             reasons = {Reason.Name(each.reason) for each in latest if each.decision == DECISION_REJECT} - {*but}
             if reasons or time.monotonic() > until_s:
