@@ -103,7 +103,8 @@ async def add(
 
     With --json: {"name", "kind", "secret"}, and "servers" as HOST:PORT for RADIUS and LDAP, "certificate_name" for
     LDAP, "issuer", "discovery" and "client_id" for OpenID Connect, "url" for a plug-in, "discovery" and
-    "client_id" for Entra ID, "metadata_url", "entity_id", "sign_in_url", "certificate" in PEM and more for SAML
+    "client_id" for Entra ID, "metadata_url", "entity_id", "sign_in_url", "certificate" in PEM and more for SAML,
+    with "warnings" if the metadata can't be followed
 
     For example: watchword application add vpn --radius 192.0.2.10 --permitted-group VPN
     """
@@ -125,9 +126,7 @@ async def add(
         text = await _added(
             client, name, lambda tables: _new_options(name, kind, peers, tables) | further, secret, session.output
         )
-        for each in notes:
-            session.output.note(each)
-        return await _report_added(session, client, name, text, secret)
+        return await _report_added(session, client, name, text, secret, notes)
 
 
 async def _added(
@@ -169,7 +168,9 @@ async def _warn_of_unread(client: "Client", name: str, groups: list[str], output
             output.note(f"warning: members of {each.detail} can sign in once the directory connector has read them")
 
 
-async def _report_added(session: Session, client: "Client", name: str, text: str, secret: str | None) -> ExitCode:
+async def _report_added(
+    session: Session, client: "Client", name: str, text: str, secret: str | None, notes: list[str]
+) -> ExitCode:
     from frontends.site import reading
     from tools.site import changes
 
@@ -179,8 +180,12 @@ async def _report_added(session: Session, client: "Client", name: str, text: str
     except WatchwordError as error:  # the secret must be shown all the same
         failure, found = error, None
     document = await _details(client, name, reading.parsed(text.encode()), found, secret)
+    if warnings := [each.removeprefix("warning: ") for each in notes if each.startswith("warning: ")]:
+        document["warnings"] = warnings
     once = " The secret is not shown again." if secret else ""
     session.output.answer(document, f"Enter this in {name}.{once}", *_lines(document))
+    for each in notes:
+        session.output.note(each)
     changes.warn_without_password(text, session.output, name)
     if failure is not None:
         raise failure
