@@ -139,7 +139,7 @@ async def test_userinfo_refuses_a_user_who_has_lost_access(org, wiki, monkeypatc
     assert (await status(), await status(headers={"authorization": "Bearer other"})) == (200, 400)
     with monkeypatch.context() as patched:
         patched.setattr(Client, "is_user_active", AsyncMock(side_effect=Unavailable("no quorum")))
-        assert await status() == 503
+        assert await status() == 503, TOLD
     await org.operator.disable_user("alice")
     assert await status() == 401, TOLD
     await org.operator.enable_user("alice")
