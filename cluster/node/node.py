@@ -114,6 +114,8 @@ def run(prepared: Prepared, log: FilteringBoundLogger, threshold: Threshold) -> 
     """
     if advice := changed_address(prepared.configuration, prepared.opened.members.get(prepared.opened.member_id)):
         log.warning("address_changed", way_out=advice)
+    if prepared.repaired_from:
+        log.warning("last_known_good_used", file=str(prepared.repaired_from))
     interpreter.prepare()
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         return runner.run(_run(prepared, log, threshold))

@@ -122,12 +122,12 @@ class Site:
         with browser_at(self.dc) as browser:
             return browser.enroll(link)
 
-    def add_options(self, **tables: dict[str, object]) -> None:
+    def add_options(self, flags: str = "", **tables: dict[str, object]) -> None:
         """Adds options to tables of the site file."""
         present = tomllib.loads(self.machines[0].run("watchword site show"))
         changed = present | {name: present[name] | options for name, options in tables.items()}
         self.machines[0].write("site.toml", tomli_w.dumps(changed))
-        self.machines[0].run("watchword site apply site.toml")
+        self.machines[0].run(f"watchword site apply site.toml {flags}")
 
     def signs_in_everywhere(self) -> bool:
         return all(self.gateway.sign_in("anna", self.anna.code, [each]) == ACCEPTED for each in self.gateway.servers)

@@ -55,8 +55,6 @@ def serve_command(
             log = make_logger(log_file or sys.stderr, threshold, node=configuration.options.name)
             take_standard_logs(log)
             prepared = prepare(configuration, accept_clock=accept_clock, repair=repair)
-            if prepared.repaired_from:
-                log.warning("last_known_good_used", file=str(prepared.repaired_from))
             if is_alone:
                 _say_that_it_runs(configuration)
             code, storage_error, number = run(prepared, log, threshold)

@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
+import pytest
+
 from tests.install import domain
 from tests.install.browser import browser_at, enter
 from tests.install.machines import Machine, wait_for
@@ -105,12 +107,15 @@ def test_the_address_needs_no_quorum(company: Company) -> None:
 
 def test_a_mistyped_address_is_not_taken_and_status_says_so(company: Company) -> None:
     site = company.site
-    site.add_options(web={"floating_addresses": [domain.ADDRESS]})
+    with pytest.raises(AssertionError, match=f"another host has the address {domain.ADDRESS}"):
+        site.add_options(web={"floating_addresses": [domain.ADDRESS]})
+    assert len(company.holders()) == 1
+    site.add_options("--yes", web={"floating_addresses": [domain.ADDRESS]})
     wait_for(
         lambda: f"no machine holds the floating address {domain.ADDRESS}" in site.status(), "the problem", pause_s=2
     )
     assert f"another host has the address {domain.ADDRESS}" in site.status()
     assert not any(f" {domain.ADDRESS}/" in each.run("ip address") for each in site.machines)
-    site.add_options(web={"floating_addresses": [FLOATING]})
+    site.add_options("--yes", web={"floating_addresses": [FLOATING]})
     site.settle(3)
     assert len(company.holders()) == 1
