@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 from dataclasses import replace
 from pathlib import Path
@@ -15,6 +16,9 @@ from tests.support.console.fake import FakeConsoleCluster
 from tests.support.oidc.flow import TABLES, Flow
 from tests.support.portal.fake import ALL, CODE, LINK, NOW_MS, FakePortalCluster, a_user, settled_user
 from tests.support.portal.visitor import Visitor
+from tests.support.sign_in.attempts import Attempt
+from tests.support.sign_in.company import company
+from tests.support.sign_in.paths import sign_in
 from tests.support.web.accessibility import LOOKS, keyboard_problems, problems_of
 from tests.support.web.entra import form_in
 from tests.support.web.entra_service import entra
@@ -22,12 +26,14 @@ from tests.support.web.in_process import FakeCluster, web
 from tests.support.web.phones import RINGS, calling
 from tests.web.every_page import Seen
 from tests.web.sign_in_page import LDAP, arrive, cookies_of, flow_with, press
+from watchword import methods
 from watchword.access import ALL_METHODS, Requirement
 from watchword.v1 import people_pb2 as people
 from watchword.v1.self_service_pb2 import SECOND_PROOF_EMAIL, SECOND_PROOF_PASSKEY, SECOND_PROOF_PIN
 from watchword.verification import Verification
 
-SHARED = {"layout", "base", "brand", "form-page", "ways", "icons", "exits"}  # parts of other pages
+# Parts of other pages.
+SHARED = {"layout", "base", "brand", "form-page", "ways", "icons", "exits", "new-password-fields"}
 PHONES = [people.METHOD_PHONE_CALL, people.METHOD_TEXT_MESSAGE]
 
 
@@ -157,6 +163,15 @@ def test_the_pages_of_a_sign_in(tmp_path: Path) -> None:
     assert seen.look(thorough=False) == []
 
 
+async def change_expired_passwords(directory: Path) -> None:
+    async with company(directory) as firm:
+        await firm.allow_password_changes()
+        for path in ("oidc", "portal"):
+            person = await firm.hire(methods.CODE)
+            person.account.is_expired = True
+            await sign_in(path, Attempt(firm, person, methods.CODE, person.user))
+
+
 @pytest.mark.long
 @pytest.mark.timeout(1800)  # more than a hundred pages, in four looks each
 def test_every_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -168,6 +183,8 @@ def test_every_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         sign_in_to_microsoft(tmp_path)
         meet_the_rules(tmp_path)
         give_the_console_a_password(tmp_path)
+        (tmp_path / "company").mkdir()
+        asyncio.run(change_expired_passwords(tmp_path / "company"))
         flow = Flow.of(tmp_path)
         flow.authorize(without=("login_hint",))
         complete = "pins = true" + TABLES.replace('id = "wiki"', 'id = "wiki"\nfirst_factor = "directory"')

@@ -97,7 +97,7 @@ async def status(
         raise
     refusal = refusal_of(answers)
     if refusal is not None:
-        raise await with_local_cause(refusal, session)
+        raise refusal
     view = view_of(answers)
     site = await ask_for_services(session, answers)
     services = services_view.services_of(site)
@@ -123,16 +123,6 @@ async def status(
         session.output.note(line)
     update_root_profile(session, view)
     return ExitCode.OK if view.quorum else ExitCode.NO_ANSWER
-
-
-async def with_local_cause(refusal: WatchwordError, session: Session) -> WatchwordError:
-    """A failover revokes root's certificate on the machines that it leaves out. Their nodes know what to do."""
-    from tools.cluster.local_nodes import local_problems
-
-    if refusal.reason == "CERTIFICATE_REVOKED":
-        causes = await local_problems(session.profile(), (), now_ms())
-        refusal.advice = next(iter(causes.values()), refusal.advice)
-    return refusal
 
 
 def first_line(view: "ClusterView", problems: "Sequence[SiteProblem]") -> str:
