@@ -147,6 +147,8 @@ async def test_only_a_second_factor_that_stands_earns_one_change_of_its_own_acco
     assert not await begin(account.id, portal), "it was sent"
     assert not await begin(account.id, portal, session=await firm.org.session_by_link(other.name)), "it was sent"
     assert [await begin(account.id), await begin(account.id)] == [True, False], "it was sent"
+    firm.org.node.now_ms += 1000
+    assert not await begin(account.id), "it was sent with a later check of the same factor"
     assert [each.kind for each in firm.org.node.recorded].count("password_changed") == 1
 
     tab = await after_code(attempt)

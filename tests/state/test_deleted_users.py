@@ -21,7 +21,7 @@ from cluster.state.sessions.commands import SendEnrollment
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in.commands import IssueBypass, IssueRecoveryCodes
-from cluster.state.sign_in.records import RECOVERY_CODES
+from cluster.state.sign_in.records import PINS, RECOVERY_CODES
 from cluster.state.staff.commands import SetUserRole
 from cluster.state.tokens.commands import AssignToken, DeleteToken, DisableToken, PutToken, ReportLost, UnassignToken
 from cluster.state.tokens.records import TokenType
@@ -30,6 +30,7 @@ from cluster.state.users.commands import (
     BlockUser,
     DeleteUser,
     DisableUser,
+    EnableUser,
     ForgetUser,
     Presence,
     PutUser,
@@ -371,3 +372,41 @@ def test_more_than_ten_deletions_in_an_hour_cause_one_event_unless_a_directory_m
     for _ in range(2):
         site.now_ms += HOUR_MS
         assert [*alerts(25)] == [11]
+
+
+def added_again(site, **values):
+    """Deletes anna, and lets the directory add her again. Returns the command that restores the first anna."""
+    restoring = RestoreUser("anna", permanent_id(site.state, "anna"))
+    site.ok(DeleteUser("anna"))
+    site.sync(**values)
+    site.now_ms += 1
+    return restoring
+
+
+def test_deleting_the_later_user_lifts_neither_a_lost_phone_nor_a_disabled_account(synced):
+    restoring = added_again(synced, phone=PHONE)
+    for command in (ReportLost("anna"), DisableUser("anna"), DeleteUser("anna"), restoring):
+        synced.ok(command)
+    synced.sync(phone=PHONE)
+    assert synced.state.read(USER_DETAILS, b"anna").phones_at(synced.now_ms) == ()
+    assert not synced.state.read(USERS, b"anna").enabled
+
+
+def test_a_restore_keeps_the_later_users_number_and_pin(synced):
+    synced.set_pin("anna")
+    restoring = added_again(synced, phone="+4915100000009")
+    synced.set_pin("anna")
+    pin = synced.state.read(PINS, b"anna")
+    synced.ok(restoring)
+    synced.sync(phone="+4915100000009")
+    assert synced.state.read(USER_DETAILS, b"anna").phones_at(synced.now_ms) == ("+4915100000009",)
+    assert synced.state.read(PINS, b"anna") == pin
+
+
+def test_the_directory_can_disable_a_restored_user_who_was_enabled_ahead_of_it(synced):
+    for command in (DisableUser, DeleteUser, RestoreUser, EnableUser):
+        synced.ok(command("anna"))
+    synced.sync()
+    assert synced.reason(1) is Reason.ACCEPTED
+    synced.sync(enabled="0")
+    assert synced.reason(2) is Reason.DISABLED

@@ -13,7 +13,7 @@ from cluster.state.browsers.commands import RecheckSignIn
 from cluster.state.browsers.records import BROWSERS, Browsers
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
-from cluster.state.core.results import RESULT_OK, Code, Reason, Refused, Result
+from cluster.state.core.results import ACCEPTANCES, RESULT_OK, Code, Reason, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.first_factor import allowance
@@ -30,7 +30,7 @@ from cluster.state.mail import outbox
 from cluster.state.rules.records import METHODS
 from cluster.state.sessions import sessions
 from cluster.state.sessions.records import SESSION_MS, Proof
-from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX
+from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX, ATTEMPTS
 from cluster.state.staff.records import WAITING_CHANGES
 from cluster.state.users import resolver
 from cluster.state.users.records import NOBODY, SOURCE_ID_CHARACTERS_MAX, USER_DETAILS
@@ -86,7 +86,10 @@ def _second_factor(transaction: Transaction, command: BeginPasswordChange, conte
     elif command.method in METHODS and Role.FRONTEND in context.roles:
         asked = RecheckSignIn(command.user_id, command.method, command.proved_ms, command.application, command.address)
         if rechecking.recheck_sign_in(transaction, asked, context).reason is Reason.ACCEPTED:
-            return command.method, command.proved_ms
+            # A form that is sent again is checked again, so `proved_ms` may be later than the factor itself.
+            attempts = transaction.read(ATTEMPTS, command.user_id.encode()) or ()
+            times = (e.at_ms for e in attempts if e.reason in ACCEPTANCES and e.application == command.application)
+            return command.method, min(command.proved_ms, max(times, default=command.proved_ms))
     return Proof.NONE, 0
 
 

@@ -235,7 +235,7 @@ def _changed(
     if not enabled and is_enabled_after_leaving(user, before):
         after = replace(after, left_ms=context.now_ms)
     if command.lease:
-        after = replace(after, source=command.lease, source_id=command.source_id, left_ms=0)
+        after = replace(after, source=command.lease, source_id=command.source_id, left_ms=0, awaits_source=False)
     if enabled != user.enabled:
         transaction.write(USERS, key, replace(user, enabled=enabled))
         events.append(context.event("user_enabled" if enabled else "user_disabled", command.user_id))
@@ -350,7 +350,12 @@ def changed_fields(source: Reads, command: PutUser) -> list[str]:
 
 
 def _taken_over(user: User, details: UserDetails, command: PutUser) -> UserDetails:
-    """A user whom an operator has disabled stays disabled when a connector begins to manage the user."""
+    """A user whom an operator has disabled stays disabled when a connector begins to manage the user.
+
+    If an operator has enabled a restored user ahead of the connector, the connector decides again from now on.
+    """
+    if command.lease and details.awaits_source and user.enabled:
+        return replace(details, overrides=tuple(name for name in details.overrides if name != ENABLED))
     return (
         replace(details, overrides=(ENABLED,)) if command.lease and not details.source and not user.enabled else details
     )

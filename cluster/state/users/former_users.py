@@ -17,6 +17,7 @@ from cluster.state.sign_in import working_factors
 from cluster.state.users import resolver, standing
 from cluster.state.users.commands import ForgetUser
 from cluster.state.users.deleted_users import DAY_MS
+from cluster.state.users.fields import ENABLED
 from cluster.state.users.records import (
     BLOCKS,
     DELETED_USERS,
@@ -46,10 +47,12 @@ def keep(transaction: Transaction, user_id: str, context: Context) -> None:
 def _keep_restrictions(transaction: Transaction, user_id: str, now_ms: int) -> None:
     key = user_id.encode()
     had_enrolled, block = working_factors.has_enrolled(transaction, key), transaction.read(BLOCKS, key)
-    barred = (transaction.read(USER_DETAILS, key) or NOBODY).barred
-    if had_enrolled or block or barred:
+    details = transaction.read(USER_DETAILS, key) or NOBODY
+    is_disabled = ENABLED in details.overrides and not existing_user(transaction, user_id).enabled
+    if had_enrolled or block or details.barred or is_disabled:
+        former = FormerAccount(user_id, now_ms, had_enrolled, block, details.barred, is_disabled)
         place = _key(user_id, resolver.bound_account(transaction, user_id))
-        transaction.write(FORMER_ACCOUNTS, place, FormerAccount(user_id, now_ms, had_enrolled, block, barred))
+        transaction.write(FORMER_ACCOUNTS, place, former)
 
 
 def _key(user_id: str, account: str) -> bytes:
@@ -74,9 +77,13 @@ def follow_return(transaction: Transaction, user_id: str, account: str) -> None:
 
 
 def follow_restore(transaction: Transaction, user_id: str, account: str) -> None:
-    """A restored user has the restrictions again, and also the block of a later user of the same account."""
+    """A restored user has the restrictions again, and also those of a later user of the same account."""
     if account and (former := transaction.read(FORMER_ACCOUNTS, account_term(account))):
-        extend_block(transaction, user_id.encode(), former.block)
+        extend_block(transaction, key := user_id.encode(), former.block)
+        details = transaction.read(USER_DETAILS, key) or NOBODY
+        barred = tuple(dict.fromkeys((*details.barred, *former.barred)))
+        overrides = tuple(sorted({*details.overrides, ENABLED})) if former.was_disabled else details.overrides
+        transaction.write(USER_DETAILS, key, replace(details, barred=barred, overrides=overrides))
     transaction.delete(FORMER_ACCOUNTS, _key(user_id, account))
 
 

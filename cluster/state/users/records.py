@@ -60,6 +60,7 @@ class UserDetails(Record, frozen=True):
     added_groups: tuple[str, ...] = ()  # see `local_groups`
     given_name: str = ""
     family_name: str = ""
+    awaits_source: bool = False  # restored, and not yet found in the source again
 
     @property
     def other_groups(self) -> str:
@@ -145,6 +146,7 @@ class FormerAccount(Record, frozen=True):
     had_enrolled: bool
     block: Block | None
     barred: tuple[str, ...]
+    was_disabled: bool  # by an operator; it applies to an earlier user of the account who is restored
 
 
 class Lost(StrEnum):

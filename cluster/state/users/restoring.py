@@ -11,6 +11,7 @@ from cluster.state.core.store import SINGLE, TABLES, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.rules import memberships, named_users
 from cluster.state.settings.records import SETTINGS
+from cluster.state.sign_in.records import PINS
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens.records import PASSKEYS, TOKENS, TokenStatus, TokenType
 from cluster.state.users import accounts, deleted_users, former_users, resolver
@@ -22,6 +23,7 @@ from cluster.state.users.records import (
     BOUND_USERS,
     DELETED_USERS,
     FORMER_USERS,
+    FRAUD_REPORTS,
     NOBODY,
     USER_DETAILS,
     USERS,
@@ -51,10 +53,15 @@ def restore_user(transaction: Transaction, command: RestoreUser, context: Contex
     # The directory may have added the user again. What staff have decided about that user stays in force.
     interim, block = transaction.read(USERS, key), transaction.read(BLOCKS, key)
     interim_details = transaction.read(USER_DETAILS, key) or NOBODY
+    pin, report = transaction.read(PINS, key), transaction.read(FRAUD_REPORTS, key)
     withheld = accounts.erase_records(transaction, user_id, interim, context) if interim else ()
     transaction.delete(DELETED_USERS, found[0])
     lost = _put_back(transaction, deleted)
     former_users.extend_block(transaction, key, block)
+    if interim and pin and pin.changed_ms != interim.created_ms:  # not the initial PIN that came with the welcome
+        transaction.write(PINS, key, pin)
+    if report:
+        transaction.write(FRAUD_REPORTS, key, report)
     if deleted.account:
         _await_directory(transaction, deleted, interim, interim_details, context)
 
@@ -129,6 +136,11 @@ def _await_directory(
     overrides = {*details.overrides, *later.overrides} - {ENABLED}
     if any(each and not each.enabled and ENABLED in own.overrides for each, own in ((user, details), (interim, later))):
         overrides.add(ENABLED)
+    if interim:  # its numbers are in effect already, and the earlier ones may have been given up
+        numbers = {name: getattr(later, name) for name in ("phone", "backup_phone") if name not in details.overrides}
+        details = replace(
+            details, **numbers, phones_before=later.phones_before, phones_changed_ms=later.phones_changed_ms
+        )
     details = replace(
         details,
         **{name: getattr(later, name) for name in later.overrides if name != ENABLED},
@@ -136,6 +148,7 @@ def _await_directory(
         barred=tuple(dict.fromkeys((*details.barred, *later.barred))),
         added_groups=tuple(dict.fromkeys((*details.added_groups, *later.added_groups))),
         left_ms=context.now_ms,
+        awaits_source=True,
     )
     transaction.write(
         USERS, key, replace(user, enabled=False, had_token=user.had_token or bool(interim and interim.had_token))
