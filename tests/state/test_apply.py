@@ -16,6 +16,7 @@ from cluster.state.core.store import Transaction
 from cluster.state.handlers import CURRENT, command_cost
 from cluster.state.sign_in.authentication import Context
 from cluster.state.sign_in.commands import PutContinuation, Verify
+from cluster.state.site.commands import ChangeApplication
 from cluster.state.site.records import Branding
 from cluster.state.tokens.commands import ResyncToken
 from cluster.state.users.commands import AddUser, DeleteUser, PutUser
@@ -285,7 +286,7 @@ def test_every_kind_asks_for_a_role(kind: Kind) -> None:
         "methods": (),
     }
     command = CURRENT.rows[kind].command
-    fields |= {"application": None} if kind in {Kind.CHANGE_APPLICATION, Kind.CHANGE_DETAILED_APPLICATION} else {}
+    fields |= {"application": None} if issubclass(command, ChangeApplication) else {}
     fields |= {"branding": Branding(), "issuer": "", "logo": None} if kind == Kind.CHANGE_BRANDING else {}
     fields |= {"value": b"x"} if command.__name__ == "StoreCertificate" else {}
     fields = msgspec.structs.asdict(sample(msgspec.inspect.type_info(command))) | fields

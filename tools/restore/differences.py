@@ -49,7 +49,7 @@ IRRELEVANT_FIELDS: Final[Mapping[str, str]] = {
     "former_accounts": "deleted_ms",
     "former_users": "deleted_ms by",
     "machines": "is_restored",
-    "people": "phones_changed_ms",
+    "people": "phones_changed_ms awaits_source",
     "pins": "changed_ms earlier imported",
     "roles": "revoked_by certificates",
     "rule_lists": "revision at_ms by",

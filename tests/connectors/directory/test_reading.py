@@ -31,7 +31,7 @@ async def test_entries_without_an_id_are_refused(kind: Any) -> None:
     """Otherwise all would be one person, and new people would get the tokens of departed ones."""
     directory = DirectoryOptions("ldap", ("ldap://one",), "cn=reader", "file:password", base="dc=example")
     options = Options(profile="client.toml", directory=directory, items=(ItemOptions("all"),))
-    found = await kind(WithoutIds(), options).all_entries()
+    found = await kind(WithoutIds(), options, frozenset()).all_entries()
     with pytest.raises(DirectoryRefused, match="no entry has an entryUUID or objectGUID"):
         check_ids(found)
 
