@@ -128,6 +128,8 @@ class Company:
         for each in self._employees.values():
             values = (
                 ("display_name", each.account.display_name),
+                ("given_name", each.account.display_name.split()[0]),
+                ("family_name", each.account.display_name.split()[-1]),
                 ("group", each.account.department),
                 ("mail", mail_of(each.name)),
                 ("method", str(API_VALUES[CODE])),

@@ -32,6 +32,7 @@ from frontends.web.second_factor import expired
 from frontends.web.sign_in_flow import NAME_BYTES_MAX, SignInFlow
 from frontends.web.signing import SigningKeys
 from frontends.web.site import Service, Site
+from watchword.errors import InvalidArgument
 from watchword.methods import CODE, FALLBACKS, methods_of
 from watchword.names import is_visible, normalised_name
 from watchword.v1.browsers_pb2 import WantedClaims
@@ -268,21 +269,29 @@ class OidcPages:
             remembered_s=answered.remembered_s,
             claims=claims,
         )
-        if (
-            self._site.sign_ins.is_upgraded
-        ):  # until then, another release may get the same form, and must store the same
-            contents = msgspec.structs.replace(
-                contents,
-                scope=wanted.scope,
-                holder=wanted.permanent_id or question.permanent_id,
-                remembered_s=0 if answered.password_checked and not wanted.essential else answered.remembered_s,
-            )
         # A form that is submitted twice gets the same code.
         visit = answered.visit + (question.first.nonce if question.first else b"")
         once = self._site.forms.request_id(
             "openid code", question.context.hex(), question.user, str(answered.at_s), method, visit.hex()
         )
-        return self._back(wanted, code=await self._codes.issue(contents, once))
+        return self._back(wanted, code=await self._code(contents, wanted, answered, once))
+
+    async def _code(self, contents: Answered, wanted: Asked, answered: AnsweredQuestion, once: str) -> str:
+        """A server of release 0.4.0 may get the same form. Its request ID then gives a code only for its contents."""
+        if self._site.sign_ins.is_upgraded:
+            complete = msgspec.structs.replace(
+                contents,
+                scope=wanted.scope,
+                holder=wanted.permanent_id or answered.question.permanent_id,
+                remembered_s=0 if answered.password_checked and not wanted.essential else answered.remembered_s,
+            )
+            try:
+                return await self._codes.issue(complete, once)
+            except InvalidArgument as error:
+                if error.field != "request_id":
+                    raise
+        claims = {name: value for name, value in contents.claims.items() if name not in user_claims.NAME_PARTS}
+        return await self._codes.issue(msgspec.structs.replace(contents, claims=claims), once)
 
     async def _is_wanted_user(self, wanted: Asked, question: Question) -> bool:
         """Whether the permanent ID is the one that the application asked for, and still belongs to this name.

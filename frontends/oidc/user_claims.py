@@ -7,9 +7,10 @@ from frontends.web.claims import Claims
 
 UserClaims = dict[str, str | bool | tuple[str, ...]]
 
+NAME_PARTS: Final = ("given_name", "family_name")
 BY_SCOPE: Final = {
     "email": ("email", "email_verified"),
-    "profile": ("name", "given_name", "family_name", "preferred_username"),
+    "profile": ("name", *NAME_PARTS, "preferred_username"),
     "groups": ("groups",),
 }
 NAMES: Final = tuple(name for names in BY_SCOPE.values() for name in names)

@@ -25,6 +25,7 @@ VALUES = {
     "TEXT": "ticket-17",
     "NAME": "{user}",
     "GROUP": "staff",
+    "SOURCE:NAME": "directory:staff",
     "<passkey|app|code|call|text>": "call",
     "SERIAL": "SPARE1",
     "CODE": code(0),
@@ -89,6 +90,7 @@ REFUSALS = {
     "directory approve": "no run waits",
     "directory status": "has never run",
     "export open": "was sealed under",
+    "group rebind": "no directory follows such a group",
     "group remove": "not in this local group",
     "group show": "there is no such group",
     "lease release": "there is no lease",
@@ -110,6 +112,7 @@ REFUSALS = {
     "user enrol": "no link is sent",
     "user enroll": "no link is sent",
     "user forget": "no deleted user",
+    "user restore": "give either USER or --since",
     "user set": "nothing to change",
 }
 # Those that need --config would serve until they are stopped, or contact other servers. They get as far as this error.
