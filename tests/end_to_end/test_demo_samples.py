@@ -10,6 +10,7 @@ from cluster.node.errors import DirectoryError
 from cluster.node.events.addresses import key_of
 from cluster.node.events.lines import address_of
 from cluster.state.clients.records import ROLES
+from cluster.state.core.commands import VERSION
 from cluster.state.genesis import FIRST_SETTINGS
 from cluster.state.invariants import violations
 from cluster.state.mail.records import MAILS
@@ -34,7 +35,7 @@ MAILBOX = '[mailbox]\ndirectory = "mail"\ndemo_port = 7417\nsamples = true\n'
 
 
 def test_the_sample_month_is_a_consistent_history() -> None:
-    first = new_state(FIRST_SETTINGS, command_version=8)
+    first = new_state(FIRST_SETTINGS, command_version=VERSION)
     past = record_month(first, NOW_MS, "localhost", "https://localhost:7418", os.urandom)
     state, sign_ins = past.final_state(), [each for each in past.lines if each.kind == "verify"]
     assert list(violations(state)) == []
