@@ -6,7 +6,7 @@ A node that fails tells systemd why, which needs no disk space. The agent report
 import asyncio
 import errno
 import math
-import os
+import shutil
 import time
 from collections.abc import Mapping
 from contextlib import suppress
@@ -56,8 +56,7 @@ def should_drill(answers: Answers, name: str) -> bool | None:
 def has_room(directory: Path) -> bool:
     """Blocks on the disk."""
     with suppress(OSError):
-        disk = os.statvfs(directory)
-        return disk.f_bavail * disk.f_frsize >= (ROOM_MIB << 20) // 2  # other programs may have taken some at once
+        return shutil.disk_usage(directory).free >= (ROOM_MIB << 20) // 2  # other programs may have taken some at once
     return False
 
 

@@ -45,7 +45,7 @@ def first_email(company: Company) -> Iterator[list[str]]:
     earlier, found = len(company.alerts()), []
     yield found
     wait_for(lambda: company.alerts()[earlier:], "an email", seconds=300, pause_s=1)
-    print(email := company.alerts()[earlier])  # noqa: T201
+    print(email := company.alerts()[earlier])  # noqa: T201  # to read it as the administrator would
     found += problems_in(email)
 
 

@@ -24,7 +24,7 @@ def test_a_site_that_is_left_alone_is_quiet(company: Company) -> None:
             end.start()
             session.repeat(lambda: intranet.open_again(page), BROWSER_S, ended)
         assert intranet.open_again(page) == "", "the session has ended"
-    print(seen, session)  # noqa: T201
+    print(seen, session)  # noqa: T201  # the scenario's figures
     assert seen.alerts == []
     assert seen.heartbeat_gap_s < HEARTBEAT_MISSED_S
     for attempts, pause_s in (
