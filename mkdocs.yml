@@ -35,6 +35,7 @@ extra:
     project/: 0
     decisions/: 0
     saml.md: 2
+    changes-: 0.2
     pysyncobj.md: 0.1
     recovery-by-hand.md: 0.3
     format.md: 0.2
@@ -156,6 +157,7 @@ nav:
           - client.md
           - format.md
       - Release notes: project/CHANGELOG.md
+      - changes-0.5.md
   - Explanation:
       - architecture.md
       - overload.md
