@@ -35,6 +35,7 @@ extra:
     project/: 0
     decisions/: 0
     saml.md: 2
+    saml-reference.md: 0.5
     changes-: 0.2
     pysyncobj.md: 0.1
     recovery-by-hand.md: 0.3
@@ -139,12 +140,14 @@ nav:
           - groups.md
           - radius-reference.md
           - ldap-reference.md
+          - saml-reference.md
           - oidc-reference.md
           - directory-reference.md
           - import-reference.md
           - mail-reference.md
           - phones.md
           - console-reference.md
+          - machines-reference.md
           - backup-reference.md
           - keys-reference.md
       - Monitoring:

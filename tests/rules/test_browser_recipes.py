@@ -1,4 +1,4 @@
-"""The recipes of docs/rules.md that need a browser, as printed, and enrollment on the way into an application.
+"""The manual's rules that need a browser, as printed, and enrollment on the way into an application.
 
 The agent of a real node runs the pages from a site file, and Chromium signs in. The browser's own X-Forwarded-For
 stands for a load balancer's.
@@ -43,7 +43,7 @@ OFFICE, HOME = "192.0.2.7", "198.51.100.7"
 
 
 def recipe(name: str) -> str:
-    page = manual.PAGE.with_name("rules.md").read_text()
+    page = manual.PAGE.with_name("rules-reference.md").read_text()
     return {each["name"]: each["text"] for each in manual.BLOCK.finditer(page)}[name]
 
 

@@ -1,4 +1,4 @@
-"""The recipes of docs/rules.md for RADIUS, as printed: with Samba's nested groups, the connector, and radclient."""
+"""The manual's rules for RADIUS, as printed: with Samba's nested groups, the connector, and radclient."""
 
 import asyncio
 import base64

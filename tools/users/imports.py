@@ -204,7 +204,7 @@ async def connector(_session: Session, config: ConfigOption) -> ExitCode:
     """Import each file that appears in a folder, until SIGTERM.
 
     You can run it on several machines: one works at a time, and another takes over if it fails. The profile
-    needs the role connector, and for tokens the role operator too. docs/import.md describes the configuration.
+    needs the role connector, and for tokens the role operator too. docs/import-reference.md has the steps.
 
     Exit codes: 2 if the configuration is wrong.
 

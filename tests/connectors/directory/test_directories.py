@@ -234,19 +234,24 @@ async def test_the_primary_group_of_unix(cluster: Cluster, slapd: openldap.Slapd
 
 
 async def test_a_moved_directory(cluster: Cluster, slapd: openldap.Slapd, tmp_path: Path) -> None:
-    entries = entry("rita") + entry("sven")
-    slapd.change(entries + ldif(f"cn=moved,{GROUPS}", "posixGroup", gidNumber="600", memberUid=["rita", "sven"]))
+    """The steps in docs/directory.md. Tilda is not in the new directory."""
+    entries, names = entry("rita") + entry("sven"), ["rita", "sven", "tilda"]
+    slapd.change(entries + entry("tilda") + ldif(f"cn=moved,{GROUPS}", "posixGroup", gidNumber="600", memberUid=names))
     site = Site(cluster, tmp_path, "moved", openldap.READER_PASSWORD)
-    configuration = site.configured("departures_max = 1\n" + grouped(ldap(slapd), "moved"))
+    configuration = site.configured("departures_max = 0\n" + grouped(ldap(slapd), "moved"))
     await site.sync(configuration)
     before = await site.users()
     slapd.change("".join(f"dn: uid={name},{PEOPLE}\nchangetype: delete\n\n" for name in before) + entries)
-    refused = await site.sync(configuration, full=True)
-    assert (refused.waiting is not None, refused.replaced) == (True, 2)
+    await site.sync(configuration)
+    for allowed in (0, 1):
+        configuration = site.configured(f"departures_max = {allowed}\n" + grouped(ldap(slapd), "moved"))
+        refused = await site.sync(configuration, full=True)
+        assert (refused.waiting is not None, refused.replaced, await site.users()) == (True, 2, before)
     moved = await site.sync(configuration, by_names=True)
-    assert (moved.waiting, moved.problems, done(moved)) == (None, (), {"change": ["rita", "sven"]})
+    assert (moved.waiting, done(moved)) == (None, {"change": ["rita", "sven"], "disable": ["tilda"]})
+    assert moved.problems == ()
     for name, user in (await site.users()).items():
-        assert (user.created_ms, user.source.id != before[name].source.id) == (before[name].created_ms, True)
+        assert (user.created_ms, user.source.id != before[name].source.id) == (before[name].created_ms, name != "tilda")
     assert done(await site.sync(configuration, full=True)) == {}
 
 

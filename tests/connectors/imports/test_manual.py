@@ -1,4 +1,4 @@
-"""The files and commands of docs/import.md with a real cluster, and a drop folder with three connectors."""
+"""The manual's files and commands for imports with a real cluster, and a drop folder with three connectors."""
 
 from __future__ import annotations
 
@@ -39,7 +39,8 @@ def test_imports_by_command_and_through_a_folder(
     (tmp_path / "people.csv").write_text(block_of("import.md", "csv"))
     (tmp_path / "tokens.csv").write_text(f"4712,{SECRET},60\n")
     (tmp_path / "who-has-which.csv").write_text("4712,anna\n")
-    look, people, tokens, join, connect, pair, export, open_export, give, take = commands_of("import.md")
+    look, people, tokens, *stock, join, connect = commands_of("import-reference.md")
+    pair, export, open_export, give, take = commands_of("import.md")
     looked = run(look)
     assert "\tanna\t+493012345678\tanna@example.org\t" in looked
     assert looked.endswith("\n2 rows, 0 of them wrong; nothing was changed\n")
@@ -54,10 +55,10 @@ def test_imports_by_command_and_through_a_folder(
     assert run(give).startswith("wrote 1 tokens to")
     assert run(take).startswith("1 of 1"), "the user has the token already"
     _further_options(run)
-    _hand_out(run)
+    _hand_out(run, stock)
     run(join)
     (tmp_path / "drop").mkdir()
-    toml = block_of("import.md", "toml").replace("/srv/watchword", str(tmp_path / "drop"))
+    toml = block_of("import-reference.md", "toml").replace("/srv/watchword", str(tmp_path / "drop"))
     (tmp_path / "imports" / "imports.toml").write_text(f"quiet_s = 0.1\n{toml}")
     arguments = connect.replace("imports/imports.toml", str(tmp_path / "imports" / "imports.toml")).split()
     machines = [Process(*arguments) for _ in range(3)]
@@ -110,9 +111,9 @@ def _further_options(run: Typed) -> None:
     assert run("token import keys.xml --key key").startswith("1 of 1")
 
 
-def _hand_out(run: Typed) -> None:
-    """The commands of docs/tokens.md."""
-    look, add, unassigned, assign = commands_of("tokens.md")
+def _hand_out(run: Typed, commands: list[str]) -> None:
+    """The commands for tokens in stock."""
+    look, add, unassigned, assign = commands
     (run.directory / "box.csv").write_text(f"2600900000401,{KEY.hex()},60\n2600900000402,{KEY[::-1].hex()},60\n")
     run("user add alice")
     assert "2600900000401\t\ttotp\tSHA1\t6\t60\t\tadded\n" in run(look)
