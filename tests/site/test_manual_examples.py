@@ -35,6 +35,8 @@ def sites_of(page):
     site = parsed(EXAMPLE.encode()) | NEEDED.get(page, {})
     if page.startswith("gateways/"):
         site["applications"] = {}
+    if page == "oidc":  # its reader has added this application in the console
+        site["applications"]["wiki"] = _new_options("wiki", "oidc", ["https://wiki.example.org/callback"], site)
     for step in STEP.finditer((DOCS / f"{page}.md").read_text()):
         if step["toml"] is None:
             _, name, kind, peer = step.groups()
