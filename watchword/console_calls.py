@@ -18,7 +18,9 @@ from watchword.v1 import console_pb2 as console
 from watchword.verification import describe_client, text
 
 OTHER_NODE_S: Final = 1.0
-REPORT_ROWS: Final = 100  # on a page, unless the request has a size
+PAGE_ROWS: Final = 100  # unless the request has a size
+_Search = console.ListSignInsRequest | console.ListChangesRequest | console.GetReportRequest
+_AnyPage = console.ListSignInsResponse | console.ListChangesResponse | console.GetReportResponse
 _Page = TypeVar("_Page", console.ListSignInsResponse, console.ListChangesResponse, console.GetReportResponse)
 
 
@@ -125,13 +127,13 @@ class ConsoleCalls(ScopeCalls):
             page = await self._call(lambda stubs: stubs.console.ListChanges, request)
         return await self._most_complete(page, lambda stubs: stubs.console.ListChanges, request)
 
-    async def _most_complete(self, page: _Page, method: Callable[[Stubs], Any], request: object) -> _Page:
-        """If a page has gaps, ask all nodes once, and return the page that lacks the least time."""
-        return min(await self._of_all_nodes(page, method, request), key=_lacking_ms)
+    async def _most_complete(self, page: _Page, method: Callable[[Stubs], Any], request: _Search) -> _Page:
+        """If a page has gaps, ask all nodes once, and return the page that lacks the least time.
 
-    async def _of_all_nodes(self, page: _Page, method: Callable[[Stubs], Any], request: object) -> list[_Page]:
+        If that has gaps too, and the whole result fits on one page, it also gets the rows that only other nodes have.
+        """
         if not page.coverage.gaps:
-            return [page]
+            return page
 
         async def ask(endpoint: str, stubs: Stubs) -> _Page:
             with suppress(grpc.aio.AioRpcError, errors.OlderIncarnation):
@@ -143,26 +145,45 @@ class ConsoleCalls(ScopeCalls):
             return page
 
         others: list[Any] = await asyncio.gather(*(ask(*each) for each in self._in_turn()))
-        return [page, *others]
-
-    async def get_report(self, request: console.GetReportRequest) -> console.GetReportResponse:
-        """Return a page of a report. One from the audit trail comes from the same node as in `list_sign_ins`.
-
-        If that report has gaps and fits on one page, it also gets the rows that only other nodes have.
-        """
-        first = await self._call(lambda stubs: stubs.console.GetReport, request)
-        pages = await self._of_all_nodes(first, lambda stubs: stubs.console.GetReport, request)
+        pages: list[_Page] = [page, *others]
         best = min(pages, key=_lacking_ms)
         if best.coverage.gaps and not request.page_token and not best.next_page_token:
-            rows = Counter[tuple[str, ...]]()
-            for page in pages:
-                rows |= Counter(tuple(row.cells) for row in page.rows if page.columns == best.columns)
-            if len(best.rows) < rows.total() <= (request.page_size or REPORT_ROWS):
-                del best.rows[:]
-                for cells in sorted(rows.elements(), key=lambda cells: -int(cells[0])):  # they begin with their time
-                    best.rows.add(cells=cells)
+            _fill(best, pages, request.page_size or PAGE_ROWS)
         return best
 
+    async def get_report(self, request: console.GetReportRequest) -> console.GetReportResponse:
+        """Return a page of a report. One from the audit trail comes from the same node as in `list_sign_ins`."""
+        page = await self._call(lambda stubs: stubs.console.GetReport, request)
+        return await self._most_complete(page, lambda stubs: stubs.console.GetReport, request)
 
-def _lacking_ms(page: console.ListSignInsResponse | console.ListChangesResponse | console.GetReportResponse) -> int:
-    return sum(abs((gap.until_ms or 2**63) - gap.since_ms) + 1 for gap in page.coverage.gaps)
+
+def _lacking_ms(page: _AnyPage) -> list[int]:
+    """The time that a page lacks of the present cluster, which matters most, and of replaced ones."""
+    return [
+        sum(abs((gap.until_ms or 2**63) - gap.since_ms) + 1 for gap in page.coverage.gaps if gap.old_side == old_side)
+        for old_side in (False, True)
+    ]
+
+
+def _rows(page: _AnyPage) -> Any:
+    if isinstance(page, console.GetReportResponse):
+        return page.rows
+    return page.changes if isinstance(page, console.ListChangesResponse) else page.sign_ins
+
+
+def _fill(best: _AnyPage, pages: Sequence[_AnyPage], most: int) -> None:
+    """Add the rows of the other pages to `best`, newest first, unless that would make more than `most`."""
+    found: dict[tuple[Any, ...], Any] = {}
+    for page in (best, *(each for each in pages if getattr(each, "columns", ()) == getattr(best, "columns", ()))):
+        seen = Counter[tuple[Any, ...]]()  # a report may have equal rows
+        for row in _rows(page):
+            is_report = isinstance(row, console.ReportRow)
+            key = (int(row.cells[0]), *row.cells) if is_report else (row.at_ms, row.index, row.number)
+            seen[key] += 1
+            found.setdefault((*key, seen[key]), row)
+    if len(_rows(best)) < len(found) <= most:
+        rows = [copy.copy(found[key]) for key in sorted(found, reverse=True)]
+        del _rows(best)[:]
+        _rows(best).extend(rows)
+        if isinstance(best, console.ListSignInsResponse):  # a caller that follows the trail gets no row twice
+            best.newest_index = max(best.newest_index, *(each.coverage.newest_index for each in pages))

@@ -29,6 +29,7 @@ from cluster.state.first_factor.records import TRIES
 from cluster.state.mail.records import LOCKOUT_NOTICES
 from cluster.state.members import origins
 from cluster.state.members.failovers import new_failover
+from cluster.state.members.membership import members_of
 from cluster.state.members.records import (
     COMPARED,
     COMPARISON,
@@ -245,7 +246,10 @@ class _Work:
         )
         yield IDENTITY.name, key, _encode(after)
         at, earlier = self._state.position, (before.incarnation_counter, before.incarnation_id)
-        origin = Origin(self.now_ms, self._options.failover, at.index, at.stamp_ms, *earlier)
+        names = tuple(sorted(each.name for each in members_of(self._state).values()))
+        origin = Origin(
+            self.now_ms, self._options.failover, at.index, at.stamp_ms, *earlier, nodes=len(names) or 1, awaited=names
+        )
         yield ORIGINS.name, origins.key_of(successor.incarnation_counter), _encode(origin)
 
     def _member(self, key: bytes, packed: bytes) -> Iterator[Record]:

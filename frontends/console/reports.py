@@ -142,7 +142,7 @@ class Reports:
                 break
         rows += [[each] for each in dict.fromkeys(gaps)]
         table = await asyncio.to_thread(workbook, [heading(each) for each in columns], rows)
-        return download(table, kind)
+        return download(table, f"{kind}-incomplete" if gaps else kind)
 
 
 def _gaps(page: console.GetReportResponse, clock: Clock) -> list[str]:

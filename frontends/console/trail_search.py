@@ -33,6 +33,8 @@ OLD_SERVER: Final = said("Searches and figures are limited until all servers are
 MISSING_BETWEEN: Final = said("Entries between %(since)s and %(until)s may be missing.")
 MISSING_BEFORE: Final = said("Entries before %(until)s may be missing.")
 MISSING_AFTER: Final = said("The latest entries may be missing.")
+MISSING_SINCE: Final = said("Entries after %(since)s may be missing.")
+OLD_SIDE: Final = said("This concerns only the cluster that a failover or a restore has replaced.")
 NOWHERE: Final = said("No reachable server has a complete audit trail for this search.")
 TRUNCATED: Final = said("Only the latest %(number)s entries were exported. Choose a shorter period for the others.")
 
@@ -208,5 +210,8 @@ async def _meant(staff: Staff, name: str, text: str) -> Meant:
 
 def gap_text(gap: TrailGap, clock: Clock) -> str:
     since, until = (f"{clock.day(at)} {at:%H:%M}" for at in map(clock.at, (gap.since_ms, gap.until_ms)))
-    text = MISSING_AFTER if not gap.until_ms else MISSING_BETWEEN if gap.since_ms else MISSING_BEFORE
-    return translated(text) % {"since": since, "until": until}
+    if gap.until_ms:
+        text = MISSING_BETWEEN if gap.since_ms else MISSING_BEFORE
+    else:
+        text = MISSING_SINCE if gap.since_ms else MISSING_AFTER
+    return translated(text) % {"since": since, "until": until} + f" {translated(OLD_SIDE)}" * gap.old_side

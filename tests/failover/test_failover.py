@@ -3,6 +3,7 @@
 import asyncio
 import socket
 import ssl
+import time
 
 import httpx
 import pytest
@@ -22,6 +23,7 @@ from datastore.recipients import OpeningKeys
 from tests.support.end_to_end.fixtures import start
 from tests.support.end_to_end.running import code, wait_for
 from tests.support.locations.commands import command, run
+from watchword.v1.console_pb2 import ListChangesRequest, ListSignInsRequest
 
 __all__ = ["start"]
 
@@ -87,6 +89,10 @@ async def test_a_failover_fences_the_old_side_and_rejoin_repeats_its_revocations
     added = run(cluster, "events", "search", "--kind", "user_added", "--user", "alice")
     assert (len(added["events"]), added["gaps"], len(added["missing"])) == (1, [], 1)
     assert added["missing"][0]["since_ms"] >= added["events"][0]["at_ms"]
+    later = ListChangesRequest(since_ms=time.time_ns() // 1_000_000)
+    async with cluster.client() as client:
+        assert [(e.old_side, e.until_ms) for e in (await client.list_changes(later)).coverage.gaps] == [(True, 0)]
+    assert "may be missing since" in command(cluster, "events", "tail", "--lines", "1").stderr
     assert "watchword rejoin" in command(cluster, "status").stderr
     cluster.kill(1)
     joined = run(cluster, "rejoin", "--dir", cluster.node(1))
@@ -99,6 +105,11 @@ async def test_a_failover_fences_the_old_side_and_rejoin_repeats_its_revocations
     both = run(cluster, "events", "search", "--kind", "user_disabled", "--kind", "cluster_failed_over")["events"]
     assert [each["kind"] for each in both] == ["user_disabled", "cluster_failed_over"]
     assert [each["user"] for each in run(cluster, "report", "leavers")["rows"]] == ["alice"]
+    async with cluster.client() as client:
+        changes = await client.list_changes(ListChangesRequest(kinds=[each["kind"] for each in both]))
+        assert [each.kind for each in changes.changes] == ["cluster_failed_over", "user_disabled"]
+        assert [each.old_side for each in changes.coverage.gaps] == [True]
+        assert len((await client.list_sign_ins(ListSignInsRequest(user_id="bob"))).sign_ins) == 3
     repeated = run(cluster, "rejoin", "--dir", cluster.node(1), "--compare", "--yes")["revocations"]
     assert [each["repeated"] for each in repeated] == [True] * 7
     assert run(cluster, "rejoin", "--dir", cluster.node(1), "--compare")["revocations"] == []

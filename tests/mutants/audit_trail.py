@@ -8,7 +8,7 @@ import pytest
 import typer
 
 from cluster.node.consensus import observation
-from cluster.node.events import addresses, pages, verification
+from cluster.node.events import addresses, earlier, pages, verification
 from cluster.state.core import event_details, features
 from cluster.state.staff import console
 from tests.mutants.credentials import editing
@@ -48,6 +48,12 @@ AUDIT_TRAIL: tuple[Mutant, ...] = (
         replacing(pages._Gaps, "_lacks", lambda _: None),
         "console/test_history.py::test_pages_and_exports_say_what_is_missing",
         "the gap is reported",
+    ),
+    _row(
+        "forget_the_old_side",
+        replacing(earlier.History, "_old_sides", lambda *_: ()),
+        "node/test_earlier_trails.py::test_the_time_in_which_the_old_side_may_have_run_is_named",
+        "the old side is not named",
     ),
     _row(
         "guess_the_address_of_a_change",

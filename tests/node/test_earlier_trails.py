@@ -14,11 +14,13 @@ from cluster.state.core.commands import VERSION
 from cluster.state.core.event_kinds import causes_alert
 from cluster.state.core.results import Event
 from cluster.state.members.commands import ReportMember
+from cluster.state.members.origins import AWAITED_MS, old_side_until_ms, origins_of, with_node
+from cluster.state.members.records import Origin
 from cluster.state.restored_state import Options
 from datastore.files import RealFiles
 from tests.support.state.fixtures import CLUSTER_ID, START_MS, Driver
 from tests.support.state.restored import MEMBER_ID, restore
-from tools.cluster.history import Found, merged
+from tools.cluster.history import Found, joined, merged
 from tools.restore.trails import carry_over
 from watchword.v1.events_pb2 import AuditEvent
 
@@ -46,14 +48,21 @@ def state():
     return restore(driver.state, START_MS + RESTORED_AT).driver.state
 
 
+def with_origin(monkeypatch, **fields):
+    origin = Origin(START_MS + RESTORED_AT, True, 3, START_MS + 20, 1, OLD_ID, **fields)
+    monkeypatch.setattr("cluster.node.events.reader.origins_of", lambda _: {2: origin})
+
+
 @pytest.fixture
-def reader(tmp_path, state):
+def reader(tmp_path, state, monkeypatch):
+    with_origin(monkeypatch, joined_ms=START_MS + 110)
     write(tmp_path / "node", 3, NEW)
     return TrailReader(tmp_path / "node" / "events", lambda: state)
 
 
 def summary(parts):
-    periods = [(max(0, e.since_ms - START_MS), e.until_ms - START_MS) for each in parts for e in each.missing or ()]
+    gaps = (gap for each in parts for gap in each.missing or ())
+    periods = joined((max(0, each.since_ms - START_MS), max(0, each.until_ms - START_MS)) for each in gaps)
     return [event.at_ms - START_MS for each in parts for event in each.events], periods
 
 
@@ -65,7 +74,7 @@ async def read(reader, limit=100, **wanted):
     return summary(batches)
 
 
-@pytest.mark.parametrize(("old", "missing"), [([10, 20, 30, 40], (40, 110)), ([10, 20, 115, 125], (RESTORED_AT, 110))])
+@pytest.mark.parametrize(("old", "missing"), [([10, 20, 30, 40], (40, 110)), ([10, 20, 105, 108], (108, 110))])
 async def test_each_event_is_found_once_and_the_outage_is_named(tmp_path, reader, old, missing):
     assert await read(reader, kinds=frozenset({"user_deleted"})) == (NEW, [(0, 110)])
     write(tmp_path / "node" / kept_name(1, OLD_ID), 1, old)
@@ -80,6 +89,41 @@ async def test_each_event_is_found_once_and_the_outage_is_named(tmp_path, reader
             pages.append(await reader.page(Wanted(), _place(_token(pages[-1].older)), limit, 0))
         assert summary(pages) == ((old + NEW)[::-1], [missing])
         assert {each.newest_index for each in pages} == {6}
+
+
+async def test_the_time_in_which_the_old_side_may_have_run_is_named(tmp_path, reader, monkeypatch):
+    write(tmp_path / "node" / kept_name(1, OLD_ID), 1, [10, 20])
+    with_origin(monkeypatch, nodes=3)
+    assert await read(reader, since_ms=START_MS + 126) == ([130], [(20, 0)]), "the old side is not named"
+    with_origin(monkeypatch, joined_ms=START_MS + 125)
+    assert await read(reader, since_ms=START_MS + 126) == ([130], [])
+    assert await read(reader, since_ms=START_MS + 115) == ([120, 130], [(20, 125)])
+    older = None
+    for at_ms in (130, 120, 110, 20, 10):  # the previous page may have come from a node with more of the old trail
+        page = await reader.page(Wanted(), older, 1, 60)
+        assert summary([page]) == ([at_ms], [(20, 125)] * (at_ms < 125))
+        assert all(each.old_side for each in page.missing)
+        older = page.older
+
+
+@pytest.mark.parametrize(
+    ("joins", "now_ms", "until_ms"),
+    [
+        ({"a": 1, "b": 5}, 9, 0),
+        ({"a": 1, "b": 5, "c": 7, "x": 8}, 9, 7),
+        ({"a": 1, "x": 5, "y": 7}, 9, 7),
+        ({"a": 1, "x": 5, "y": 7, "b": 8}, 9, 8),
+        ({"a": 1}, AWAITED_MS + 9, AWAITED_MS),
+        ({"a": 1, "x": 5, "y": AWAITED_MS + 7}, AWAITED_MS + 9, AWAITED_MS),
+        ({"a": 1, "b": AWAITED_MS + 7}, AWAITED_MS + 9, AWAITED_MS + 7),
+    ],
+)
+def test_the_old_side_ends_when_its_nodes_have_joined_or_were_replaced(joins, now_ms, until_ms):
+    origin = Origin(0, True, 3, 0, 1, OLD_ID, nodes=3, awaited=("a", "b", "c"))
+    for members, (name, at_ms) in enumerate(joins.items(), 1):
+        origin = with_node(origin, name, members, at_ms)
+    assert old_side_until_ms(origin, now_ms) == until_ms
+    assert with_node(origin, "a", len(joins), now_ms) == origin, "an upgraded node reports again"
 
 
 async def test_a_node_without_the_trail_of_the_previous_page_says_so(tmp_path, reader):
@@ -106,6 +150,7 @@ def test_a_new_incarnation_is_one_event_that_alerts(failover, kind):
     (event,) = (e for _ in range(2) for e in driver.run(ReportMember(VERSION, "1", ("k",), 0), client=node).events)
     assert (event.kind, event.subject) == (kind, "incarnation 2 on restored, with data that was 42 s old")
     assert causes_alert(event.kind, event.subject)
+    assert old_side_until_ms(origins_of(driver.state)[2], driver.now_ms) >= START_MS + 42_000
 
 
 def test_only_what_all_nodes_lack_is_missing():

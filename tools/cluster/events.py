@@ -3,7 +3,7 @@
 import re
 import shlex
 import sys
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from enum import StrEnum
 from functools import partial
@@ -73,12 +73,16 @@ async def tail(
 
     With --json: one object per line, as described in docs/command-line.md
     """
+    from tools.cluster.history import joined, missing_line
     from watchword.v1 import events_pb2
 
     request = events_pb2.ReadEventsRequest(limit=lines, follow=follow, only_new=lines == 0, whole_history=True)
     async with session.client(endpoint=endpoint) as client:
-        async for document in documents(client.read_events(request)):
-            print(json_text(document, sys.stdout) if session.output.as_json else line_of(document), flush=True)
+        async for response in client.read_events(request):
+            for period in joined((each.since_ms, each.until_ms) for each in response.missing.periods):
+                session.output.note(missing_line(period))
+            for document in (*map(gap_document, response.gaps), *map(document_of, response.events)):
+                print(json_text(document, sys.stdout) if session.output.as_json else line_of(document), flush=True)
     return ExitCode.OK
 
 
@@ -265,17 +269,6 @@ def verify(
             lines.append(f"the trail begins with file {result.first_file}: earlier files were not given")
     session.output.answer(document, *lines)
     return ExitCode.OK if result.intact else ExitCode.REJECTED
-
-
-async def documents(
-    responses: "AsyncIterator[events_pb2.ReadEventsResponse]",
-) -> AsyncIterator[dict[str, Any]]:
-    """Yield each event and each gap as a JSON document."""
-    async for response in responses:
-        for gap in response.gaps:
-            yield gap_document(gap)
-        for event in response.events:
-            yield document_of(event)
 
 
 def gap_document(gap: "events_pb2.EventGap") -> dict[str, Any]:

@@ -1,7 +1,7 @@
 """Searches the audit trails of several nodes as one. A node lacks what happened before it joined."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
@@ -23,7 +23,6 @@ class Found:
     events: list[AuditEvent] = field(default_factory=list)
     gaps: list[EventGap] = field(default_factory=list)
     missing: list[Period] | None = None
-    failed_over: bool = False
 
 
 async def of_node(client: Client, request: ReadEventsRequest) -> Found:
@@ -32,15 +31,14 @@ async def of_node(client: Client, request: ReadEventsRequest) -> Found:
         found.events += response.events
         found.gaps += response.gaps
         if response.HasField("missing"):
-            found.missing = [(each.since_ms, each.until_ms) for each in response.missing.periods]
-            found.failed_over = response.missing.failed_over
+            found.missing = joined((each.since_ms, each.until_ms) for each in response.missing.periods)
     return found
 
 
 async def of_site(session: Session, client: Client, request: ReadEventsRequest) -> Found:
     """Ask one node. If it may lack something, add what the others have."""
     first = await of_node(client, request)
-    if not first.missing and not first.failed_over:
+    if not first.missing:
         return first
 
     async def ask(endpoint: str) -> Found:
@@ -62,8 +60,19 @@ def merged(answers: Sequence[Found], limit: int) -> Found:
     return Found(
         [events[key] for key in sorted(events)][-limit:],
         answers[0].gaps if missing else [],
-        [(since_ms, until_ms % _NEVER_MS) for since_ms, until_ms in missing],
+        joined(missing),
     )
+
+
+def joined(periods: Iterable[Period]) -> list[Period]:
+    """The same times in periods that don't overlap, oldest first."""
+    found: list[Period] = []
+    for since_ms, until_ms in sorted((each[0], each[1] or _NEVER_MS) for each in periods):
+        if found and since_ms <= found[-1][1]:
+            found[-1] = (found[-1][0], max(found[-1][1], until_ms))
+        else:
+            found.append((since_ms, until_ms))
+    return [(since_ms, until_ms % _NEVER_MS) for since_ms, until_ms in found]
 
 
 def missing_line(period: Period) -> str:

@@ -59,7 +59,7 @@ async def report(
 
     For example: watchword report bypasses --from 30d --csv > bypasses.csv
     """
-    from tools.cluster.history import missing_document, missing_line
+    from tools.cluster.history import joined, missing_document, missing_line
     from watchword.v1 import console_pb2 as console
 
     if as_csv and session.output.as_json:
@@ -79,7 +79,7 @@ async def report(
             pages.append(await client.get_report(request))
     columns, rows = tuple(pages[0].columns), [tuple(row.cells) for page in pages for row in page.rows]
     complete_ms = max(page.complete_since_ms for page in pages)
-    missing = sorted({(gap.since_ms, gap.until_ms) for page in pages for gap in page.coverage.gaps})
+    missing = joined((gap.since_ms, gap.until_ms) for page in pages for gap in page.coverage.gaps)
     if not missing and complete_ms > request.since_ms:  # from a node before release 0.5.0
         missing = [(0, complete_ms)]
     if session.output.as_json:

@@ -1527,18 +1527,24 @@ class TrailGap(_message.Message):
 
     SINCE_MS_FIELD_NUMBER: _builtins.int
     UNTIL_MS_FIELD_NUMBER: _builtins.int
+    OLD_SIDE_FIELD_NUMBER: _builtins.int
     since_ms: _builtins.int
     """Unix time in milliseconds; 0 for an open end."""
     until_ms: _builtins.int
+    old_side: _builtins.bool
+    """Only events of a cluster that a failover or a restore has replaced may be missing. Later pages repeat such a gap.
+    Since release 0.5.0.
+    """
     def __init__(
         self,
         *,
         since_ms: _builtins.int = ...,
         until_ms: _builtins.int = ...,
+        old_side: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["since_ms", b"since_ms", "until_ms", b"until_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["old_side", b"old_side", "since_ms", b"since_ms", "until_ms", b"until_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

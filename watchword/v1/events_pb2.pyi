@@ -314,20 +314,16 @@ class MissingPeriods(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     PERIODS_FIELD_NUMBER: _builtins.int
-    FAILED_OVER_FIELD_NUMBER: _builtins.int
-    failed_over: _builtins.bool
-    """The site has had a failover. What the old side accepted afterward is only on its own nodes."""
     @_builtins.property
     def periods(self) -> _containers.RepeatedCompositeFieldContainer[Global___MissingPeriod]: ...
     def __init__(
         self,
         *,
         periods: _abc.Iterable[Global___MissingPeriod] | None = ...,
-        failed_over: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["failed_over", b"failed_over", "periods", b"periods"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["periods", b"periods"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -2,6 +2,9 @@
 
 Each stays a trail of its own, because log indexes repeat after a restore, and the two sides of a failover overlap in
 time. A search reads the present trail first, and then these, newest first.
+
+The replaced cluster, or old side, may go on recording events that this node never sees. That period is missing on every
+page that reaches into it or beyond, because the pages of one search may come from different nodes.
 """
 
 from __future__ import annotations
@@ -9,7 +12,7 @@ from __future__ import annotations
 import math
 import os
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -21,6 +24,7 @@ from cluster.node.events.blocks import Block, Summary
 from cluster.node.events.pages import Search
 from cluster.node.events.trail import DIRECTORY
 from cluster.services.audit.event_source import EARLIER, EventPage, EventPlace, EventRecord, Missing, Wanted
+from cluster.state.members.origins import old_side_until_ms
 from cluster.state.members.records import Origin
 
 KEPT_PREFIX: Final = "incarnation-"
@@ -49,6 +53,10 @@ def _counter(name: str) -> int:
     return int(name.partition("-")[0])
 
 
+def _replaced(origin: Origin) -> str:
+    return kept_name(origin.from_counter, origin.from_incarnation).removeprefix(KEPT_PREFIX)
+
+
 @dataclass(frozen=True, slots=True)
 class History:
     """Searches the trail in `directory`, and the earlier ones. It reads files, so use it in a thread."""
@@ -58,10 +66,29 @@ class History:
     key: AddressKey
     origins: Mapping[int, Origin]
     is_current: bool
+    now_ms: int
 
     def page(self, wanted: Wanted, before: EventPlace | None, limit: int, within_s: float) -> EventPage:
         """As `Search.page`. `after_index` refers to the present log, so it leaves the earlier trails out."""
         trails = {"": self.directory} | ({} if wanted.after_index else earlier_trails(self.directory.parent))
+        page = self._page(trails, wanted, before, limit, within_s)
+        if wanted.after_index:
+            return page
+        old_sides = self._old_sides(trails, max(wanted.since_ms, page.older_ms), wanted.until_ms)
+        return EventPage(page.events, page.older, page.newest_index, [*page.missing, *old_sides], page.older_ms)
+
+    def _old_sides(self, trails: Mapping[str, Path], since_ms: int, until_ms: int) -> Iterator[Missing]:
+        """For each replaced cluster, the period after its last event that is known here, if it overlaps this one."""
+        for origin in self.origins.values():
+            if not 0 < (end_ms := old_side_until_ms(origin, self.now_ms)) < since_ms:
+                trail = trails.get(_replaced(origin))
+                last_ms = self._last_ms(trail) if trail else origin.last_ms
+                if not 0 < until_ms <= last_ms:
+                    yield Missing(min(last_ms, end_ms or last_ms), end_ms, 0, old_side=True)
+
+    def _page(
+        self, trails: Mapping[str, Path], wanted: Wanted, before: EventPlace | None, limit: int, within_s: float
+    ) -> EventPage:
         first, until_s = before.earlier if before else "", time.monotonic() + within_s
         newest = self._latest(self.directory).newest_index if first else 0
         if first not in trails:  # the previous page came from another node
@@ -79,7 +106,9 @@ class History:
             )
             page = search.page(limit - len(events), until_s - time.monotonic())
             events += [replace(each, earlier=name) for each in page.events] if name else page.events
-            missing += page.missing
+            origin = self.origins.get(_counter(name) if name else max(self.origins, default=0))
+            inherited = origin.index if origin and _replaced(origin) == previous else -1
+            missing += [each for each in page.missing if each.to_index > inherited]  # the rest is the old side's
             newest = newest if name else page.newest_index
             if page.older is not None:
                 return EventPage(events, page.older._replace(earlier=name), newest, missing, page.older_ms)
@@ -87,8 +116,11 @@ class History:
 
     def _known_until_ms(self, name: str, trail: Path) -> int:
         """Until when an earlier trail tells the site's whole history: its last event, or the start of a successor."""
-        last_ms = max((each.at_ms for each in self._latest(trail).events), default=0)
-        return min([last_ms, *(each.at_ms for counter, each in self.origins.items() if counter > _counter(name))])
+        starts = (each.at_ms for counter, each in self.origins.items() if counter > _counter(name))
+        return min([self._last_ms(trail), *starts])
+
+    def _last_ms(self, trail: Path) -> int:
+        return max((each.at_ms for each in self._latest(trail).events), default=0)
 
     def _latest(self, trail: Path) -> EventPage:
         return Search(trail, self.summaries, self.key, Wanted(), None).page(1, math.inf)

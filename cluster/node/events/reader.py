@@ -101,10 +101,8 @@ class TrailReader:
             if limit:
                 records = self._since_origin(await asyncio.to_thread(self._past, wanted, limit, cursor))
                 if wanted.whole_history:
-                    history = self._history()
-                    earlier, missing = await asyncio.to_thread(self._earlier, history, wanted, limit, records)
-                    failed_over = any(each.is_failover for each in history.origins.values())
-                    yield EventBatch(earlier, missing=missing, failed_over=failed_over)
+                    earlier, missing = await asyncio.to_thread(self._earlier, self._history(), wanted, limit, records)
+                    yield EventBatch(earlier, missing=missing)
                 for batch in _parts(records):
                     yield batch
             while follow:
@@ -127,7 +125,14 @@ class TrailReader:
 
     def _history(self) -> History:
         state = self._state()
-        return History(self._directory, self._index.summaries, key_of(state), origins_of(state), self._is_current())
+        return History(
+            self._directory,
+            self._index.summaries,
+            key_of(state),
+            origins_of(state),
+            self._is_current(),
+            state.position.stamp_ms,
+        )
 
     def _since_origin(self, records: Sequence[EventRecord | GapRecord]) -> list[EventRecord | GapRecord]:
         """Limit gaps to this incarnation's own log entries. The node has not missed those from before it began."""

@@ -167,12 +167,11 @@ class Wanted:
 
 @dataclass(frozen=True, slots=True)
 class EventBatch:
-    """Events and gaps, in the order of the log. The last two fields are those of MissingPeriods in events.proto."""
+    """Events and gaps, in the order of the log. `missing` is as in ReadEventsResponse."""
 
     events: Sequence[EventRecord] = ()
     gaps: Sequence[GapRecord] = ()
     missing: Sequence[Missing] | None = None
-    failed_over: bool = False
 
 
 class EventPlace(NamedTuple):
@@ -189,14 +188,15 @@ class Missing(NamedTuple):
     since_ms: int
     until_ms: int
     to_index: int
+    old_side: bool = False  # as in TrailGap
 
 
 @dataclass(frozen=True, slots=True)
 class EventPage:
     """A page of events, newest first. `older` is where the next page begins, or None if there are no older events.
 
-    `newest_index` is the last log entry in the trail. `missing` has the gaps in this page's part of the trail, newest
-    first, and `older_ms` is the time at `older`.
+    `newest_index` is the last log entry in the trail. `missing` has the gaps in this page's part of the trail,
+    and `older_ms` is the time at `older`.
     """
 
     events: Sequence[EventRecord]

@@ -76,12 +76,8 @@ class EventsService(events_pb2_grpc.EventsServicer):
             periods = [
                 events_pb2.MissingPeriod(since_ms=e.since_ms, until_ms=e.until_ms) for e in limited(batch.missing)
             ]
-            await self._write(
-                context,
-                events_pb2.ReadEventsResponse(
-                    missing=events_pb2.MissingPeriods(periods=periods, failed_over=batch.failed_over)
-                ),
-            )
+            missing = events_pb2.MissingPeriods(periods=periods)
+            await self._write(context, events_pb2.ReadEventsResponse(missing=missing))
         gaps = [events_pb2.EventGap(from_index=gap.from_index, to_index=gap.to_index) for gap in batch.gaps]
         if gaps:
             await self._write(context, events_pb2.ReadEventsResponse(gaps=gaps))
@@ -140,8 +136,10 @@ def wanted_events(request: events_pb2.ReadEventsRequest, pseudonym: Callable[[st
 
 def limited(missing: Sequence[Missing]) -> list[Missing]:
     """At most GAPS_MAX periods, newest first. The last one includes any further gaps."""
-    first = list(missing[:GAPS_MAX])
-    return [*first[:-1], first[-1]._replace(since_ms=missing[-1].since_ms)] if first else []
+    found = sorted(set(missing), key=lambda each: (not each.until_ms, each.until_ms, each), reverse=True)
+    if len(rest := found[GAPS_MAX - 1 :]) > 1:
+        found[GAPS_MAX - 1 :] = [rest[0]._replace(since_ms=min(each.since_ms for each in rest), old_side=False)]
+    return found
 
 
 def client_wanted(client: str, pseudonym: Callable[[str], str]) -> str:

@@ -76,7 +76,10 @@ def _texts(field: str, texts: Sequence[str], most: int) -> frozenset[str]:
 
 
 def coverage(page: EventPage) -> messages.TrailCoverage:
-    gaps = [messages.TrailGap(since_ms=each.since_ms, until_ms=each.until_ms) for each in limited(page.missing)]
+    gaps = [
+        messages.TrailGap(since_ms=each.since_ms, until_ms=each.until_ms, old_side=each.old_side)
+        for each in limited(page.missing)
+    ]
     needed = max(
         [0, *(each.index for each in page.events[:1] if not each.earlier), *(each.to_index for each in page.missing)]
     )

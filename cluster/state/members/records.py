@@ -93,6 +93,9 @@ class Origin(Record, frozen=True):
     from_counter: int
     from_incarnation: str
     is_announced: bool = False  # the audit trail has its event
+    nodes: int = 0  # how many the replaced cluster had; 0 once the site has had as many again
+    awaited: tuple[str, ...] = ()  # the names of those that have not joined since
+    joined_ms: int = 0  # when the last of them joined, or the site was complete
 
 
 class Invitation(Record, frozen=True):
