@@ -110,7 +110,7 @@ class Account:
                 raise ServerFailed(f"validation has failed: {errors[0].get('detail') if errors else 'no reason given'}")
             if found["status"] not in waiting:
                 return found
-            await asyncio.sleep(min(max(POLL_S, retry_after_s(answer, time.time())), POLL_S_MAX))
+            await asyncio.sleep(min(max(POLL_S, retry_after_s(answer.headers, time.time())), POLL_S_MAX))
 
     def _signed(self, url: str, payload: dict[str, Any] | None) -> bytes:
         header = encoded(json.dumps({"alg": "ES256", "nonce": self._nonce, "url": url, **self._signer}).encode())
@@ -137,7 +137,7 @@ def _accepted(answer: httpx.Response) -> httpx.Response:
         return answer
     is_problem = answer.headers.get("content-type", "").startswith("application/problem+json")
     problem = answer.json().get("detail", "") if is_problem else f"it answers with HTTP {answer.status_code}"
-    pause_s = retry_after_s(answer, time.time())
+    pause_s = retry_after_s(answer.headers, time.time())
     raise AskedToWait(problem, pause_s) if pause_s else ServerFailed(problem)
 
 

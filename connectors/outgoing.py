@@ -9,7 +9,7 @@ import socket
 import ssl
 import time
 import urllib.request
-from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Iterable, Mapping
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from email.utils import parsedate_to_datetime
@@ -331,12 +331,12 @@ _PROBLEMS: Final[tuple[tuple[tuple[type[Exception], ...], str], ...]] = (
 )
 
 
-def retry_after_s(answer: httpx.Response, now_s: float) -> float:
-    """The pause that a server asks for (RFC 9110, section 10.2.3), or 0. `now_s` is the Unix time."""
-    text = answer.headers.get("retry-after", "").strip()
+def retry_after_s(headers: Mapping[str, str], now_s: float, default_s: float = 0.0) -> float:
+    """The pause that a server asks for (RFC 9110, section 10.2.3), or `default_s`. `now_s` is the Unix time."""
+    text = next((value.strip() for name, value in headers.items() if name.lower() == "retry-after"), "")
     with suppress(ValueError, OverflowError):
         return float(text) if text.isdecimal() else max(0.0, parsedate_to_datetime(text).timestamp() - now_s)
-    return 0.0
+    return default_s
 
 
 def problem_of(error: BaseException) -> str:

@@ -81,7 +81,7 @@ class Endpoint:
                 if answer.is_success:
                     return Result(has_arrived=True)
                 problem, is_refused = f"it answers with HTTP {answer.status_code}", answer.status_code in REFUSALS
-                return Result(False, problem, is_refused, retry_after_s(answer, time.time()))
+                return Result(False, problem, is_refused, retry_after_s(answer.headers, time.time()))
         except (httpx.HTTPError, OSError, UnicodeError) as error:
             return Result(False, problem_of(error))
 

@@ -10,9 +10,9 @@ from typing import Any, Final, NoReturn, Protocol
 import msgspec
 from structlog.typing import FilteringBoundLogger
 
+from cluster.state.mail.daily_limit import Memory, counted, has_had_its_share
 from connectors.errors import ConfigurationError
 from connectors.mail.configuration import Configuration
-from connectors.mail.daily_limit import Memory, counted, has_had_its_share
 from connectors.mail.delivery import Delivery, Fate, MailServer
 from connectors.mail.errors import MailServerUnavailable
 from connectors.mail.message import compose, message_id, parse_address

@@ -4,6 +4,7 @@ https://learn.microsoft.com/graph/api/resources/externalauthenticationmethod has
 """
 
 import asyncio
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -11,7 +12,7 @@ from typing import Any, Final
 
 import httpx
 
-from connectors.outgoing import HttpAccess, http_client, problem_of
+from connectors.outgoing import HttpAccess, http_client, problem_of, retry_after_s
 from frontends.entra.clouds import HOSTS
 from frontends.entra.options import EntraOptions
 from watchword.errors import NotAllowed, Unavailable
@@ -26,6 +27,7 @@ TYPE: Final = "#microsoft.graph.externalAuthenticationMethod"
 BATCH = 20  # Microsoft's limit
 PAGE = 999
 TRIES = 6
+WAIT_S = 5.0  # unless Graph names a pause
 WAIT_S_MAX = 120.0
 BUSY: Final = frozenset({httpx.codes.TOO_MANY_REQUESTS, httpx.codes.SERVICE_UNAVAILABLE, httpx.codes.GATEWAY_TIMEOUT})
 ADVICE: Final = "grant the application the permissions that docs/entra.md lists, with admin consent"
@@ -210,8 +212,7 @@ def _in_batch(name: str, method: str, url: str, body: Mapping[str, Any] | None) 
 
 
 def _wait_s(headers: Mapping[str, str]) -> float:
-    text = {name.lower(): value for name, value in headers.items()}.get("retry-after", "")
-    return min(float(text), WAIT_S_MAX) if text.isdecimal() else 5.0
+    return min(retry_after_s(headers, time.time(), WAIT_S), WAIT_S_MAX)
 
 
 def accounts_of(users: Iterable[str], accounts: Sequence[Account]) -> dict[str, Account | None]:

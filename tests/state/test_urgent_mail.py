@@ -10,11 +10,11 @@ from cluster.state.core.codec import pack
 from cluster.state.core.records import AccessContext, Role
 from cluster.state.mail import outbox, reads
 from cluster.state.mail.commands import FinishMail, Outcome, TakeMail, TakeUrgentMail
+from cluster.state.mail.daily_limit import Memory
 from cluster.state.mail.records import AWAITED_MAILS, MAILS, NOTICE_MAILS, MailKind
 from cluster.state.sessions.commands import MailConfirmation, SendEnrollment
 from cluster.state.sign_in.commands import Verify
 from cluster.state.users.commands import DeleteUser, PutUser, UnlockUser
-from connectors.mail.daily_limit import Memory
 from tests.support.state.accounts import CLIENTS, PORTAL, Accounts
 from tests.support.state.fixtures import FRONTEND, Driver, new_state
 

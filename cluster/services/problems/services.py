@@ -14,6 +14,7 @@ from cluster.state.challenges import reads as challenge_reads
 from cluster.state.challenges.records import HOUR_MS, LEASE_OF
 from cluster.state.clients.reads import get_client, list_leases
 from cluster.state.clients.records import CONNECTORS
+from cluster.state.mail import daily_limit
 from cluster.state.mail import reads as mail_reads
 from cluster.state.mail.records import AWAITED_MAILS, MAILS, NOTICE_MAILS
 from cluster.state.sign_in import failure_budget
@@ -106,22 +107,16 @@ def _memory_of(state: State, name: str) -> _Memory:
         return _Memory()
 
 
-class _MailMemory(msgspec.Struct):
-    """A part of `connectors.mail.daily_limit.Memory`."""
-
-    trouble: str
-    sent: dict[int, int]
-
-
 def _is_mail_paced(state: State, now_ms: int) -> bool:
     """Whether a working connector spreads invitations over days. While they wait, it stores its count every hour."""
     stored = state.read(CONNECTORS, b"mail")
     if stored is None or stored.updated_ms < now_ms - HOUR_MS - MAIL_WAITS_MS:
         return False
     try:
-        return not msgspec.json.decode(stored.memory, type=_MailMemory).trouble
-    except msgspec.DecodeError:  # it knows no daily limit
+        memory = msgspec.json.decode(stored.memory, type=daily_limit.Memory)
+    except msgspec.DecodeError:
         return False
+    return bool(memory.sent) and not memory.trouble
 
 
 def _of_mail(state: State, now_ms: int) -> Iterator[SiteProblem]:
