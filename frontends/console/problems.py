@@ -176,6 +176,10 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("%(subject)s may serve pages under the console’s host name, so it could take over staff sessions."),
         said("Add console_url to the table [web] with “watchword site edit”."),
     ),
+    "passkeys_unusable": Plain(
+        said("Passkeys don’t work at %(subject)s."),
+        said("Change the web address, or the settings passkey_domain and passkey_origins."),
+    ),
     "service_unassigned": Plain(said("No machine runs the service %(subject)s.")),
     "service_failed": Plain(said("The service %(subject)s has failed.")),
     "machine_silent": Plain(said("The agent of %(subject)s is offline."), said("Start that machine, or its agent.")),

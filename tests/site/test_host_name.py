@@ -6,10 +6,13 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from agent.machine import host
+from cluster.services.problems import host_name
+from cluster.state.settings.declarations import Settings
 from frontends.site import texts
 from tests.support.console.desk import SITE, desk
 from tools.install import ask_services
 from tools.site import changes
+from watchword.v1.site_pb2 import ListMachinesResponse
 
 __all__ = ["desk"]
 APPLIED, ENTITY_ID = "it was applied", "https://mfa.example.org/saml/gate/metadata"
@@ -57,6 +60,25 @@ async def interrupted(run, text):
     return {each["kind"]: each["names"] for each in found["interruptions"]}
 
 
+async def without_passkeys(desk):
+    return [each.subject for each in await desk.operator.list_problems() if each.name == "passkeys_unusable"]
+
+
+@pytest.mark.parametrize(
+    ("address", "domain", "service", "count"),
+    [
+        ("https://MFA.example.org:443", "mfa.example.org", "portal", 0),
+        ("https://mfa.example.org:8443", "mfa.example.org", "portal", 1),
+        ("https://notmfa.example.org", "mfa.example.org", "saml", 1),
+        ("https://api.example.com", "mfa.example.org", "api", 0),
+        ("https://192.0.2.1", "", "portal", 0),
+    ],
+)
+def test_passkeys_are_missed_only_where_pages_offer_them(address, domain, service, count):
+    found = host_name.problems(address, Settings(passkey_domain=domain), ListMachinesResponse(services=[service]))
+    assert len([*found]) == count
+
+
 async def entity_id(run):
     return (await run("application", "show", "gate", "--json"))[1]["entity_id"]
 
@@ -87,9 +109,11 @@ async def test_a_saml_application_keeps_its_entity_id_until_it_names_another(des
     }
 
     assert "passkeys don't work" in (await run("site", "apply", MOVED))[1]
+    assert await without_passkeys(desk) == ["login.example.com"]
     settings = ("passkey_domain=login.example.com", "passkey_origins=", "app_address=", "--and-lose-passkeys")
     assert (await run("settings", "set", *settings))[0] == 0
     assert "passkeys don't work" not in (await run("site", "apply", MOVED))[1]
+    assert await without_passkeys(desk) == []
 
 
 async def test_passkeys_keep_working_at_a_name_in_their_domain(desk, run):
@@ -97,6 +121,7 @@ async def test_passkeys_keep_working_at_a_name_in_their_domain(desk, run):
     assert "passkeys" not in await interrupted(run, below)
     assert await interrupted(run, FILE.replace("mfa.example.org", "mfa.example.org:443")) == {}
     await run("site", "apply", below, "--yes")
+    assert await without_passkeys(desk) == []
     desk.passkey.origin = "https://eu.mfa.example.org"
     assert (await desk.cluster.frontend.verify("olga", passkey=await desk.cluster.signed(desk.passkey))).accepted
 

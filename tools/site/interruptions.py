@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 from urllib.parse import urlsplit
 
 from agent.machine.host import Host
+from cluster.services.problems.host_name import is_in_domain, origin_of, passkey_origins, why_no_passkeys
 from frontends.saml.names import urls_of
 from frontends.site import texts
 from frontends.site.keepalived import parse_addresses
@@ -49,7 +50,7 @@ def tables_of(file: bytes) -> Tables:
 
 
 def _origin(tables: Tables, table: str = "web") -> str:
-    return str(tables.get(table, {}).get("address", "")).lower().removesuffix(":443")
+    return origin_of(str(tables.get(table, {}).get("address", "")))
 
 
 def _of_kind(tables: Tables, kind: str) -> Tables:
@@ -77,22 +78,14 @@ def with_entity_ids(before: Tables, text: str) -> str:
     )
 
 
-def _passkey_origins(settings: Mapping[str, Any]) -> list[str]:
-    listed = str(settings["passkey_origins"]).split() or [f"https://{settings['passkey_domain']}"]
-    return [each.removesuffix(":443") for each in listed]
-
-
-def _is_in_domain(origin: str, settings: Mapping[str, Any]) -> bool:
-    return f".{urlsplit(origin).hostname}".endswith(f".{settings['passkey_domain']}")
-
-
 def following(before: Tables, after: Tables, settings: Mapping[str, Any]) -> dict[str, str]:
     """The setting with which passkeys keep working at a new address in their domain.
 
     The former origin stays, since machines serve it until they have taken the change. Links use the first one.
     """
-    old, new, origins = _origin(before), _origin(after), _passkey_origins(settings)
-    if old == new or old not in origins or not new or not _is_in_domain(new, settings):
+    old, new, domain = _origin(before), _origin(after), settings["passkey_domain"]
+    origins = passkey_origins(domain, str(settings["passkey_origins"]))
+    if old == new or old not in origins or not new or not is_in_domain(new, domain):
         return {}
     return {"passkey_origins": " ".join(dict.fromkeys((new, *origins)))}
 
@@ -125,14 +118,7 @@ def warn_of_passkeys(tables: Tables, settings: Mapping[str, Any], output: Output
 
 
 def _passkey_problem(tables: Tables, settings: Mapping[str, Any]) -> str:
-    """Why passkeys don't work at the site's address, or an empty text."""
-    origin, domain = _origin(tables), settings["passkey_domain"]
-    if not (origin and domain):
-        return ""
-    if not _is_in_domain(origin, settings):
-        return f"passkeys don't work at {origin}, because the setting passkey_domain is {domain}"
-    is_listed = origin in _passkey_origins(settings)
-    return "" if is_listed else f"passkeys don't work at {origin}, because the setting passkey_origins lacks it"
+    return why_no_passkeys(_origin(tables), settings["passkey_domain"], str(settings["passkey_origins"]))
 
 
 def _of_applications(before: Tables, after: Tables) -> Iterator[Interruption]:

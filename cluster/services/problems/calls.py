@@ -10,7 +10,7 @@ from cluster.services.core.ports import StatusSource
 from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
-from cluster.services.problems import floating
+from cluster.services.problems import floating, host_name
 from cluster.services.problems.applications import without_password
 from cluster.services.problems.listing import Listing, all_problems
 from cluster.services.site.file_facts import WebFacts, web_facts_in
@@ -63,6 +63,7 @@ class SiteWithProblems(SiteService):
         }
         reported = [each for report in self._reported.values() for each in report]
         status, state, of_file = self._source.cluster_status(), self._gateway.state, [*self._of_file]
+        of_file += host_name.problems(self._web.address, state.settings, found)
         if status.quorum:  # otherwise this node may be the one that is cut off from the holder
             of_file += self._of_holders(found)
         if upgrades.oldest_in_use(state) is None:  # until then, there is no fix

@@ -19,6 +19,7 @@ from watchword.toml_files import bounded_toml_of
 
 LENGTH_MAX: Final = 400  # of a destination's text
 _OPTIONS: Final = frozenset({*DESTINATIONS, "provider", "token_url", "recipients", "directory"})
+_WEB_ADDRESS: Final = re.compile(r"https?://[A-Za-z0-9.-]{1,253}(?::[0-9]{1,5})?")
 _IPV4: Final = re.compile(r"[0-9.]{7,15}")
 _PRIVATE: Final = re.compile(r"(?<=//)[^/?#]*@|\?.*")  # the parts of a URL that may hold a password
 
@@ -49,6 +50,7 @@ class WebFacts(NamedTuple):
     floating_addresses: tuple[str, ...] = ()
     has_proxies: bool = False
     has_applications: bool = False
+    address: str = ""
 
 
 def web_facts_in(file: bytes) -> WebFacts:
@@ -59,6 +61,7 @@ def web_facts_in(file: bytes) -> WebFacts:
         tuple(each for each in listed if isinstance(each, str) and _IPV4.fullmatch(each)),
         bool(web.get("proxies")),
         any(SERVICE_OF.get(str(each.get("kind"))) in ROUTES for each in _applications(tables).values()),
+        address if _WEB_ADDRESS.fullmatch(address := str(web.get("address"))) else "",
     )
 
 
