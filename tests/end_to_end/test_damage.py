@@ -14,6 +14,7 @@ from typing import Any
 
 import pytest
 
+from agent.machine.client_files import request_of
 from tests.end_to_end.machines import Machines
 from tests.end_to_end.sign_ins import signing_in
 from tests.support.end_to_end.running import Process, code, enrol, wait_for
@@ -230,6 +231,18 @@ async def test_an_interrupted_recovery_can_be_repeated(machines: Machines, monke
     machines.until_voting()
 
 
+async def test_one_command_removes_a_dead_machine_and_its_node(machines: Machines) -> None:
+    """It leaves two nodes, so it is the last test that uses them."""
+    await machines.until_serving()
+    async with machines.client(1, 2) as client:
+        for name in ("machine-2", "machine-3"):
+            await client.add_machine(name, request_of(machines.profile(1, 2).key_file))
+        machines.kill(3)
+        assert machines.answer("machine", "remove", "machine-3", "--with-node")["node_removed"]
+        assert [each.name for each in (await client.list_machines()).machines] == ["machine-2"]
+    machines.until_voting()
+
+
 def killed_after(function: Callable[..., Any], *, first: bool) -> Callable[..., Any]:
     """Kills the command after this step, or before it with `first`."""
     if first:
@@ -264,7 +277,7 @@ def alone(tmp_path: Path) -> Iterator[Machines]:
         machines.close()
 
 
-async def test_the_command_that_a_single_node_names_brings_it_back(alone: Machines) -> None:
+async def test_a_single_node_comes_back_with_the_command_that_it_names_or_with_repair(alone: Machines) -> None:
     node = alone.node(1)
     await alone.until_serving()
     async with alone.client() as client:
@@ -300,3 +313,14 @@ async def test_the_command_that_a_single_node_names_brings_it_back(alone: Machin
     async with alone.client() as client:
         assert not (await client.verify("alice", code(1))).accepted, "nothing is lost"
         assert (await client.verify("alice", code(2))).accepted
+
+    alone.stop(1)
+    flip(node / "mfa.data", node)
+    damaged = (node / "mfa.data").read_bytes()
+    alone.processes[1] = Process("serve", "--config", str(node / "watchword.toml"), "--repair")
+    alone.processes[1].says('"event": "started"')
+    await alone.until_serving()
+    async with alone.client() as client:
+        assert [(await client.verify("alice", code(each))).accepted for each in (2, 3)] == [False, True]
+        assert "files_mended" in [each.name for each in await client.list_problems()]
+    assert damaged in [each.read_bytes() for each in node.glob("mfa.data.damaged-*")]
