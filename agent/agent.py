@@ -137,6 +137,7 @@ class Agent:
     async def _report_problems(self) -> None:
         reports = problems.ProblemReports(self._directory)
         while True:
+            self._node_units.tell_alerts(self._running)
             await reports.send(self._client, [*self._node_units.problems(), *self._floating.problems()])
             await asyncio.sleep(problems.REPORT_S)
 

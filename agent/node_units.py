@@ -17,6 +17,8 @@ from structlog.typing import FilteringBoundLogger
 
 from agent import systemd
 from agent.machine.host import DRILL_TIMER, NODE
+from agent.processes import Supervised
+from connectors.alerts import own_node
 from watchword.client import Client
 from watchword.problems import Answers, current_statuses, warning
 from watchword.v1.problems_pb2 import SiteProblem
@@ -34,15 +36,17 @@ def why_stopped(unit: Mapping[str, str], name: str, directory: Path) -> SiteProb
     if unit.get("UnitFileState") != "enabled" or unit.get("ActiveState") not in {"failed", "inactive"}:
         return None
     if unit["ActiveState"] == "inactive":
-        return warning("node_stopped", f"the node of {name} was stopped: run `systemctl start watchword` there")
+        return warning(
+            "node_stopped", f"the node of {name} was stopped: run `systemctl start watchword` there", machine=name
+        )
     if unit.get("StatusErrno") in _NO_ROOM:
         text = (
             f"the disk of {name} is full, so its node has stopped: free at least {ROOM_MIB} MiB on the disk of"
             f" {directory}, and the node starts by itself"
         )
-        return warning(DISK_FULL, text)
+        return warning(DISK_FULL, text, machine=name)
     unknown = f"systemd reports {unit.get('Result')}; for the cause, run `journalctl -e -u watchword` there"
-    return warning("node_stopped", f"the node of {name} has stopped: {unit.get('StatusText') or unknown}")
+    return warning("node_stopped", f"the node of {name} has stopped: {unit.get('StatusText') or unknown}", machine=name)
 
 
 def should_drill(answers: Answers, name: str) -> bool | None:
@@ -66,9 +70,16 @@ class NodeUnits:
     def __init__(self, name: str, directory: Path, log: FilteringBoundLogger) -> None:
         self._name, self._directory, self._log = name, directory, log
         self._problem: SiteProblem | None = None
+        self._told: tuple[Supervised, bytes] | None = None
 
     def problems(self) -> list[SiteProblem]:
         return [self._problem] if self._problem else []
+
+    def tell_alerts(self, programs: Mapping[str, Supervised]) -> None:
+        """Publish the problem, or its end, for this machine's alerts connector."""
+        program, contents = programs.get(own_node.FILE.parent.name), own_node.encoded(self.problems())
+        if program and self._told != (program, contents) and program.publish(own_node.FILE.name, contents):
+            self._told = program, contents
 
     async def run(self, client: Client) -> None:
         """Run until cancelled."""

@@ -7,6 +7,7 @@ from typing import Final
 
 import httpx
 
+from connectors.alerts import own_node
 from connectors.alerts.channels import Channel, Email, Endpoint, Webhook
 from connectors.alerts.options import Options
 from connectors.configuration import errors_in, load_options, read_secret
@@ -23,6 +24,7 @@ class Configuration:
     profile: Path
     channels: dict[str, Channel]  # by name: "email" or "webhook"
     heartbeat: Endpoint | None
+    node_problems: Path | None = None
 
 
 def load_configuration(path: Path) -> Configuration:
@@ -41,7 +43,7 @@ def load_configuration(path: Path) -> Configuration:
         if options.webhook:
             channels["webhook"] = Webhook(endpoint("webhook", options.webhook), options.webhook_body)
         heartbeat = endpoint("heartbeat", options.heartbeat) if options.heartbeat else None
-    return Configuration(options, base / options.profile, channels, heartbeat)
+    return Configuration(options, base / options.profile, channels, heartbeat, base / own_node.FILE)
 
 
 def _url(option: str, text: str) -> httpx.URL:

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from structlog.typing import FilteringBoundLogger
 
 from cluster.state.core.event_kinds import causes_alert
+from connectors.alerts import own_node
 from connectors.alerts.channels import Result
 from connectors.alerts.collecting import Collector, Delivered, Problems
 from connectors.alerts.configuration import Configuration
@@ -111,11 +112,14 @@ class Alerter:
 
     async def _problems(self, *, has_quorum: bool) -> Problems:
         try:
-            return problems_of(await self._client.list_problems(), has_quorum=has_quorum)
+            listed = await self._client.list_problems()
         except WatchwordError as error:
             text = f"the list of problems can't be read: {error}"
             unknown = Alert(PROBLEM, text, name=UNKNOWN, severity="critical")
             return Problems({unknown.name: unknown}, is_complete=False)
+        if (path := self._configuration.node_problems) and any(each.name == UNKNOWN for each in listed):
+            listed = [*await asyncio.to_thread(own_node.read, path), *listed]
+        return problems_of(listed, has_quorum=has_quorum)
 
     async def _load(self) -> bool:
         """Take over what another machine has stored. Returns whether the cluster has answered, which needs a quorum."""

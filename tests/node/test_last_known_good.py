@@ -58,6 +58,10 @@ def examined(node: Path) -> Examined:
     return found
 
 
+def packaged(node: Path) -> str:
+    return recovery_options(examined(node), node / "watchword.toml", NOW, is_service=True)[-1]
+
+
 def ways(node: Path) -> list[str]:
     return recovery_options(examined(node), node / "watchword.toml", NOW)
 
@@ -88,6 +92,7 @@ def test_the_generation_before_a_damaged_data_file_loses_nothing(
     (last,) = others[1:]
     assert last.startswith("if no other node is left, restore the cluster from all the data that this node had: ")
     assert last.endswith(f": watchword restore {node} --dir NEW_DIR")
+    assert f"`watchword restore --kit KIT {node}.before-TIME`" in packaged(node)
     command = first.partition(": ")[2].partition(" && watchword")[0]
     assert os.system(command) == 0
     again = opened(node)
@@ -118,6 +123,7 @@ def test_with_a_damaged_journal_the_changes_after_the_data_file_are_lost(tmp_pat
     assert last.startswith("if no other node is left, and no backup is newer, restore ")
     assert "; everything after entry 7 (2026-09-21 14:13:20Z) is lost: " in last
     assert last.endswith(f": watchword restore {node / 'mfa.data'} --dir NEW_DIR")
+    assert f"--kit KIT {node}.before-TIME/mfa.data`" in packaged(node)
 
 
 def test_a_lost_journal_and_an_older_one_are_reported(tmp_path: Path) -> None:
@@ -187,6 +193,7 @@ def test_the_state_with_which_a_node_joined_is_no_copy_to_restore(tmp_path: Path
     for path in node.glob("mfa.data.[14]"):
         flip(path)
     assert ways(node)[1:] == ["if no other node is left: watchword restore BACKUP --dir NEW_DIR"]
+    assert "--kit KIT BACKUP`" in packaged(node)
 
 
 def test_damage_to_an_older_generation_does_not_prevent_a_start(tmp_path: Path) -> None:

@@ -1,5 +1,7 @@
 """`setup`, `join`, `restart`, `leave`, `kit` and `restore --kit`, with real nodes and agents."""
 
+import json
+import re
 import shutil
 
 import psutil
@@ -47,6 +49,27 @@ def test_an_interrupted_setup_continues_and_its_kit_restores_the_cluster(new_hos
     assert new.run("kit", "open", copy, "--out", tmp_path / "open", stdin=passphrase).code == 0
     assert (tmp_path / "open/kek.key").read_bytes() == key
     assert b"PRIVATE KEY" in (tmp_path / "open/root.key").read_bytes()
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_the_advice_for_a_damaged_last_node_works_on_an_installed_machine(new_host, tmp_path):
+    host = new_host()
+    made = host.set_up(with_gateway(tmp_path)).document
+    add_bob(host)
+    host.systemctl("stop", NODE)
+    (host.node / "mfa.data").write_bytes(b"damaged")
+    checks = json.loads(host.run("diagnose", "--config", host.config, "--json").stdout)["checks"]
+    leave, restore = re.findall(r"`watchword (.*?)`", [e["text"] for e in checks if e["name"] == "way back"][-1])
+
+    time = re.search(r"node\.before-(\w+)", host.run(*leave.split(), typed=["y"]).stdout)[1]
+    host.write_agent_options()  # `leave` has set the test's ports aside
+    words = restore.replace("KIT", str(host.kit)).replace("TIME", time).split()
+    assert host.run(*words, "--json", stdin=made["passphrase"]).document["users"] == 2
+
+    assert is_accepted(host, made["gateway"]["secret"], CODES[22])
+    found = host.run("events", "search", "--kind", "user_added", "--json").document
+    assert (len(found["events"]), [all(each.values()) for each in found["missing"]]) == (2, [True])
 
 
 def programs_of(host):
@@ -165,3 +188,4 @@ def test_a_machine_fails_over_with_its_services_and_the_other_rejoins(new_host, 
     done = old.run("-v", "rejoin", f"127.0.0.1:{new.port + 3}", code, typed=["y"])
     assert (done.code, "no other revocations" in done.stdout) == (0, True), done.stdout + done.stderr
     assert [each["voter"] for each in old.run("node", "list", "--json").document["nodes"]] == [True, True]
+    wait_for(lambda: "may be missing from" in new.run("events", "search").stderr, "the end of the missing period")

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
 from cluster.node.directory import DATA_FILE, RECOVERING, aside_suffix, journal_directory, received_path
@@ -135,8 +136,9 @@ def recovery_options(examined: Examined, configuration: Path, now_ms: int, *, is
     `is_service`: only systemd can start the node.
     """
     start = "systemctl start watchword" if is_service else f"watchword serve --config {configuration}"
+    restore = partial(_restore, examined.directory, is_service=is_service)
     if not examined.copies:
-        return [_from_others(configuration), "if no other node is left: watchword restore BACKUP --dir NEW_DIR"]
+        return [_from_others(configuration), f"if no other node is left: {restore(None)}"]
     directory, newest = examined.directory, examined.copies[0]
     current = directory / DATA_FILE
     options: list[str] = []
@@ -151,16 +153,27 @@ def recovery_options(examined: Examined, configuration: Path, now_ms: int, *, is
         options.append(_from_others(configuration))
     if newest.goes_on:
         options.append(
-            "if no other node is left, restore the cluster from all the data that this node had:"
-            f" watchword restore {directory} --dir NEW_DIR"
+            f"if no other node is left, restore the cluster from all the data that this node had: {restore(directory)}"
         )
     else:
         written = datetime.fromtimestamp(newest.created_ms // 1000, UTC).strftime("%Y-%m-%d %H:%M:%SZ")
         options.append(
             f"if no other node is left, and no backup is newer, restore {newest.path}; everything after entry"
-            f" {newest.index} ({written}) is lost: watchword restore {newest.path} --dir NEW_DIR"
+            f" {newest.index} ({written}) is lost: {restore(newest.path)}"
         )
     return options
+
+
+def _restore(directory: Path, source: Path | None, *, is_service: bool) -> str:
+    """How to restore from `source`, which is in the node's directory, or else from a backup."""
+    if not is_service:
+        return f"watchword restore {source or 'BACKUP'} --dir NEW_DIR"
+    kept = Path(f"{directory}.before-TIME")
+    return (
+        f"run `watchword leave --force`, which renames the node's directory to {kept.name}, and then"
+        f" `watchword restore --kit KIT {kept / source.relative_to(directory) if source else 'BACKUP'}`"
+        " (docs/restore.md; without a recovery kit, docs/recovery-by-hand.md)"
+    )
 
 
 def _from_others(configuration: Path) -> str:

@@ -1,23 +1,31 @@
 """The alerts of one or two machines, with a simulated cluster and clock."""
 
 import asyncio
+import errno
 import random
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 import structlog
 
+from agent.children import Children
+from agent.node_units import NodeUnits, why_stopped
+from agent.plans import Plan
+from agent.processes import Supervised
+from agent.program_files import OPTIONS_FILE
 from cluster.state.clients.leases import ALERTS
 from cluster.state.clients.records import CONNECTOR_MEMORY_BYTES_MAX
+from connectors.alerts import own_node
 from connectors.alerts.channels import Result
 from connectors.alerts.collecting import HOUR_MS
-from connectors.alerts.configuration import Configuration
+from connectors.alerts.configuration import Configuration, load_configuration
 from connectors.alerts.messages import EVENTS
 from connectors.alerts.options import Options
 from connectors.alerts.running import LEASE, Alerter
 from connectors.outgoing import reported_failures
 from watchword.errors import Unavailable
-from watchword.problems import critical, listed, notice, warning
+from watchword.problems import UNKNOWN, completed, critical, listed, notice, warning
 from watchword.v1.events_pb2 import AuditEvent, ReadEventsResponse
 from watchword.v1.people_pb2 import HeldLease
 
@@ -51,6 +59,7 @@ class Site:
 
     def __init__(self):
         self.now_ms, self.problems, self.events, self.memory, self.has_quorum = 10**12, [], [], b"", True
+        self.without_quorum = [critical("no_quorum", "no user can sign in")]
         self.email, self.webhook, self.heartbeat = Inbox(self), Inbox(self), Inbox(self)
         self.machines, self.holding = [self.new_machine(), self.new_machine()], None
 
@@ -91,7 +100,7 @@ class Site:
             await asyncio.sleep(0)
 
     async def list_problems(self):
-        return self.problems if self.has_quorum else [critical("no_quorum", "no user can sign in")]
+        return self.problems if self.has_quorum else self.without_quorum
 
     async def get_connector(self, _name):
         if not self.has_quorum:
@@ -141,6 +150,23 @@ async def test_a_problem_is_announced_once_and_another_machine_sends_its_end(sit
     site.problems = []
     await site.run(200)
     assert [each.subject for _, each in site.email.messages] == ["Watchword: Problem (1)", "Watchword: Resolved (1)"]
+
+
+async def test_while_no_node_runs_the_message_says_why_this_machines_node_has_stopped(site, tmp_path):
+    files = {OPTIONS_FILE: b'{"profile": "p", "webhook": "file:url"}', "url": b"https://chat.example.org"}
+    program = Supervised(Plan("alerts", "", (), (), files), Children(tmp_path, tmp_path, ""), None)
+    loaded = load_configuration(next(tmp_path.glob(f"alerts-*/{OPTIONS_FILE}")))
+    site.machines[1]._configuration = replace(site.machines[1]._configuration, node_problems=loaded.node_problems)
+    units, unit = NodeUnits("vpn-2", tmp_path, None), {"UnitFileState": "enabled", "ActiveState": "failed"}
+    units._problem = why_stopped(unit | {"StatusErrno": str(errno.ENOSPC)}, "vpn-2", tmp_path)
+    units.tell_alerts({"alerts": program})
+    site.has_quorum, site.without_quorum = False, listed(completed({}, [warning(UNKNOWN, "")]), ())
+    await site.run(70)
+    assert "[disk_full@vpn-2] the disk of vpn-2 is full" in site.email.messages[-1][1].text
+    site.has_quorum, units._problem = True, None
+    units.tell_alerts({"alerts": program})
+    await site.run(200)
+    assert (site.email.count("resolved", "disk_full"), own_node.read(loaded.node_problems)) == (1, [])
 
 
 async def test_a_problem_that_ends_within_the_minute_sends_nothing(site):
