@@ -16,7 +16,7 @@ def _row(name, patch, test, complaint):
 
 
 def _without(module, name):
-    return replacing(module, name, lambda *_: None)
+    return replacing(module, name, lambda *_: [])
 
 
 MUTANTS = (

@@ -13,6 +13,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Reason
 from cluster.state.core.store import DISCARDED, OF_A_USER, TABLES
 from cluster.state.invariants import violations
+from cluster.state.mail.records import MAILS
 from cluster.state.rules import named_users, revisions
 from cluster.state.rules.commands import PutMemberships, ReplaceRules
 from cluster.state.rules.records import MEMBERSHIPS, Action, Rule, Unenrolled
@@ -66,11 +67,12 @@ class Company(Site, Accounts):
             ReplaceRules(revisions.latest(self.state).revision, self.upload(self.draw(8)), self.upload(encode(rules)))
         )
 
-    def sync(self, name="anna", account="1", presence=Presence.ANY, **values):
+    def sync(self, name="anna", account="1", presence=Presence.ANY, *, welcome=False, **values):
         self.now_ms += 1
         values = tuple(({"enabled": "1", "mail": "anna@example.org"} | values).items())
         return self.run(
-            PutUser(name, presence, values, "directory", self.network.epochs["directory"], account), client=CONNECTOR
+            PutUser(name, presence, values, "directory", self.network.epochs["directory"], account, welcome=welcome),
+            client=CONNECTOR,
         )
 
     def hardware(self, name, serial="S1", secret=SECRET):
@@ -410,3 +412,26 @@ def test_the_directory_can_disable_a_restored_user_who_was_enabled_ahead_of_it(s
     assert synced.reason(1) is Reason.ACCEPTED
     synced.sync(enabled="0")
     assert synced.reason(2) is Reason.DISABLED
+
+
+@pytest.mark.parametrize("how", ["deleted", "removed", "imported again", "never synchronized"])
+def test_a_disabled_user_whom_the_directory_brings_back_stays_disabled(site, how):
+    site.add_user("anna") if how == "never synchronized" else site.sync()
+    site.ok(DisableUser("anna"))
+    for _ in range(2):
+        site.sync(presence=Presence.REMOVED) if how == "removed" else site.ok(DeleteUser("anna"))
+        if how == "imported again":
+            site.ok(PutUser("anna", Presence.ANY))
+        assert "user_disabled" in [each.kind for each in site.sync(welcome=True).events]
+        site.sync()
+        assert outcome(site, Unenrolled.ALLOW) is Outcome.SECOND_FACTOR
+        assert not site.state.count(MAILS)
+    site.ok(EnableUser("anna"))
+    site.sync()
+    assert outcome(site, Unenrolled.ALLOW) is Outcome.ACCEPT
+
+
+def test_a_user_whom_only_the_directory_had_disabled_comes_back_enabled(site):
+    for presence in (Presence.ANY, Presence.LEFT, Presence.REMOVED, Presence.ANY):
+        site.sync(presence=presence)
+    assert outcome(site, Unenrolled.ALLOW) is Outcome.ACCEPT

@@ -84,11 +84,13 @@ def put_user(transaction: Transaction, command: PutUser, context: Context) -> Re
         return _added(transaction, command, context, values)
     if command.presence is Presence.NEW:
         raise Refused(Code.ALREADY_EXISTS, "user_id")
+    events: list[Event] = []
     if command.lease and command.source_id and not resolver.bound_account(transaction, command.user_id):
         _adopt(transaction, key, context)
-        former_users.follow_return(transaction, command.user_id, command.source_id)
+        events = former_users.follow_return(transaction, command.user_id, command.source_id, context)
         user, before = existing_user(transaction, command.user_id), transaction.read(USER_DETAILS, key) or NOBODY
-    return _changed(transaction, command, context, values, user, before)
+    result = _changed(transaction, command, context, values, user, before)
+    return replace(result, events=(*events, *result.events))
 
 
 def _adopt(transaction: Transaction, key: bytes, context: Context) -> None:
@@ -140,10 +142,10 @@ def _added(transaction: Transaction, command: PutUser, context: Context, values:
     details = replace(NOBODY, **values, source=command.lease, source_id=command.source_id)
     transaction.write(USERS, key, User(enabled=enabled, created_ms=context.now_ms))
     _write(transaction, key, details)
-    if command.lease:
-        former_users.follow_return(transaction, command.user_id, command.source_id)
     events = [context.event("user_added", command.user_id)]
-    if command.welcome and enabled and details.mail:
+    if command.lease:
+        events += former_users.follow_return(transaction, command.user_id, command.source_id, context)
+    if command.welcome and existing_user(transaction, command.user_id).enabled and details.mail:
         complete = bool(details.phone)
         pin = _initial(transaction, details, key, context) if complete else ""
         kind = MailKind.NEW_USER if complete else MailKind.ENROLMENT

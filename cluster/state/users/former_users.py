@@ -1,15 +1,15 @@
 """The names of deleted users, so that reports and the audit trail can still tell who left.
 
 A connector may add such a user again. So that a deletion lifts no restriction, it is also kept whether the user had
-enrolled, was blocked or had lost a phone. The setting `former_names_days` says for how long, and an operator can erase
-all of this earlier.
+enrolled, was blocked, was disabled by staff or had lost a phone. The setting `former_names_days` says for how long, and
+an operator can erase all of this earlier.
 """
 
 from msgspec.structs import replace
 
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
-from cluster.state.core.results import Code, Refused, Result
+from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import SINGLE, Store, Table, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.settings.records import SETTINGS, Settings
@@ -48,7 +48,9 @@ def _keep_restrictions(transaction: Transaction, user_id: str, now_ms: int) -> N
     key = user_id.encode()
     had_enrolled, block = working_factors.has_enrolled(transaction, key), transaction.read(BLOCKS, key)
     details = transaction.read(USER_DETAILS, key) or NOBODY
-    is_disabled = ENABLED in details.overrides and not existing_user(transaction, user_id).enabled
+    is_disabled = (ENABLED in details.overrides or not details.source) and not existing_user(
+        transaction, user_id
+    ).enabled
     if had_enrolled or block or details.barred or is_disabled:
         former = FormerAccount(user_id, now_ms, had_enrolled, block, details.barred, is_disabled)
         place = _key(user_id, resolver.bound_account(transaction, user_id))
@@ -60,31 +62,36 @@ def _key(user_id: str, account: str) -> bytes:
     return account_term(account) if account else user_id.encode()
 
 
-def follow_return(transaction: Transaction, user_id: str, account: str) -> None:
+def follow_return(transaction: Transaction, user_id: str, account: str, context: Context) -> list[Event]:
     """Give the restrictions from before a deletion to a user whom a connector has just added or adopted."""
-    key = user_id.encode()
+    key, events = user_id.encode(), []
     for place in (_key(user_id, account), key):
         if (former := transaction.read(FORMER_ACCOUNTS, place)) is None:
             continue
         transaction.delete(FORMER_ACCOUNTS, place)
-        extend_block(transaction, key, former.block)
-        if former.had_enrolled:
-            transaction.write(USERS, key, replace(existing_user(transaction, user_id), returned=True))
-        if former.barred:
-            details = transaction.read(USER_DETAILS, key) or NOBODY
-            barred = tuple(dict.fromkeys((*former.barred, *details.barred)))
-            transaction.write(USER_DETAILS, key, replace(details, barred=barred))
+        _restrict(transaction, key, former)
+        user = existing_user(transaction, user_id)
+        if former.was_disabled and user.enabled:
+            user = replace(user, enabled=False)
+            events.append(context.event("user_disabled", user_id))
+        transaction.write(USERS, key, replace(user, returned=user.returned or former.had_enrolled))
+    return events
 
 
 def follow_restore(transaction: Transaction, user_id: str, account: str) -> None:
     """A restored user has the restrictions again, and also those of a later user of the same account."""
     if account and (former := transaction.read(FORMER_ACCOUNTS, account_term(account))):
-        extend_block(transaction, key := user_id.encode(), former.block)
-        details = transaction.read(USER_DETAILS, key) or NOBODY
-        barred = tuple(dict.fromkeys((*details.barred, *former.barred)))
-        overrides = tuple(sorted({*details.overrides, ENABLED})) if former.was_disabled else details.overrides
-        transaction.write(USER_DETAILS, key, replace(details, barred=barred, overrides=overrides))
+        _restrict(transaction, user_id.encode(), former)
     transaction.delete(FORMER_ACCOUNTS, _key(user_id, account))
+
+
+def _restrict(transaction: Transaction, key: bytes, former: FormerAccount) -> None:
+    """Pass on the block, the lost phones, and the override that keeps a connector from enabling the user."""
+    extend_block(transaction, key, former.block)
+    details = transaction.read(USER_DETAILS, key) or NOBODY
+    barred = tuple(dict.fromkeys((*details.barred, *former.barred)))
+    overrides = tuple(sorted({*details.overrides, ENABLED})) if former.was_disabled else details.overrides
+    transaction.write(USER_DETAILS, key, replace(details, barred=barred, overrides=overrides))
 
 
 def extend_block(transaction: Transaction, key: bytes, block: Block | None) -> None:

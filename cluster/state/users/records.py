@@ -146,7 +146,7 @@ class FormerAccount(Record, frozen=True):
     had_enrolled: bool
     block: Block | None
     barred: tuple[str, ...]
-    was_disabled: bool  # by an operator; it applies to an earlier user of the account who is restored
+    was_disabled: bool  # by staff
 
 
 class Lost(StrEnum):
