@@ -435,3 +435,15 @@ def test_a_user_whom_only_the_directory_had_disabled_comes_back_enabled(site):
     for presence in (Presence.ANY, Presence.LEFT, Presence.REMOVED, Presence.ANY):
         site.sync(presence=presence)
     assert outcome(site, Unenrolled.ALLOW) is Outcome.ACCEPT
+
+
+@pytest.mark.parametrize("by_import", [False, True])
+def test_a_name_that_an_operator_adds_again_gets_no_earlier_block_at_its_adoption(site, by_import):
+    site.add_user("anna")
+    site.ok(BlockUser("anna", 600, "fraud"))
+    site.ok(DeleteUser("anna"))
+    site.ok(PutUser("anna", Presence.ANY)) if by_import else site.add_user("anna")
+    site.add_hotp("anna")
+    assert site.reason(0) is Reason.ACCEPTED
+    site.sync()
+    assert site.reason(1) is Reason.ACCEPTED

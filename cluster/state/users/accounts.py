@@ -38,6 +38,7 @@ def add_user(transaction: Transaction, command: AddUser, context: Context) -> Re
         raise Refused(Code.ALREADY_EXISTS, "user_id")
     resolver.check_new_name(transaction, command.user_id, context)
     transaction.write(USERS, key, User(enabled=True, created_ms=context.now_ms))
+    former_users.follow_new_user(transaction, key)
     return context.done("user_added", command.user_id)
 
 

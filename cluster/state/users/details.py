@@ -145,6 +145,8 @@ def _added(transaction: Transaction, command: PutUser, context: Context, values:
     events = [context.event("user_added", command.user_id)]
     if command.lease:
         events += former_users.follow_return(transaction, command.user_id, command.source_id, context)
+    else:
+        former_users.follow_new_user(transaction, key)
     if command.welcome and existing_user(transaction, command.user_id).enabled and details.mail:
         complete = bool(details.phone)
         pin = _initial(transaction, details, key, context) if complete else ""

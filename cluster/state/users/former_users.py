@@ -78,6 +78,12 @@ def follow_return(transaction: Transaction, user_id: str, account: str, context:
     return events
 
 
+def follow_new_user(transaction: Transaction, key: bytes) -> None:
+    """A user whom an operator adds is a new one. What was kept under only the name must not apply at an adoption."""
+    if transaction.packed(FORMER_ACCOUNTS, key) is not None:
+        transaction.delete(FORMER_ACCOUNTS, key)
+
+
 def follow_restore(transaction: Transaction, user_id: str, account: str) -> None:
     """A restored user has the restrictions again, and also those of a later user of the same account."""
     if account and (former := transaction.read(FORMER_ACCOUNTS, account_term(account))):
