@@ -21,7 +21,7 @@ from cluster.state.challenges.records import CHALLENGES, REACHED, USER_CHALLENGE
 from cluster.state.clients.leases import epoch_floor
 from cluster.state.clients.records import CERTIFICATES_KEPT, LEASES, REPLACEMENT, ROLES, IssuedCertificate, Step
 from cluster.state.codes_used_later import LaterUse, furthest
-from cluster.state.core import digest
+from cluster.state.core import digest, features
 from cluster.state.core.commands import VERSION
 from cluster.state.core.requests import CLIENTS, GENERATION_MS, REQUESTS
 from cluster.state.core.store import IDENTITY, SINGLE, Table
@@ -47,6 +47,8 @@ from cluster.state.members.records import (
     Member,
     Origin,
 )
+from cluster.state.rules import group_uses
+from cluster.state.rules.records import BOUND_NAMES
 from cluster.state.sessions.records import LINKS, OWN_ACCESS, SESSIONS, SPENT
 from cluster.state.sign_in.records import (
     BYPASSES,
@@ -245,6 +247,9 @@ class _Work:
             command_version=max(before.command_version, VERSION),  # the only member runs this program
         )
         yield IDENTITY.name, key, _encode(after)
+        is_upgrade = before.command_version < features.GROUP_IDENTITIES
+        if is_upgrade and (inherited := group_uses.inherited_names(self._state, self._last_stamp_ms)):
+            yield BOUND_NAMES.name, SINGLE, _encode(inherited)
         at, earlier = self._state.position, (before.incarnation_counter, before.incarnation_id)
         names = tuple(sorted(each.name for each in members_of(self._state).values()))
         origin = Origin(

@@ -32,6 +32,7 @@ from tests.state.grouped import MEMBER, OTHER, POSSIBLE, STRANGER, Grouped, rule
 from tests.support.long import long_except
 from tests.support.state.accounts import CLIENTS, HELPDESK
 from tests.support.state.fixtures import FRONTEND, reloaded
+from tests.support.state.restored import restore
 from tests.support.state.site import PREFIX, needs_of
 
 pytestmark = pytest.mark.timeout(900)
@@ -46,6 +47,11 @@ def with_users(version=None):
     site.synchronized("dirk")
     site.report()
     return site
+
+
+def upgrade_by_restore(site):
+    site.state = restore(site.state, site.now_ms).driver.state
+    site.take_leases()
 
 
 def test_a_bare_name_is_bound_to_the_only_group_that_has_it():
@@ -114,14 +120,15 @@ def test_scopes_and_protection_take_bare_names():
     assert site.run(UnlockUser("lena"), client=f"{PREFIX}client/desk").code is Code.OK
 
 
-def test_an_inherited_name_keeps_its_groups_and_a_namesake_gets_only_its_restrictions():
+@pytest.mark.parametrize("upgrade", [Grouped.upgrade, upgrade_by_restore])
+def test_an_inherited_name_keeps_its_groups_and_a_namesake_gets_only_its_restrictions(upgrade):
     site = with_users(8)
     site.synchronized("bea", OTHER)
     site.members(dirk=("kiosks",))
     site.report("kiosks")
     site.report(missing=["kiosks"], lease=OTHER)
     site.apply(rules_about("kiosks"))
-    site.upgrade()
+    upgrade(site)
     site.members(OTHER, bea=("kiosks",))
     site.report("kiosks", lease=OTHER)
     for step in (site.tighten, lambda: site.apply(rules_about("kiosks"))):
@@ -130,12 +137,13 @@ def test_an_inherited_name_keeps_its_groups_and_a_namesake_gets_only_its_restric
         assert site.decisions("bea") == POSSIBLE, NAMESAKE
 
 
-def test_a_source_in_a_stored_rule_counts_only_after_tightening():
+@pytest.mark.parametrize("upgrade", [Grouped.upgrade, upgrade_by_restore])
+def test_a_source_in_a_stored_rule_counts_only_after_tightening(upgrade):
     site = with_users(8)
     site.ok(SetMembership("dirk", "app:vpn", True))
     site.report(missing=["local:kiosks", "app:vpn"])
     site.apply((*rules_about("local:kiosks"), Rule("Colon", ("kiosk",), ("app:vpn",), action=Action.SKIP)))
-    site.upgrade()
+    upgrade(site)
     assert site.decisions("lena") == STRANGER, CHANGED
     site.tighten()
     assert (site.decisions("lena"), site.decisions("dirk")) == (MEMBER, "SKIP REQUIRE DENY")

@@ -42,6 +42,7 @@ WITHOUT_EFFECT: Final = {
     ("PAGE_ACCESS", "core/codec.py"): "it is the version of an envelope, and none of an earlier version has the field",
     ("SESSION_IN_ENVELOPE", "core/codec.py"): "the same",
     ("NEW_SITE_OPTIONS", "site/upgrades.py"): "handlers ask it only for commands of version 8, or after another check",
+    ("GROUP_IDENTITIES", "restored_state.py"): "a restore is no command of a log",
 }
 
 

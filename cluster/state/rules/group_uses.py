@@ -98,10 +98,15 @@ def follow(transaction: Transaction, context: Context) -> None:
     if not written or (version := command_version_of(transaction)) < features.GROUP_IDENTITIES:
         return
     if features.GROUP_IDENTITIES in range(context.command_version + 1, version + 1):  # this command is the upgrade
-        texts = revisions.stored_groups(transaction, transaction.keys(RULE_LISTS))
-        _write_names(transaction, [BoundName(BARE, each, is_inherited=True) for each in sorted(texts)])
+        _write_names(transaction, inherited_names(transaction, context.now_ms))
     if any(table in _WATCHED or _joins_unbound(transaction, key, context.now_ms) for table, key in written):
         _bind(transaction, context.now_ms)
+
+
+def inherited_names(reads: Reads, now_ms: int) -> list[BoundName]:
+    """Bind the names in the rules of an earlier release to the groups that they match at an upgrade or a restore."""
+    known, texts = known_groups.of(reads, now_ms), revisions.stored_groups(reads, reads.keys(RULE_LISTS))
+    return [_bound(reads, known, SourcedGroup(BARE, each), is_inherited=True) for each in sorted(texts)]
 
 
 def _joins_unbound(reads: Reads, key: bytes, now_ms: int) -> bool:
@@ -129,8 +134,8 @@ def _bind(transaction: Transaction, now_ms: int) -> None:
                 transaction.write(BOUND_GROUPS, lease.encode(), after)
 
 
-def _bound(reads: Reads, known: KnownGroups, group: SourcedGroup) -> BoundName:
-    bound = known.names.get(group) or BoundName(*group)
+def _bound(reads: Reads, known: KnownGroups, group: SourcedGroup, *, is_inherited: bool = False) -> BoundName:
+    bound = known.names.get(group) or BoundName(group.source, group.name, is_inherited=is_inherited)
     if bound.sources or known.is_unread(group):
         return bound
     if group.source == LOCAL:
