@@ -42,6 +42,7 @@ class Requirement:
     - `user_id`: the name to use for the rest of the sign-in, if `directory_id` belongs to a user with another name.
     - `ambiguous`: with `only_by_rule`, the name must not be admitted as unknown or unenrolled.
     - `disputed`: `directory_id` is not the account of the user with this name, so don't call `exempt`.
+    - `never_enrolled`: with "NO_FACTOR", "EMAIL_LINK" and "ENROLL", the user has never had a factor.
     - `disabled`, `blocked`: after a checked password, why every second factor will be rejected.
     - `others`: after a checked password, the methods besides codes that work now, as in `Challenge`; None if unknown.
     """
@@ -62,6 +63,7 @@ class Requirement:
     disabled: bool = False
     blocked: bool = False
     others: tuple[str, ...] | None = field(default=None, compare=False)
+    never_enrolled: bool = False
 
     @property
     def accepted(self) -> bool:

@@ -211,6 +211,7 @@ def requirement_of(message: challenges.Requirement) -> Requirement:
         user_id=message.user_id,
         ambiguous=message.ambiguous,
         disputed=message.disputed,
+        never_enrolled=message.never_enrolled,
         disabled=message.disabled,
         blocked=message.blocked,
         others=method_names(message.others.methods) if message.HasField("others") else None,

@@ -51,7 +51,7 @@ class Logons:
         dialog.sign_in = replace(sign_in, user=found.user, proved=Proved.PASSWORD)
         # Windows has an expired password changed after the logon. A user who has no method yet must get there, too.
         strict = dialog.sign_in.without_exemptions()
-        if found.expiry and (await strict.assess(account, after_failure=True)).kind == "SECOND_FACTOR":
+        if found.expiry and not (await strict.assess(account, after_failure=True)).never_enrolled:
             dialog.sign_in = strict
         return Logon(found.user, found.directory_id, found.permanent_id), account
 

@@ -264,6 +264,7 @@ class Requirement(_message.Message):
     BLOCKED_FIELD_NUMBER: _builtins.int
     OTHERS_FIELD_NUMBER: _builtins.int
     DISPUTED_FIELD_NUMBER: _builtins.int
+    NEVER_ENROLLED_FIELD_NUMBER: _builtins.int
     kind: Global___RequirementKind.ValueType
     remember_ms: _builtins.int
     """For how long a browser may be remembered after the second factor; 0 if not at all."""
@@ -294,6 +295,8 @@ class Requirement(_message.Message):
     """After a checked password: `directory_id` is not the account of the user with this name. Don't call Exempt, which
     knows only the name. It is never set while the setting passwords_by_name is on.
     """
+    never_enrolled: _builtins.bool
+    """With NO_FACTOR, EMAIL_LINK and ENROLL: the user has never had a factor. Nodes before release 0.5.0 leave it out."""
     @_builtins.property
     def methods(self) -> _containers.RepeatedScalarFieldContainer[_authentication_pb2.Proof.ValueType]:
         """With SECOND_FACTOR: the methods that the user has and the rule allows. A phone is listed even while its connector is
@@ -325,10 +328,11 @@ class Requirement(_message.Message):
         blocked: _builtins.bool = ...,
         others: _people_pb2.Methods | None = ...,
         disputed: _builtins.bool = ...,
+        never_enrolled: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["others", b"others"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["ambiguous", b"ambiguous", "blocked", b"blocked", "disabled", b"disabled", "disputed", b"disputed", "further_groups", b"further_groups", "group", b"group", "kind", b"kind", "last_method", b"last_method", "locked_until_ms", b"locked_until_ms", "methods", b"methods", "others", b"others", "remember_ms", b"remember_ms", "revision", b"revision", "rule", b"rule", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["ambiguous", b"ambiguous", "blocked", b"blocked", "disabled", b"disabled", "disputed", b"disputed", "further_groups", b"further_groups", "group", b"group", "kind", b"kind", "last_method", b"last_method", "locked_until_ms", b"locked_until_ms", "methods", b"methods", "never_enrolled", b"never_enrolled", "others", b"others", "remember_ms", b"remember_ms", "revision", b"revision", "rule", b"rule", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

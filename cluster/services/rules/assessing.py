@@ -81,6 +81,8 @@ async def assessed(
     message.user_id = "" if who.user_id == named else who.user_id
     message.ambiguous = access.password and asks.only_by_rule and requirements.is_in_doubt(state, who, now_ms)
     message.disputed = access.password and who.is_disputed and not state.settings.passwords_by_name
+    if decided in requirements.WITHOUT_METHOD:
+        message.never_enrolled = requirements.is_unenrolled(state, who.user_id.encode(), now_ms)
     if decided is Outcome.SECOND_FACTOR and access.password and (user := state.read(USERS, who.user_id.encode())):
         message.disabled, message.blocked = not user.enabled, blocks.is_blocked(state, who.user_id.encode(), now_ms)
         message.others.CopyFrom(people_pb2.Methods(methods=others(who.user_id, Method.OATH_TOKEN, verdict.rule)))
