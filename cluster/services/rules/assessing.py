@@ -63,7 +63,8 @@ async def assessed(
     result = gateway.trial(command, access=access)
     check(result)
     found = command.ANSWER.of(result)
-    if found is not None and (not request.after_failure or found[0] in {Outcome.ACCEPT, Outcome.FORWARD}):
+    is_recorded = found is not None and (not request.after_failure or found[0] in {Outcome.ACCEPT, Outcome.FORWARD})
+    if is_recorded or requirements.corrects_typo(gateway.state, command, access, gateway.state.position.stamp_ms):
         result = await gateway.change(command, request.request_id, context, access=access)
     state, client = gateway.state, current_caller().identity
     who, named = requirements.identity_of(state, command), command.user_id

@@ -143,6 +143,7 @@ def _record(transaction: Transaction, command: FinishSignIn, verdict: Verdict, c
     if command.sign_in_id in finished:
         return ()
     transaction.write(FINISHED, key, (*finished, command.sign_in_id)[-FINISHED_KEPT:])
+    refusals.note_sign_in(transaction, key, context.now_ms)
     first = command.first.name.lower() if command.first else ""
     event = context.change(tallies.FINISHED, first, command.user_id, _token_id(transaction, command))
     event = replace(event, reason=Reason.ACCEPTED, application=command.application, address=command.address)

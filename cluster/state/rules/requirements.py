@@ -34,8 +34,15 @@ from cluster.state.rules.records import (
 from cluster.state.sessions.commands import RequestSetupLink
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import SETTINGS
-from cluster.state.sign_in import attempts, failure_budget, working_factors
-from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX, BYPASSES, RECOVERY_CODES, Attempt
+from cluster.state.sign_in import attempts, failure_budget, refusals, working_factors
+from cluster.state.sign_in.records import (
+    ADDRESS_BYTES_MAX,
+    APPLICATION_BYTES_MAX,
+    BYPASSES,
+    RECOVERY_CODES,
+    WRONG_PASSWORDS,
+    Attempt,
+)
 from cluster.state.site.declarations import WITH_SIGN_IN_PAGE
 from cluster.state.site.records import NEEDS, PLUGIN_ORIGINS
 from cluster.state.staff import protection as staff_protection
@@ -291,6 +298,8 @@ def assess(transaction: Transaction, command: Assess, context: Context) -> Resul
     asks = front_end_of(transaction, command, place, context.client_short)
     required = requirement_of(transaction, verdict.rule, command.user_id, asks, context.now_ms)
     if required.outcome is Outcome.SECOND_FACTOR:
+        if corrects_typo(transaction, command, place, context.now_ms):
+            refusals.note_sign_in(transaction, key, context.now_ms)
         return RESULT_OK
     exists = transaction.packed(USERS, key) is not None
     kind, reason = _recorded_as(transaction, required.outcome, verdict.rule, key, context.now_ms)
@@ -315,6 +324,14 @@ def assess(transaction: Transaction, command: Assess, context: Context) -> Resul
         would = requirement_of(transaction, rule, command.user_id, asks, context.now_ms)
         events.append(enforcement.reported(event, verdict, rule, _word_of(would)))
     return Result(Code.OK, reason, command.ANSWER.encode((required.outcome, required.token_id)), events=tuple(events))
+
+
+def corrects_typo(reads: Reads, command: Assess, access: AccessContext, now_ms: int) -> bool:
+    """Whether a gateway admits an unenrolled user after a wrong password. No other command tells the cluster of it."""
+    if not (command.only_by_rule and access.password):
+        return False
+    key = identity_of(reads, command).user_id.encode()
+    return reads.packed(WRONG_PASSWORDS, key) is not None and is_unenrolled(reads, key, now_ms)
 
 
 def _check_fields(command: Assess) -> None:

@@ -42,7 +42,7 @@ from cluster.state.sessions.commands import (
 )
 from cluster.state.sessions.records import PASSWORD_TRIES, SESSIONS, Proof, Session
 from cluster.state.settings.records import SETTINGS
-from cluster.state.sign_in import authentication, failure_budget, pins, working_factors
+from cluster.state.sign_in import authentication, failure_budget, pins, refusals, working_factors
 from cluster.state.sign_in.proofs import proof_of
 from cluster.state.staff import console as staff_console
 from cluster.state.staff.records import WAITING_CHANGES
@@ -231,6 +231,7 @@ def count_password(transaction: Transaction, command: CountPassword, context: Co
         if context.command_version >= features.LINKED_PASSKEYS:
             session = replace(session, account=directory_id)
         sessions.confirm(transaction, command.session, session)
+        refusals.note_sign_in(transaction, user_id.encode(), context.now_ms)
         return Result(Code.OK, events=account_links.link(transaction, session.passkey, session.account, context))
     return Result(Code.OK)
 

@@ -58,6 +58,7 @@ class UserRefusals(Record, frozen=True):
     kept: tuple[Refusal, ...] = ()
     hour: int = 0
     logged: tuple[int, ...] = ()
+    accepted_ms: int = 0  # see `refusals.note_sign_in`
 
 
 class Spraying(Record, frozen=True):

@@ -101,7 +101,7 @@ def record(
     events = _within_limit(transaction, event, context) if logged.count(reason) < USER_EVENTS_MAX else ()
     latest = Refusal(Attempt(context.now_ms, reason, "", context.client_short, application, address, note), times)
     kept = _added(own.kept, latest, max(accepted_ms(transaction, key), context.now_ms - HOUR_MS))
-    transaction.write(REFUSALS, key, UserRefusals(kept, hour, (*logged, reason) if events else logged))
+    transaction.write(REFUSALS, key, replace(own, kept=kept, hour=hour, logged=(*logged, reason) if events else logged))
     return (*events, *spraying.count(transaction, key, context)) if reason is Reason.WRONG_PASSWORD else events
 
 
@@ -110,9 +110,17 @@ def of_user(reads: Reads, key: bytes) -> tuple[Refusal, ...]:
     return (reads.read(REFUSALS, key) or UserRefusals()).kept
 
 
+def note_sign_in(transaction: Transaction, key: bytes, now_ms: int) -> None:
+    """Settle the user's refusals after a sign-in whose last step was the password, which is no recorded attempt."""
+    if (own := transaction.read(REFUSALS, key)) is not None and own.kept[-1].latest.at_ms >= own.accepted_ms:
+        transaction.write(REFUSALS, key, replace(own, accepted_ms=now_ms))
+    spraying.clear(transaction, key)
+
+
 def accepted_ms(reads: Reads, key: bytes) -> int:
-    """The time of the user's latest accepted attempt, or 0."""
-    return max((each.at_ms for each in reads.read(ATTEMPTS, key) or () if each.reason in ACCEPTANCES), default=0)
+    """The time of the user's latest accepted attempt, or of a later sign-in that followed a refusal; or 0."""
+    times = (each.at_ms for each in reads.read(ATTEMPTS, key) or () if each.reason in ACCEPTANCES)
+    return max([(reads.read(REFUSALS, key) or UserRefusals()).accepted_ms, *times])
 
 
 def _added(kept: tuple[Refusal, ...], new: Refusal, since_ms: int) -> tuple[Refusal, ...]:
