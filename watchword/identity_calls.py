@@ -48,10 +48,13 @@ class IdentityCalls(Calls):
         with newer_call():
             return await self._call(lambda stubs: stubs.authentication.GetClaims, request)
 
-    async def is_user_active(self, user_id: str, permanent_id: str = "") -> bool:
-        """Whether the user is enabled and not blocked, and has the permanent ID, if given. Needs release 0.5.0."""
+    async def is_user_active(self, user_id: str, permanent_id: str = "", generation: int = 0) -> bool:
+        """Whether the user is enabled and not blocked, and has the permanent ID, if given. Needs release 0.5.0.
+
+        With the `generation` from `finish_sign_in`, the answer is also False after any revocation since that sign-in.
+        """
         request = identities.IsUserActiveRequest(
-            user_id=text("user_id", user_id), permanent_id=text("permanent_id", permanent_id)
+            user_id=text("user_id", user_id), permanent_id=text("permanent_id", permanent_id), generation=generation
         )
         with newer_call():
             return (await self._call(lambda stubs: stubs.authentication.IsUserActive, request)).active

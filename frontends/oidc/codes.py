@@ -39,6 +39,7 @@ class Answered(Struct, frozen=True, array_like=True):
     claims: UserClaims = msgspec.field(default_factory=dict)
     scope: str = ""
     holder: str = ""
+    generation: int = 0  # as in FinishSignInResponse
 
     @property
     def subject(self) -> str:

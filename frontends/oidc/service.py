@@ -274,14 +274,17 @@ class OidcPages:
         once = self._site.forms.request_id(
             "openid code", question.context.hex(), question.user, str(answered.at_s), method, visit.hex()
         )
-        return self._back(wanted, code=await self._code(contents, wanted, answered, once))
+        return self._back(wanted, code=await self._code(contents, wanted, answered, once, found.generation))
 
-    async def _code(self, contents: Answered, wanted: Asked, answered: AnsweredQuestion, once: str) -> str:
+    async def _code(
+        self, contents: Answered, wanted: Asked, answered: AnsweredQuestion, once: str, generation: int
+    ) -> str:
         """A server of release 0.4.0 may get the same form. Its request ID then gives a code only for its contents."""
         if self._site.sign_ins.is_upgraded:
             complete = msgspec.structs.replace(
                 contents,
                 scope=wanted.scope,
+                generation=generation,
                 holder=wanted.permanent_id or answered.question.permanent_id,
                 remembered_s=0 if answered.password_checked and not wanted.essential else answered.remembered_s,
             )

@@ -29,6 +29,7 @@ class Access(Struct, frozen=True, array_like=True):
     client: str = ""
     user: str = ""
     holder: str = ""  # as in `Answered`
+    generation: int = 0
 
 
 class Tokens:
@@ -77,7 +78,7 @@ class Tokens:
                 sent=fields.get("redirect_uri", "").partition("?")[0],  # a faulty client repeats the code in its query
             )
         of_user = {name: value for name, value in answered.claims.items() if name in NAMES}
-        access = Access(answered.subject, of_user, answered.client, answered.user, answered.holder)
+        access = Access(answered.subject, of_user, answered.client, answered.user, answered.holder, answered.generation)
         lifetime_s = client.options.token_lifetime_s
         return JSONResponse(
             {
@@ -122,9 +123,11 @@ class Tokens:
         """A token of release 0.4.0 names no user, and lasts five minutes."""
         if not access.user:
             return True
-        if access.client in self._clients and await self._site.sign_ins.is_active(access.user, access.holder):
+        if access.client in self._clients and await self._site.sign_ins.is_active(
+            access.user, access.holder, access.generation
+        ):
             return True
-        cause = "UserInfo: the user is disabled, blocked, renamed or deleted, or the application was removed"
+        cause = "UserInfo: the sign-in was revoked, the user was renamed or deleted, or the application was removed"
         self._refusals.log(access.client, "invalid_token", cause)
         return False
 

@@ -43,10 +43,10 @@ class WebSignIns(SignIns):
     async def permanent_id(self, user: str) -> str:
         return await self.cluster.get_permanent_id(user)
 
-    async def is_active(self, user: str, permanent_id: str) -> bool:
+    async def is_active(self, user: str, permanent_id: str, generation: int) -> bool:
         """Whether a user who has signed in earlier still may. A node of release 0.4.0 can't say that they may not."""
         with until_upgraded():
-            return await self.cluster.is_user_active(user, permanent_id)
+            return await self.cluster.is_user_active(user, permanent_id, generation)
         return True
 
     async def acr_any_method(self) -> bool:

@@ -24,6 +24,7 @@ class Claims(Struct, frozen=True):
     groups: tuple[str, ...]
     given_name: str = ""
     family_name: str = ""
+    generation: int = 0  # as in FinishSignInResponse; applications are not told it
 
 
 class Unmet(Struct, frozen=True):
@@ -44,7 +45,14 @@ def outcome_of(site: Site, question: Question, finished: FinishSignInResponse) -
         site.sign_ins.admission.note_accepted(question.user, question.shown)
         groups = tuple(map(group_name, found.groups))
         return Claims(
-            question.user, found.permanent_id, found.name, found.email, groups, found.given_name, found.family_name
+            question.user,
+            found.permanent_id,
+            found.name,
+            found.email,
+            groups,
+            found.given_name,
+            found.family_name,
+            finished.generation,
         )
     if finished.cause in {finishing.UNSUITABLE, finishing.NO_EMAIL}:
         return Unmet(lacks_email=finished.cause == finishing.NO_EMAIL)

@@ -23,7 +23,7 @@ MUTANTS = tuple(
         ("scheme-without-pkce", OidcClient.needs_pkce, " or has_own_scheme(uri)", "",
          _URLS, "an_apps_own_scheme_needs_pkce_even_with_a_secret", "it was accepted"),
         ("userinfo-unchecked", Tokens._stands, "if not access.user", "if True", *_USERINFO),
-        ("userinfo-namesake", Tokens._stands, "access.holder", "''", *_USERINFO),
+        ("userinfo-namesake", Tokens._stands, "access.holder, access.generation", "'', 0", *_USERINFO),
         ("guessed-index", SamlClientOptions.reply_url, "len(found) == 1", "found",
          "saml/test_responses", "an_index_is_followed_and_an_ambiguous_request_is_refused", "a response was sent"),
         ("lost-name-id", applications._kept_lines, "return lines", "return b''",

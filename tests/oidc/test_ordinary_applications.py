@@ -150,6 +150,24 @@ async def test_userinfo_refuses_a_user_who_has_lost_access(org, wiki, monkeypatc
     assert await status() == 401, TOLD
 
 
+@pytest.mark.parametrize("calls", ["disable_user enable_user", "report_lost", "delete_user restore_user enable_user"])
+async def test_an_access_token_ends_for_good_with_a_revocation(org, wiki, calls):
+    async def new_token():
+        return (await wiki.tokens(await wiki.sign_in(client_id="hour"), client_id="hour"))["access_token"]
+
+    async def status(token):
+        return (await wiki._request("POST", "/oidc/userinfo", data={"access_token": token})).status_code
+
+    await org.operator.set_settings(Settings(deleted_users_days=30))
+    earlier = await new_token()
+    org.node.now_ms += 1_800_000
+    for call in calls.split():
+        await getattr(org.operator, call)("alice")
+    assert await status(earlier) == 401, TOLD
+    if calls != "report_lost":
+        assert (await status(await new_token()), await status(earlier)) == (200, 401), TOLD
+
+
 async def test_an_email_address_that_another_user_has_is_withheld(org, wiki):
     for name, email in (("bob", "ALICE@example.org"), ("carl", "alíce@example.org")):
         await org.add(name, mail=email)

@@ -421,12 +421,15 @@ class FinishSignInResponse(_message.Message):
     ACCEPTED_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
     CLAIMS_FIELD_NUMBER: _builtins.int
+    GENERATION_FIELD_NUMBER: _builtins.int
     accepted: _builtins.bool
     """Issue the token or assertion only if this is true."""
     cause: _builtins.str
     """Otherwise a word for the cause, such as "no_longer_valid". After "ask_directory", nothing has been recorded: call
     again with `account_check`.
     """
+    generation: _builtins.int
+    """If accepted: a number that changes whenever the user's sessions are revoked. It is for IsUserActive."""
     @_builtins.property
     def claims(self) -> _identities_pb2.GetClaimsResponse:
         """If they were wanted. After "groups_unknown", it has only these groups."""
@@ -437,10 +440,11 @@ class FinishSignInResponse(_message.Message):
         accepted: _builtins.bool = ...,
         cause: _builtins.str = ...,
         claims: _identities_pb2.GetClaimsResponse | None = ...,
+        generation: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["claims", b"claims"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted", b"accepted", "cause", b"cause", "claims", b"claims"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted", b"accepted", "cause", b"cause", "claims", b"claims", "generation", b"generation"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

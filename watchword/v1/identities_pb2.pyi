@@ -296,18 +296,22 @@ class IsUserActiveRequest(_message.Message):
 
     USER_ID_FIELD_NUMBER: _builtins.int
     PERMANENT_ID_FIELD_NUMBER: _builtins.int
+    GENERATION_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
     permanent_id: _builtins.str
     """If it is set, another user who has received this name doesn't count."""
+    generation: _builtins.int
+    """From FinishSignInResponse. If it is set, the answer is false after any revocation since that sign-in."""
     def __init__(
         self,
         *,
         user_id: _builtins.str = ...,
         permanent_id: _builtins.str = ...,
+        generation: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["permanent_id", b"permanent_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["generation", b"generation", "permanent_id", b"permanent_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -14,7 +14,7 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.sign_in.authentication import access_of, client_info
 from cluster.services.users.identities import checked_groups, claims_message
-from cluster.state.browsers import finishing
+from cluster.state.browsers import finishing, forgetting
 from cluster.state.browsers.commands import (
     AccountCheck,
     FinishSignIn,
@@ -105,15 +105,18 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         command = _finish_command(request, self._gateway.state.identity.command_version)
         result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
         state, cause = self._gateway.state, command.ANSWER.of(result)
+        generation = 0 if cause else forgetting.generation(state, command.user_id)
         if command.claims is None or cause not in {"", finishing.GROUPS_UNKNOWN}:
-            return messages.FinishSignInResponse(accepted=result.reason is Reason.ACCEPTED, cause=cause)
+            return messages.FinishSignInResponse(
+                accepted=result.reason is Reason.ACCEPTED, cause=cause, generation=generation
+            )
         if not finishing.is_same_user(state, command):
             return messages.FinishSignInResponse(cause=finishing.ENDED)
         claims = claims_message(state, command.user_id, command.claims.groups)
         if cause or claims.unknown_groups:
             unknown = GetClaimsResponse(unknown_groups=claims.unknown_groups)
             return messages.FinishSignInResponse(cause=finishing.GROUPS_UNKNOWN, claims=unknown)
-        return messages.FinishSignInResponse(accepted=True, claims=claims)
+        return messages.FinishSignInResponse(accepted=True, claims=claims, generation=generation)
 
     async def RequestSetupLink(
         self, request: messages.RequestSetupLinkRequest, context: Context

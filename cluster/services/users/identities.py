@@ -13,6 +13,7 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.state.apply import State
+from cluster.state.browsers import forgetting
 from cluster.state.core import features
 from cluster.state.core.names import SOURCED_GROUPS_BYTES_MAX, client_prefix
 from cluster.state.rules.known_groups import Membership, Purpose, membership
@@ -77,8 +78,9 @@ class IdentityAuthentication(authentication_pb2_grpc.AuthenticationServicer):
     ) -> messages.IsUserActiveResponse:
         user_id, state = fields.user_id(request.user_id), await self._gateway.fresh(context)
         is_same = request.permanent_id in {"", identities.permanent_id(state, user_id).hex()}
+        is_current = request.generation in {0, forgetting.generation(state, user_id)}
         return messages.IsUserActiveResponse(
-            active=is_same and claims.is_active(state, user_id, state.position.stamp_ms)
+            active=is_same and is_current and claims.is_active(state, user_id, state.position.stamp_ms)
         )
 
     async def GetAcrRules(

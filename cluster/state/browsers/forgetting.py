@@ -1,7 +1,15 @@
 """Lists and forgets remembered browsers. Whatever ends a user's sessions calls `forget_all`."""
 
 from cluster.state.browsers.commands import ForgetBrowser, ForgetOwnBrowser
-from cluster.state.browsers.records import BROWSERS, RECHECK_WITHIN_MS, REMEMBER_WITHIN_MS, REVOKED, Browser, Browsers
+from cluster.state.browsers.records import (
+    BROWSERS,
+    FINISHED,
+    RECHECK_WITHIN_MS,
+    REMEMBER_WITHIN_MS,
+    REVOKED,
+    Browser,
+    Browsers,
+)
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import RESULT_OK, Code, Result
@@ -9,7 +17,7 @@ from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.sessions import sessions
 from cluster.state.sign_in.records import ATTEMPTS
-from cluster.state.users.records import existing_user
+from cluster.state.users.records import USERS, existing_user
 
 
 def remembered(reads: Reads, user_id: str, now_ms: int) -> tuple[Browser, ...]:
@@ -24,12 +32,19 @@ def forget_all(transaction: Transaction, user_id: str, context: Context) -> None
         return
     key = user_id.encode()
     ages_ms = [context.now_ms - each.at_ms for each in transaction.read(ATTEMPTS, key) or ()]
-    if context.command_version >= features.RECHECKED_SIGN_INS and any(each <= RECHECK_WITHIN_MS for each in ages_ms):
+    may_be_in_use = transaction.packed(FINISHED, key) is not None or any(each <= RECHECK_WITHIN_MS for each in ages_ms)
+    if context.command_version >= features.RECHECKED_SIGN_INS and may_be_in_use:
         transaction.write(REVOKED, key, context.now_ms)
     if any(each < REMEMBER_WITHIN_MS for each in ages_ms):
         transaction.write(BROWSERS, key, Browsers(spent_ms=context.now_ms))
     elif transaction.packed(BROWSERS, key) is not None:
         transaction.delete(BROWSERS, key)
+
+
+def generation(reads: Reads, user_id: str) -> int:
+    """A number that changes with each revocation after a finished sign-in, and with each new user of the name."""
+    user = reads.read(USERS, key := user_id.encode())
+    return reads.read(REVOKED, key) or (user.created_ms if user else -1)
 
 
 @handles(ForgetBrowser)

@@ -97,7 +97,7 @@ class FakeCluster:
         self._since(8)
         return int(time.time() * 1000)
 
-    async def is_user_active(self, user_id: str, permanent_id: str) -> None:
+    async def is_user_active(self, user_id: str, permanent_id: str, generation: int) -> None:
         self._since(9)
 
     async def finish_sign_in(self, sign_in: SignIn, proved: object) -> None:
