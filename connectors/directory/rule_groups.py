@@ -63,10 +63,12 @@ async def follow_groups(
     new_users: Collection[str] = (),
     *,
     by_names: bool = False,
+    names_changed: bool = False,
 ) -> list[BoundGroup]:
     """Store the members of each group in use. A group that can't be read keeps its last members.
 
     `new_users` are about to be added. The last members say nothing about them, so they are possibly in such a group.
+    With `names_changed`, members are compared by ID even if their names are as before, which needs a list of all users.
     Returns the groups that the directory no longer has, and that are not gone yet, for `count_misses`.
     """
     wanted = await wanted_groups(client, lease.name)
@@ -86,7 +88,8 @@ async def follow_groups(
     if found or before:
         gone = {each.name for each in missing if each.id and each.misses >= MISSES_UNTIL_GONE}
         unread = {name for name, each in before.items() if each.exists and _is_unread(found.get(name))} - gone
-        await _store_members(client, configuration, lease, found, dict.fromkeys(new_users if unread else (), unread))
+        possible = dict.fromkeys(new_users if unread else (), unread)
+        await _store_members(client, configuration, lease, found, possible, names_changed=names_changed)
     await client.bind_groups(lease, [each for each in changed if each.name in was_bound])
     await client.report_groups(lease.name, lease.epoch, _report(found, before))
     return [each for each in missing if wanted.binds and each.misses < MISSES_UNTIL_GONE]
@@ -111,11 +114,13 @@ async def _store_members(
     lease: HeldLease,
     found: Mapping[str, Found],
     possible: Mapping[str, set[str]],
+    *,
+    names_changed: bool,
 ) -> None:
     stored = await client.list_memberships(lease.name)
     attribute = configuration.options.attributes.user_name
     desired = memberships_of(found, stored, attribute, {})
-    if desired != stored:
+    if names_changed or desired != stored:
         users = {each.id: each.user_id for each in await known_users(client, lease.name)}
         desired = memberships_of(found, stored, attribute, users)
     for name, groups in possible.items():

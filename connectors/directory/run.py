@@ -235,7 +235,8 @@ class Run:
         added = [each for each in changes if each.action is Action.ADD]
         # An account may be newer than the groups that were read, or its name may have been another user's until now.
         if added or any(each.former_user_id or each.former_id for each in first):
-            await follow_groups(self._client, self._configuration, self._lease, [each.user_id for each in added])
+            new_users = [each.user_id for each in added]
+            await follow_groups(self._client, self._configuration, self._lease, new_users, names_changed=True)
         return refused + await apply(self._client, self._lease, added, partial(progress, len(first)))
 
     async def _report_policy(self, compared: Comparison) -> None:
