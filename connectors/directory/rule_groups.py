@@ -137,7 +137,7 @@ def memberships_of(
     """The groups of each account. `users` has the names of the synchronized users, by the ids of their entries.
 
     An entry that only has the same name as a user gives that user no group. But it may be the user's account with a
-    new id, so a user who was in its group possibly still is.
+    new id, unless it is another user's. So a user who was in its group possibly still is.
     """
     unread = {mark + name for name, members in found.items() if _is_unread(members) for mark in ("", POSSIBLY)}
     groups = {account: set(own & unread) for account, own in stored.items()}
@@ -147,7 +147,7 @@ def memberships_of(
             # A renamed user has the former name until the rename is applied.
             for name in {normalised_name(entry.first(attribute).strip()), users.get(entry.id, "")}:
                 if owners.get(name, entry.id) != entry.id:
-                    if {group, POSSIBLY + group}.intersection(stored.get(name, ())):
+                    if entry.id not in users and {group, POSSIBLY + group}.intersection(stored.get(name, ())):
                         groups[name].add(POSSIBLY + group)
                 elif 0 < len(name.encode()) <= NAME_BYTES_MAX and is_visible(name):
                     groups.setdefault(name, set()).add(group)

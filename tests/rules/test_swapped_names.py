@@ -2,6 +2,7 @@
 
 import tomli_w
 
+from cluster.state.rules.records import MEMBERSHIPS
 from connectors.directory.configuration import load_configuration
 from connectors.directory.run import synchronise
 from demo.directory.entries import BASE
@@ -34,3 +35,4 @@ async def test_a_user_loses_a_group_when_another_account_takes_both_the_name_and
         alex.logon, kim.logon, group.members = "kim", "alex", [kim]
         for _ in range(2):
             assert await exempt_after_a_run() == ["kim"], "a namesake got what the name grants"
+            assert firm.org.node.state.read(MEMBERSHIPS, f"alex@{DOMAIN}".encode()) is None, "the restrictions stay"
