@@ -26,7 +26,7 @@ from tests.support.saml import documents
 from tests.support.sign_in.attempts import Admitted, Attempt
 from tests.support.sign_in.browser import Tab, http_client
 from tests.support.sign_in.plugins import Provider
-from tests.support.sign_in.servers import ORIGINS, SECRET, secret_of
+from tests.support.sign_in.servers import APP_URI, ORIGINS, SECRET, secret_of
 from tests.support.web.entra_service import MICROSOFT
 from tests.support.web.in_process import OTHER_SITE
 from watchword.methods import APP, BY_PHONE, CALL, CODE, FALLBACKS, PASSKEY, TEXT
@@ -211,7 +211,10 @@ async def oidc(application: str, attempt: Attempt, begin: FirstPage | None = wit
     """Without `begin`, the application has checked the password, and names the user in a pushed request."""
     tab, server = Tab(attempt.company, attempt.address), http_client(attempt.company)
     client, secret = {"client_id": application}, {"client_secret": secret_of(application)}
-    query = flow.Flow(None).question | client
+    back = {"redirect_uri": flow.BACK}
+    if application == "oidc-app":  # a desktop or mobile app can't keep a secret
+        back, secret = {"redirect_uri": APP_URI}, {}
+    query = flow.Flow(None).question | client | back
     query |= {"scope": "openid email profile", "state": secrets.token_hex(8), "login_hint": ""}
     if begin is None:
         pushed = await server.post("/oidc/push", data=query | secret | {"login_hint": attempt.name})
@@ -222,7 +225,7 @@ async def oidc(application: str, attempt: Attempt, begin: FirstPage | None = wit
     await _through_pages(tab, attempt)
     if not (code := tab.url.params.get("code")):
         return None
-    grant = {"grant_type": "authorization_code", "redirect_uri": flow.BACK, "code_verifier": flow.VERIFIER}
+    grant = {"grant_type": "authorization_code", "code_verifier": flow.VERIFIER} | back
     tokens = (await server.post("/oidc/token", data=grant | client | secret | {"code": code})).raise_for_status()
     claims = jwt.decode(tokens.json()["id_token"], options={"verify_signature": False})
     return Admitted(claims.get("preferred_username", ""), claims.get("email", ""))
@@ -277,6 +280,7 @@ PATHS = {
     "windows": plugin,
     "saml": saml,
     "oidc": oidc,
+    "oidc-app": oidc,
     "oidc-second": partial(oidc, begin=None),
     "entra": entra,
     "portal": portal,

@@ -27,7 +27,8 @@ from tests.support.web.in_process import BASE
 SECRET = "0123456789abcdef" * 2  # of every application
 _COMPLETE = {"first_factor": "directory"}
 ORIGINS = {"adfs": "https://adfs.corp.example", "windows": "TS-01"}  # at which passkeys sign
-UNRELEASED = {"adfs", "windows"}  # the last release doesn't know their options
+APP_URI = "com.example.notes://app/callback"
+UNRELEASED = {"adfs", "windows", "oidc-app"}  # the last release doesn't know their options
 # By service: each application's own options.
 APPLICATIONS: dict[str, dict[str, dict[str, Any]]] = {
     "radius": {
@@ -44,6 +45,7 @@ APPLICATIONS: dict[str, dict[str, dict[str, Any]]] = {
     "saml": {"saml": _COMPLETE, "saml-passwordless": _COMPLETE | {"passwordless": True}},
     "oidc": {
         "oidc": _COMPLETE,
+        "oidc-app": _COMPLETE | {"secret": "", "redirect_uris": [APP_URI]},
         "oidc-passwordless": _COMPLETE | {"passwordless": True},
         "oidc-second": {"first_factor": "application", "password_checked": True},
     },
