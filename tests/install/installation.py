@@ -76,6 +76,7 @@ class Site:
 
     def install_on(self, machine: Machine, package: Path) -> Machine:
         install = from_manual("install.md", "install").replace("watchword_VERSION_debian12_amd64.deb", package.name)
+        (self.lab.share / "backups").mkdir(exist_ok=True)
         machine.run("mkdir /mnt/backups; echo '/share/backups /mnt/backups none bind' >> /etc/fstab; mount -a")
         shutil.copy(package, machine.path("/root"))
         self.follow(machine, install)

@@ -20,7 +20,6 @@ NEWER = "99.0.0"
 
 @pytest.fixture(scope="module")
 def site(lab: Lab) -> Site:
-    (lab.share / "backups").mkdir()
     return new_site(lab, {})
 
 

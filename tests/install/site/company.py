@@ -21,7 +21,7 @@ from tests.install import domain
 from tests.install.bases import call
 from tests.install.browser import App, Browser, browser_at
 from tests.install.gateway import ACCEPTED, Token
-from tests.install.installation import new_site
+from tests.install.installation import Site, new_site
 from tests.install.machines import DOMAIN, NETWORK, Lab, Machine, wait_for
 from tests.install.site import outside
 
@@ -30,16 +30,18 @@ OUTSIDE = f"https://dc1.{DOMAIN}"
 WIKI = f"{OUTSIDE}/wiki"
 LOCKOUT_THRESHOLD = 5
 FLOATING = f"{NETWORK}.10"
-ANSWERS = {"mail.alerts": f"{ADMINISTRATOR}@{DOMAIN}", "web.floating_address": FLOATING}
+ANSWERS = {"mail.alerts": f"{ADMINISTRATOR}@{DOMAIN}"}
 RECORD = f"-U administrator%{domain.PASSWORD} dc1 {DOMAIN} mfa A"
 IN_DOMAIN = (
     f"samba-tool domain passwordsettings set --account-lockout-threshold={LOCKOUT_THRESHOLD}"
     f" && samba-tool group addmembers '{domain.GROUP}' carol"
-    f" && for each in 1 2 3; do samba-tool dns delete {RECORD} {NETWORK}.$each || exit; done"
+)
+TO_FLOATING = (
+    f"for each in 1 2 3; do samba-tool dns delete {RECORD} {NETWORK}.$each || exit; done"
     f" && samba-tool dns add {RECORD} {FLOATING}"
 )
 # The pauses between two attempts. An authenticator app has a new code every 30 seconds.
-GATEWAY_S, BROWSER_S, CHECK_S = 3, 30, 10
+GATEWAY_S, BROWSER_S, CHECK_S, CAROL_S = 3, 30, 10, 2
 
 
 @dataclass
@@ -75,10 +77,8 @@ class Company:
     Scenarios can use carol, who has not enrolled yet.
     """
 
-    def __init__(self, lab: Lab) -> None:
-        (lab.share / "backups").mkdir(exist_ok=True)
-        self.site = site = new_site(lab, ANSWERS, IN_DOMAIN)
-        first = site.machines[0]
+    def __init__(self, site: Site) -> None:
+        self.site, first = site, site.machines[0]
         site.dc.write("/srv/outside.py", Path(outside.__file__).read_text())
         site.dc.run(f"touch {outside.HEARTBEATS}; systemd-run --unit outside python3 /srv/outside.py")
         self.wiki = json.loads(first.run(f"watchword application add wiki --saml {WIKI} --acs-url {WIKI} --json"))
@@ -88,7 +88,6 @@ class Company:
         site.add_options(alerts={"heartbeat": "secret:heartbeat"}, console={"networks": [f"{NETWORK}.0/24"]})
         first.run("watchword alerts test")
         assert any("Test alert" in each for each in self.alerts()), "alerts reach the mailbox"
-        self.until_healthy()
 
     def alerts(self) -> list[str]:
         return domain.emails(self.site.dc, ADMINISTRATOR)
@@ -138,6 +137,30 @@ class Company:
         times = (began_s, *self.heartbeats(began_s), time.time())
         seen.heartbeat_gap_s = max(after - before for before, after in pairwise(times))
 
+    @contextmanager
+    def without_a_failed_sign_in(self) -> Iterator[Attempts]:
+        """Beside the usual work, carol opens the wiki all the time, with a token that always has a code."""
+        token, carol, ended = Token(self.site.machines[0], "carol"), Attempts(), threading.Event()
+
+        def browse() -> None:
+            with browser_at(self.site.dc) as browser:
+                carol.repeat(lambda: self.open_wiki(browser, "carol", token), CAROL_S, ended)
+
+        with self.working(is_monitored=False) as seen, ThreadPoolExecutor(1) as threads:
+            browsing = threads.submit(browse)
+            try:
+                yield carol
+            finally:
+                ended.set()
+        browsing.result()
+        print(f"sign-ins: {seen.gateway.count} by RADIUS, {seen.browser.count + carol.count} by SAML")  # noqa: T201
+        assert (seen.gateway.failures, seen.browser.failures, carol.failures) == ([], [], []), self._logged_trouble()
+        assert min(seen.gateway.count, carol.count) > 3
+
+    def _logged_trouble(self) -> str:
+        search = "journalctl -u 'watchword*' | grep -iE 'warning|error|unavailable|refused' | tail -n 80"
+        return "".join(each.run(search) for each in self.site.machines)
+
     def _connect(self, servers: list[str]) -> str:
         answer = self.site.gateway.sign_in("anna", self.site.anna.code, servers)
         return "" if answer == ACCEPTED else answer
@@ -155,3 +178,9 @@ class Company:
     def _check(machine: Machine) -> str:
         done = machine.attempt("watchword status --check")
         return f"{machine.name}: {done.stdout}{done.stderr}" if done.returncode else ""
+
+
+def new_company(lab: Lab) -> Company:
+    company = Company(new_site(lab, ANSWERS | {"web.floating_address": FLOATING}, f"{IN_DOMAIN} && {TO_FLOATING}"))
+    company.until_healthy()
+    return company

@@ -10,7 +10,7 @@ import pytest
 
 from tests.install.bases import call
 from tests.install.machines import Lab, wait_for
-from tests.install.site.company import Company
+from tests.install.site.company import Company, new_company
 from tests.support.debian_packages import program
 
 
@@ -32,7 +32,7 @@ def file_server(lab: Lab) -> Iterator[subprocess.Popen]:
 @pytest.fixture(scope="module")
 def company(lab: Lab, file_server: subprocess.Popen) -> Company:
     lab.machine("vpn-3").limit_disk("1500M")
-    return Company(lab)
+    return new_company(lab)
 
 
 def problems_in(email: str) -> list[str]:

@@ -1,21 +1,15 @@
 """Planned work costs no sign-in. The tests run in order."""
 
 import re
-import threading
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from itertools import pairwise
 
 from tests.install import domain
-from tests.install.browser import browser_at
-from tests.install.gateway import Token
 from tests.install.machines import Machine, wait_for
-from tests.install.site.company import Attempts, Company
+from tests.install.site.company import Company
 from tests.install.terminal import from_manual
 
 PROGRAMS = "systemctl show -p Id,MainPID 'watchword-service@*' 'watchword-lowport@*' watchword-{haproxy,keepalived}"
-CAROL_S = 2
 # Opens a connection twice a second, until /run/enough exists. Each sends its request late, as over a slow line.
 SLOW_CLIENTS = f"""
 import concurrent.futures, http.client, os, time
@@ -35,32 +29,6 @@ print([repr(each.exception()) for each in loads if each.exception()])
 """
 
 
-@contextmanager
-def without_a_failed_sign_in(company: Company) -> Iterator[None]:
-    """Beside the company's usual work, carol opens the wiki all the time, with a token that always has a code."""
-    token, carol, ended = Token(company.site.machines[0], "carol"), Attempts(), threading.Event()
-
-    def browse() -> None:
-        with browser_at(company.site.dc) as browser:
-            carol.repeat(lambda: company.open_wiki(browser, "carol", token), CAROL_S, ended)
-
-    with company.working(is_monitored=False) as seen, ThreadPoolExecutor(1) as threads:
-        browsing = threads.submit(browse)
-        try:
-            yield
-        finally:
-            ended.set()
-    browsing.result()
-    print(f"sign-ins: {seen.gateway.count} by RADIUS, {seen.browser.count + carol.count} by SAML")  # noqa: T201
-    assert (seen.gateway.failures, seen.browser.failures, carol.failures) == ([], [], []), logged_trouble(company)
-    assert min(seen.gateway.count, carol.count) > 3
-
-
-def logged_trouble(company: Company) -> str:
-    search = "journalctl -u 'watchword*' | grep -iE 'warning|error|unavailable|refused' | tail -n 80"
-    return "".join(each.run(search) for each in company.site.machines)
-
-
 def inhibits(machine: Machine) -> bool:
     return "Watchword" in machine.run("systemd-inhibit --list")
 
@@ -75,7 +43,7 @@ def drained_and_back(machine: Machine) -> tuple[float, float]:
 def test_all_machines_ask_at_once_and_reboot_in_turn(company: Company) -> None:
     machines = company.site.machines
     boots = {each: each.boot() for each in machines}
-    with without_a_failed_sign_in(company):
+    with company.without_a_failed_sign_in():
         for each in machines:
             each.run(f"systemd-run --unit patch-tool sh -c '{from_manual('machines.md', 'drain')}'")
         wait_for(lambda: all(each.boot() not in {None, boots[each]} for each in machines), "three reboots", 900)
@@ -128,7 +96,7 @@ def test_a_change_of_members_restarts_no_service(company: Company) -> None:
     site = company.site
     first, second, third = site.machines
     before = [each.run(PROGRAMS) for each in (first, second)]
-    with without_a_failed_sign_in(company):
+    with company.without_a_failed_sign_in():
         third.run("watchword leave --yes")
         site.settle(2)
         third.run(re.search(r"watchword join \S+ \S+", first.run("watchword machine code"))[0])

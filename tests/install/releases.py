@@ -1,0 +1,70 @@
+"""Sites that the package of an earlier release has set up."""
+
+import json
+import sys
+import tempfile
+from pathlib import Path
+
+from tests.install import bases, domain
+from tests.install.gateway import ACCEPTED, REJECTED, Gateway, Token
+from tests.install.installation import ANSWERS, KIT, Site
+from tests.install.machines import Lab
+from tests.install.terminal import typed
+
+COMMITS = {"0.3.0": "41912b96", "0.4.0": "973fde15"}
+
+
+def released_package(version: str) -> Path:
+    """The package as that release's own `make deb` builds it."""
+
+    def build(folder: Path) -> None:
+        with tempfile.TemporaryDirectory() as source:
+            bases.call("git", "-C", bases.ROOT, "archive", "--output", f"{source}/.tar", COMMITS[version])
+            bases.call("tar", "-C", source, "-xf", f"{source}/.tar")
+            command = (sys.executable, "-m", "tests.install.packages", "--release", "12", "--fast", "--out", folder)
+            bases.call("env", "--chdir", source, *command)
+
+    return next(bases.kept(f"package-{version}", build).glob(f"watchword_{version}_*.deb"))
+
+
+def released_site(lab: Lab, version: str, other_answers: dict[str, str], in_domain: str = "true") -> Site:
+    """Like `new_site`, but with a file of answers, since the wording of the questions changes between releases."""
+    site = Site(lab, domain.start(lab))
+    site.dc.run(in_domain)
+    site.install_new_machines(12, released_package(version))
+    first = site.machines[0]
+    answers = ANSWERS | {"mail.welcome": True, "directory.change_passwords": ""} | other_answers
+    first.write("answers.toml", "".join(f"{key} = {json.dumps(each)}\n" for key, each in answers.items() if each))
+    made = json.loads(first.run("watchword setup --answers answers.toml --json"))
+    site.passphrase = made["passphrase"]
+    site.verify_kit()
+    site.join(made["join"])
+    site.gateway = Gateway(site.dc, made["gateway"]["secret"], [each.address for each in site.machines])
+    assert site.signs_in_everywhere()
+    return site
+
+
+class Backup:
+    """A backup that holds a token of bob's, and a code that it has used."""
+
+    FILE = "/share/released.backup"
+
+    def __init__(self, site: Site) -> None:
+        self._site, self.token = site, Token(site.machines[0], "bob")
+        self._used = self.token.code()
+        assert site.gateway.sign_in("bob", lambda: self._used) == ACCEPTED
+        site.machines[0].run(f"watchword backup create {self.FILE}")
+
+    def check_restore(self) -> None:
+        """Replaces all machines by a new one with this checkout's package."""
+        site = self._site
+        for machine in site.machines:
+            machine.remove()
+        site.install_new_machines(12, count=1)
+        (first,) = site.machines
+        typed(first, f"watchword restore {self.FILE} --kit /share/{KIT}", {"": site.passphrase})
+        assert site.gateway.sign_in("bob", lambda: self._used, [first.address]) == REJECTED
+        for _ in range(20):  # a restore skips the codes that the lost machines may have accepted
+            self.token.code()
+        assert site.gateway.sign_in("bob", self.token.code, [first.address]) == ACCEPTED
+        assert site.has_pages_everywhere()

@@ -1,0 +1,60 @@
+"""A site of the last release is upgraded by docs/upgrade.md while its users work. The tests run in order."""
+
+import pytest
+
+from tests.install import packages
+from tests.install.browser import browser_at
+from tests.install.machines import Lab, wait_for
+from tests.install.releases import Backup, released_site
+from tests.install.site.company import ANSWERS, IN_DOMAIN, Company
+from watchword.version import __version__
+
+
+@pytest.fixture(scope="module")
+def company(lab: Lab) -> Company:
+    """It has no floating address: the browsers' host name has the addresses of all three machines."""
+    return Company(released_site(lab, "0.4.0", ANSWERS, IN_DOMAIN))
+
+
+@pytest.fixture(scope="module", autouse=True)
+def backup(company: Company) -> Backup:
+    return Backup(company.site)
+
+
+def test_no_sign_in_fails_during_the_upgrade(company: Company) -> None:
+    site, package = company.site, packages.built()
+    first = site.machines[0]
+
+    def more_sign_ins() -> None:
+        count = carol.count
+        wait_for(lambda: carol.count > count + 3, "more sign-ins")
+
+    site.settle(3)
+    with company.without_a_failed_sign_in() as carol:
+        first.run("watchword settings set version_rise_held on")
+        for machine in site.machines:
+            printed = machine.install(package)
+            assert "did not finish" not in printed, printed
+            more_sign_ins()
+        first.run("watchword settings set version_rise_held off")
+        site.settle(3)
+        more_sign_ins()
+        print(site.status(), first.run("watchword tighten --dry-run"))  # noqa: T201
+        first.run("watchword tighten --yes")
+        site.settle(3)
+        more_sign_ins()
+    assert site.status().count(__version__) >= 3
+    assert site.signs_in_everywhere()
+    assert site.has_pages_everywhere()
+
+
+def test_the_upgraded_site_is_healthy(company: Company) -> None:
+    company.until_healthy()
+    for machine in company.site.machines:
+        machine.run("watchword status --check")
+
+
+def test_the_kit_and_a_backup_restore_on_a_new_machine(company: Company, backup: Backup) -> None:
+    backup.check_restore()
+    with browser_at(company.site.dc) as browser:
+        assert company.open_wiki(browser, "bob", backup.token) == ""
