@@ -73,10 +73,11 @@ class Browser:
             return key("getCredentials")["credentials"][0]
 
     def use_passkey(self, url: str, user: str, passkey: dict, ends_at: str) -> str:
-        """Signs in with the password and a passkey, and returns the text of the application's page."""
+        """Chooses a passkey in place of the code that is offered first. Returns the application's page as text."""
         with self.visit(url) as page:
             enter(page, user=user, password=domain.PASSWORD)
             authenticator(page.context, page)("addCredential", credential=passkey)
+            page.get_by_text("Other options").click()
             press(page, "Sign in with a passkey")
             page.wait_for_url(ends_at)
             return page.inner_text("body")
