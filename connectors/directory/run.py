@@ -199,8 +199,11 @@ class Run:
             full = full or by_names or bool(missing) or is_full(memory, options, memory.begun_ms)
             compared = await compare(self._client, self._configuration, memory, full=full, by_names=by_names)
             await publish_names(self._client, self._configuration, self._lease, 0 if full else last_ms)
+            earlier = memory.waiting
+            if by_names and earlier is not None and earlier.run != approved:
+                earlier = None  # an approval of that run would also remove the users whom this one keeps
             waiting = required_approval(
-                compared.departures, compared.allowed, memory.waiting, approved, memory.begun_ms, full=compared.full
+                compared.departures, compared.allowed, earlier, approved, memory.begun_ms, full=compared.full
             )
             leaving = some_of(each.user_id for each in compared.changes if each.departs) if waiting else ()
             memory = msgspec.structs.replace(memory, leaving=leaving, replaced=compared.replaced if waiting else 0)

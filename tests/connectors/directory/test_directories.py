@@ -247,6 +247,9 @@ async def test_a_moved_directory(cluster: Cluster, slapd: openldap.Slapd, tmp_pa
         configuration = site.configured(f"departures_max = {allowed}\n" + grouped(ldap(slapd), "moved"))
         refused = await site.sync(configuration, full=True)
         assert (refused.waiting is not None, refused.replaced, await site.users()) == (True, 2, before)
+        if not allowed:
+            own = (await site.sync(configuration, by_names=True)).waiting
+            assert (own.departures, own.run != refused.waiting.run) == (1, True), "its approval would remove all three"
     moved = await site.sync(configuration, by_names=True)
     assert (moved.waiting, done(moved)) == (None, {"change": ["rita", "sven"], "disable": ["tilda"]})
     assert moved.problems == ()
