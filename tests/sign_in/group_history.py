@@ -27,6 +27,7 @@ class GroupHistory:
         self._misses = Counter[str]()
         self._last: dict[str, set[str]] = {}  # the IDs of the accounts that were members when it was last found
         self._deleted: set[str] = set()  # the IDs of accounts whose users were deleted
+        self._ever: set[tuple[str, str]] = set()  # each name with the accounts that have been its members
         self.seen = Counter[str]()
 
     async def start(self) -> None:
@@ -87,7 +88,7 @@ class GroupHistory:
             self._follow(name)
             for user, account in sources.items():
                 if account in present or user in local:
-                    await self._check_user(name, user, account)
+                    await self._check_user(name, user, account, sources.values())
         self._released.clear()
 
     def _follow(self, name: str) -> None:
@@ -96,10 +97,11 @@ class GroupHistory:
             self.bound[name] = named[0]
         if self.bound[name] in self._groups:
             self._misses[name], self._last[name] = 0, {each.id for each in self.bound[name].members}
+            self._ever |= {(name, each) for each in self._last[name]}
         else:
             self._misses[name] += 1
 
-    async def _check_user(self, name: str, user: str, account: str) -> None:
+    async def _check_user(self, name: str, user: str, account: str, taken: Collection[str]) -> None:
         explain, misses, was_member = (
             self._firm.org.operator.explain_rules,
             self._misses[name],
@@ -109,8 +111,9 @@ class GroupHistory:
         is_denied = (await explain(user, f"deny-{name}")).action == RULE_ACTION_DENY
         assert not is_exempt or (was_member and misses < 2), f"{user} is exempt without being in {name}"
         if not misses:
-            # A member with the user's name may be the user's account with a new ID, so restrictions may stay.
-            has_namesake = any(each.name == user for each in self.bound[name].members)
+            # A namesake who is no user may be a former member's recreated account, so restrictions may stay.
+            strangers = [each.name for each in self.bound[name].members if each.id not in taken]
+            has_namesake = (name, account) in self._ever and user in strangers
             assert is_exempt == was_member, f"{user}'s membership of {name} is wrong"
             assert is_denied in {was_member, was_member or has_namesake}, f"{user}'s membership of {name} is wrong"
         elif was_member and account not in self._deleted:
