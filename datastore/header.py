@@ -30,7 +30,8 @@ CHECKSUM_BYTES = 32
 KEY_ID_CHARACTERS_MAX = 64
 T = TypeVar("T")
 # msgpack allocates memory for an array's stated length before it reads the elements. These limits keep that small.
-UNPACK_LIMITS = {"max_array_len": 512, "max_map_len": 64, "max_ext_len": 0}
+# The longest map is in a data file's closing record, with one count for each table.
+UNPACK_LIMITS = {"max_array_len": 512, "max_map_len": 512, "max_ext_len": 0}
 _PREFIX = struct.Struct(">8sHI")
 
 

@@ -14,6 +14,8 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from cluster.state.apply import State  # noqa: F401 - importing it declares all tables
+from cluster.state.core.store import TABLES
 from datastore.datafile import (
     DataFileSummary,
     Position,
@@ -254,3 +256,10 @@ async def test_reading_and_writing_take_constant_memory(tmp_path: Path, keys: Ke
         tracemalloc.stop()
     assert summary.counts == {"tokens": 20_000}
     assert peak < 4_000_000
+
+
+async def test_a_state_that_uses_every_table_is_read(files: MemoryFiles, keys: KeyRing, randbytes: Random) -> None:
+    """Each table occurs twice, which leaves room for those that a node adds to the state's."""
+    records = sorted((name + suffix, b"key", b"value") for name in TABLES for suffix in ("", "-2"))
+    written = write(files, keys, randbytes, records)
+    assert verify_data_file(files, PATH, keys, IDENTITY) == written

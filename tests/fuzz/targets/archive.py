@@ -6,6 +6,7 @@ import msgpack
 
 from datastore.archive import verify_archive
 from datastore.errors import DatastoreError
+from datastore.header import UNPACK_LIMITS
 from datastore.sealed import SealedWriter
 from tests.fuzz.targets.sealing import IDENTITY, KEYS, PATH, disk, fixed_random, one_line
 
@@ -30,7 +31,7 @@ def fuzz_one(data: bytes) -> None:
 
 
 def completed(entries: bytes) -> tuple[int, bytes]:
-    unpacker = msgpack.Unpacker(use_list=False, max_array_len=512, max_map_len=64, max_ext_len=0)
+    unpacker = msgpack.Unpacker(use_list=False, **UNPACK_LIMITS)
     unpacker.feed(entries)
     sha256, count = hashlib.sha256(), 0
     try:

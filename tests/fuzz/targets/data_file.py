@@ -14,6 +14,7 @@ from cluster.state.apply import State
 from cluster.state.invariants import violations
 from datastore.datafile import verify_data_file
 from datastore.errors import DatastoreError
+from datastore.header import UNPACK_LIMITS
 from datastore.sealed import SealedWriter
 from tests.fuzz.targets.sealing import IDENTITY, KEYS, PATH, disk, fixed_random, one_line
 from tests.support.state.fixtures import Driver, new_state
@@ -48,7 +49,7 @@ def fuzz_one(data: bytes) -> None:
 
 def completed(records: bytes) -> bytes:
     """The records with the header and the end that a writer adds. Stops at the first unreadable record."""
-    unpacker = msgpack.Unpacker(use_list=False, max_array_len=512, max_map_len=64, max_ext_len=0)
+    unpacker = msgpack.Unpacker(use_list=False, **UNPACK_LIMITS)
     unpacker.feed(records)
     sha256, counts = hashlib.sha256(), Counter[str]()
     try:
