@@ -54,12 +54,14 @@ def plan(
     remove_after_ms: int,
     examined: AbstractSet[str] | None = None,
     by_names: bool = False,
+    ends_overrides: bool = True,
 ) -> tuple[Change, ...]:
     """Compute the changes, in the order in which they must be applied.
 
     `wanted` has the users in the directory, keyed by their entries' ids. Two can have the same name if one of them
     could not be renamed; the cluster then refuses the second. If only some entries were read, `examined` has their ids,
     and other users are left unchanged. With `by_names`, a new entry with the name of a deleted one is the same user.
+    With `ends_overrides`, the cluster is told when the directory agrees with an operator who has enabled a user.
     """
     before = {each.id: each for each in known}
     by_name = {each.user_id: each for each in before.values()}
@@ -98,9 +100,11 @@ def plan(
                 former = there.user_id if there.user_id != each.user_id else ""
                 difference = each.person.differing(there.person, there.overrides)
                 former_id = moved[each.id].id if each.id in moved else ""
+                welcome = each.welcome and becomes_reachable(there.person, difference)
+                if ends_overrides and "enabled" in there.overrides and there.person.enabled and each.person.enabled:
+                    difference = replace(difference, enabled=True)
                 if former or former_id or there.left_ms or difference != NOTHING:
                     departs = difference.enabled is False
-                    welcome = each.welcome and becomes_reachable(there.person, difference)
                     yield Change(
                         Action.CHANGE, each.id, each.user_id, difference, welcome, former, departs, former_id=former_id
                     )

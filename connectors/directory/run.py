@@ -9,6 +9,7 @@ from functools import partial
 
 import msgspec
 
+from cluster.state.core import features
 from cluster.state.users.fields import FIELDS, PERSONAL_NAMES
 from connectors.directory.approval import Waiting, departures_allowed, required_approval
 from connectors.directory.attributes import check_losses, missing_attributes
@@ -125,6 +126,7 @@ async def compare(
         remove_after_ms=options.remove_after_days * DAY_MS,
         examined=examined,
         by_names=by_names,
+        ends_overrides=version >= features.ENDED_OVERRIDES,
     )
     allowed = departures_allowed(options.departures_max, len(known))
     if examined is None:

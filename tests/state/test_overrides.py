@@ -69,3 +69,16 @@ def test_a_disabled_user_stays_disabled_when_a_directory_finds_the_name(driver: 
         assert (user(driver).enabled, person(driver).source) == (False, "directory")
     driver.run(EnableUser("anna"))
     assert (user(driver).enabled, person(driver).overrides) == (True, ())
+
+
+@pytest.mark.parametrize("departure", [{"presence": Presence.LEFT}, {"enabled": "0"}])
+def test_a_user_who_was_enabled_ahead_of_the_directory_can_leave_again(driver: Driver, departure: dict) -> None:
+    sync(driver, enabled="1")
+    put(driver, phone=OTHER_PHONE)
+    sync(driver, **departure)
+    driver.run(EnableUser("anna"))
+    sync(driver, **departure)
+    assert user(driver).enabled, "the directory still disagrees"
+    sync(driver, enabled="1")
+    sync(driver, **departure)
+    assert (user(driver).enabled, person(driver).overrides) == (False, ("phone",))

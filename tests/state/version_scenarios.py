@@ -27,7 +27,7 @@ from cluster.state.site.records import (
     Application,
     LaterFileFacts,
 )
-from cluster.state.users.commands import DeleteUser
+from cluster.state.users.commands import DeleteUser, EnableUser
 from cluster.state.users.fields import POSSIBLY
 from frontends.site import editable, services
 from tests.state.released_logs import Log
@@ -207,6 +207,12 @@ def ended_challenges_fill_the_table(site):
     site.run(BeginChallenge("dora", bytes(16)), client=FRONTEND, generated=site.network.facts("dora"))
 
 
+def a_user_is_enabled_ahead_of_the_directory(site):
+    site.from_directory("carla", enabled="0")
+    site.ok(EnableUser("carla"))
+    site.from_directory("carla", enabled="1")
+
+
 SCENARIOS = {  # by the version of the cluster in which they run
     7: (
         a_machine_without_services_takes_the_turn,
@@ -229,6 +235,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         an_application_with_a_token_lifetime_is_changed,
         a_code_is_typed_again,
         a_passkey_is_added,
+        a_user_is_enabled_ahead_of_the_directory,
         a_rule_names_a_group_with_its_source,
     ),
 }

@@ -70,6 +70,7 @@ URGENT_MAIL: Final = 8  # awaited emails and security notifications are sent fir
 # Version 9, release 0.5.0
 COMPLETE_UNLOCK: Final = 9  # Unlock also clears the password tries from unknown addresses
 COUNTED_DELETIONS: Final = 9  # many deletions of users within an hour cause an event
+ENDED_OVERRIDES: Final = 9  # a user whom an operator has enabled follows the source again once it agrees
 EXEMPT_GROUP_EVENTS: Final = 9  # joining a group that skips the second factor has an event of its own
 FAMILIAR_NETWORKS: Final = 9  # an IPv6 address is familiar together with its /64 network
 GROUP_IDENTITIES: Final = 9  # groups have one spelling everywhere, and are bound to their sources and permanent IDs

@@ -221,6 +221,9 @@ def _changed(
     key = command.user_id.encode()
     before = _taken_over(user, before, command)
     overrides = () if command.follow_source else before.overrides
+    if command.lease and user.enabled and values.get(ENABLED) and context.command_version >= features.ENDED_OVERRIDES:
+        # The source agrees with the operator now. The override would only keep the user enabled after leaving.
+        overrides = tuple(name for name in overrides if name != ENABLED)
     values = _not_overridden(values, command, before)
     events: list[Event] = []
     if context.command_version >= features.STAFF_PROTECTION and not own:

@@ -217,3 +217,12 @@ def test_by_names_a_leaver_passes_on_only_if_an_operator_has_enabled_the_user() 
         known = [KnownUser("1", "anna", UserDetails(enabled=enabled), left_ms=NOW_MS)]
         changes = plan(wanted, known, now_ms=NOW_MS, remove_after_ms=REMOVE_AFTER_MS, by_names=True)
         assert [each.action for each in changes] == actions
+
+
+def test_the_cluster_is_told_when_the_directory_agrees_that_a_user_is_enabled() -> None:
+    def changes(*, here: bool, there: bool) -> tuple[Change, ...]:
+        known = KnownUser("1", "anna", UserDetails(enabled=here), frozenset({"enabled"}))
+        return Cluster([known]).plan({"1": DirectoryUser("1", "anna", UserDetails(enabled=there), welcome=True)})
+
+    assert changes(here=True, there=True) == (Change(Action.CHANGE, "1", "anna", UserDetails(enabled=True)),)
+    assert changes(here=True, there=False) == changes(here=False, there=True) == changes(here=False, there=False) == ()
