@@ -82,10 +82,17 @@ class SelfServiceCalls(Calls):
         application: str = "",
         address: str = "",
         access: AccessContext | None = None,
+        account_name: str = "",
+        directory_id: str = "",
         request_id: str | None = None,
     ) -> portal.ProveCallerResponse:
         """Check the passkey, or else the passcode, of a helpdesk's caller. The response has the word to read out."""
-        request = portal.ProveCallerRequest(request_id=self._request_id(request_id), user_id=text("user_id", user_id))
+        request = portal.ProveCallerRequest(
+            request_id=self._request_id(request_id),
+            user_id=text("user_id", user_id),
+            account_name=text("account_name", account_name),
+            directory_id=text("directory_id", directory_id),
+        )
         if passkey:
             request.passkey = text("passkey", passkey)
         else:

@@ -7,6 +7,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+from frontends.password.results import NO_ACCOUNT
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
 from frontends.portal.visit import Visit
@@ -46,12 +47,18 @@ class CallerProof:
         if not passkey and not (user and code):
             return self.portal.go(VERIFY, visit.but(notice="no_code" if user else "no_user"))
         rejected = visit.but(notice="passkey_failed" if passkey else "try_again")
+        account = NO_ACCOUNT
+        if self.portal.passwords and not passkey:
+            async with self.portal.site.admitted(request, APPLICATION, user):
+                account = await self.portal.passwords.account_of(user)
         with until_upgraded():  # until then, no check can be open
             try:
                 proved = await self.portal.cluster.prove_caller(
                     user,
                     passcode=code,
                     passkey=passkey,
+                    account_name=account.name,
+                    directory_id=account.directory_id,
                     **origin_at(APPLICATION, request),
                     request_id=self.portal.request_id(form, VERIFY, user, code, passkey),
                 )

@@ -7,6 +7,7 @@ import json
 import re
 import time
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import httpx
 import pytest
@@ -377,6 +378,14 @@ def test_the_directory_is_asked_after_the_code_and_never_before(
     assert directory.asked == 1
     cluster.password_allowed = True
     assert title(visitor.post("/password", password="a password")) == "Security info"
+
+
+def test_a_caller_may_enter_a_logon_name(with_password: Web, cluster: FakePortalCluster, directory: Directory) -> None:
+    directory.look_up = AsyncMock(return_value=RightPassword(name="anna@example.org", directory_id="1"))
+    cluster.prove_caller = AsyncMock(wraps=cluster.prove_caller)
+    Visitor(with_password).post("/verify", user="anna", code=CODE)
+    sent = cluster.prove_caller.call_args.kwargs
+    assert (sent["account_name"], sent["directory_id"]) == ("anna@example.org", "1")
 
 
 def test_a_proof_of_the_user_needs_no_password(with_password: Web, cluster: FakePortalCluster) -> None:

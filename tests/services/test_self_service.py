@@ -386,9 +386,9 @@ async def test_emails_know_reminders_the_links_expiry_and_the_device(people: Peo
 
 
 async def test_verifying_a_caller_reveals_neither_who_exists_nor_who_is_calling(people: People) -> None:
-    async def prove(user_id: str, passcode: str) -> portal.ProveCallerResponse:
+    async def prove(user_id: str, passcode: str, **account: str) -> portal.ProveCallerResponse:
         return await people.ask(
-            people.portal.ProveCaller, portal.ProveCallerRequest, user_id=user_id, passcode=passcode
+            people.portal.ProveCaller, portal.ProveCallerRequest, user_id=user_id, passcode=passcode, **account
         )
 
     desk, otp = phones_pb2_grpc.PhonesStub(people.server.channel("helpdesk")), Otp(bytes(range(20)), Algorithm.SHA1, 6)
@@ -398,7 +398,7 @@ async def test_verifying_a_caller_reveals_neither_who_exists_nor_who_is_calling(
     await people.ask(people.administration.AddToken, administration_pb2.AddTokenRequest, **token)
     await people.ask(desk.BeginCallerCheck, phones_pb2.BeginCallerCheckRequest, user_id="anna")
     assert [await prove(name, "000000") for name in ("anna", "ben", "nobody")] == [portal.ProveCallerResponse()] * 3
-    spelled = " ".join((await prove("anna", people.code(otp))).word.lower())
+    spelled = " ".join((await prove("a.miller", people.code(otp), account_name="anna")).word.lower())
     checked = await people.ask(
         desk.FinishCallerCheck, phones_pb2.FinishCallerCheckRequest, user_id="anna", word=spelled
     )

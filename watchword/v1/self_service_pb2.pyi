@@ -298,10 +298,15 @@ class ProveCallerRequest(_message.Message):
     PASSCODE_FIELD_NUMBER: _builtins.int
     PASSKEY_FIELD_NUMBER: _builtins.int
     CLIENT_FIELD_NUMBER: _builtins.int
+    ACCOUNT_NAME_FIELD_NUMBER: _builtins.int
+    DIRECTORY_ID_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     user_id: _builtins.str
     passcode: _builtins.str
     passkey: _builtins.str
+    account_name: _builtins.str
+    """As in OpenSessionRequest."""
+    directory_id: _builtins.str
     @_builtins.property
     def client(self) -> _authentication_pb2.ClientInfo: ...
     def __init__(
@@ -312,10 +317,12 @@ class ProveCallerRequest(_message.Message):
         passcode: _builtins.str = ...,
         passkey: _builtins.str = ...,
         client: _authentication_pb2.ClientInfo | None = ...,
+        account_name: _builtins.str = ...,
+        directory_id: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "passcode", b"passcode", "passkey", b"passkey", "proof", b"proof"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "passcode", b"passcode", "passkey", b"passkey", "proof", b"proof", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["account_name", b"account_name", "client", b"client", "directory_id", b"directory_id", "passcode", b"passcode", "passkey", b"passkey", "proof", b"proof", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType_proof: _TypeAlias = _typing.Literal["passcode", "passkey"]  # noqa: Y015
     _WhichOneofArgType_proof: _TypeAlias = _typing.Literal["proof", b"proof"]  # noqa: Y015

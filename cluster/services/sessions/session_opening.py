@@ -62,7 +62,7 @@ class SessionOpening:
     def _user_of(self, request: Request) -> str:
         """A user's own name comes first, so that no directory account can take it away."""
         typed, state = fields.user_id(request.user_id), self._gateway.state
-        if isinstance(request, ProveCallerRequest) or not request.account_name or state.packed(USERS, typed.encode()):
+        if not request.account_name or state.packed(USERS, typed.encode()):
             return typed
         directory_id = fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX)
         return resolver.resolve(state, fields.user_id(request.account_name), directory_id).user_id
