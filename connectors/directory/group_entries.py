@@ -3,8 +3,8 @@
 from dataclasses import dataclass
 
 from connectors.directory import active_directory
-from connectors.directory.reading import GROUP_NAMES, LDAP_ID, Reader, groups_named
-from connectors.ldap_entries import LdapEntry, canonical_name, escaped
+from connectors.directory.reading import GROUP_NAMES, LDAP_ID, Reader, groups_named, id_filter
+from connectors.ldap_entries import LdapEntry, canonical_name
 from watchword.names import normalised_name
 from watchword.v1.groups_pb2 import BoundGroup
 
@@ -49,9 +49,6 @@ async def _by_id(reader: Reader, bound: BoundGroup) -> LdapEntry | None:
     """The last place is tried first, since a group that is named in full may lie outside of the base."""
     if bound.entry and (entry := await reader.read(bound.entry, ATTRIBUTES)) and id_of(entry) == bound.id:
         return entry
-    if reader.options.directory.kind == "active-directory":
-        condition = active_directory.with_id(bound.id)
-    else:
-        condition = f"({LDAP_ID}={escaped(bound.id)})"
+    condition = id_filter(reader.options.directory.kind, bound.id)
     found = await reader.find_groups(condition, ATTRIBUTES) if condition else []
     return next((each for each in found if id_of(each) == bound.id), None)

@@ -175,6 +175,11 @@ async def groups_named(reader: Reader, name: str, attributes: Sequence[str]) -> 
     return [entry] if (entry := await reader.read(name, attributes)) else []
 
 
+def id_filter(kind: str, entry_id: str) -> str:
+    """A filter for the entry with this permanent ID. It is empty if that kind of directory has no such IDs."""
+    return active_directory.with_id(entry_id) if kind == "active-directory" else f"({LDAP_ID}={escaped(entry_id)})"
+
+
 def name_filter(name: str) -> str:
     return f"(|{''.join(f'({attribute}={escaped(name)})' for attribute in GROUP_NAMES)})"
 

@@ -4,6 +4,7 @@ import re
 import socket
 import threading
 import tomllib
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -105,6 +106,15 @@ def test_wrong_answers_are_named_and_an_interrupted_setup_keeps_the_right_ones(n
     assert kept.tables["directory"]["items"] == [{"name": "VPN users", "groups": ["VPN users"], "mail": True}]
     assert kept.tables["applications"]["vpn"]["password"] == "ldap"
     assert kept.used_secrets().keys() == {"directory", "directory-ca", "mail", "vpn"}
+
+
+def test_the_administrator_is_selected_by_an_id_that_survives_a_rename(new_host, tmp_path):
+    (tmp_path / "ldap").mkdir()
+    host = new_host()
+    with closing(Slapd(tmp_path / "ldap", ENTRIES)) as slapd:
+        directory = [slapd.url, slapd.ca_file, READER, READER_PASSWORD, "VPN users"]
+        host.run("setup", typed=[*WEB, *directory, "", "192.0.2.10", "none", "anna"])
+    assert re.fullmatch(r"\(entryUUID=[0-9a-f-]{36}\)", draft.load(host).tables["directory"]["items"][-1]["filter"])
 
 
 def test_a_floating_address_must_be_unused_and_in_the_subnet(new_host):

@@ -11,6 +11,7 @@ import dns.exception
 from agent.machine.host import Host
 from connectors.directory import preview
 from connectors.directory.configuration import Configuration, load_configuration
+from connectors.directory.reading import id_filter
 from connectors.directory.users import Trouble
 from connectors.errors import DirectoryRefused
 from connectors.ldap import Code, LdapError, Scope, connected
@@ -190,7 +191,7 @@ async def _is_protected(draft: Draft, host: Host, table: dict[str, Any]) -> bool
 
 
 async def _find_user(draft: Draft, host: Host, table: dict[str, Any], name: str) -> str:
-    """The user's name in the cluster. The table gains an item for this user."""
+    """The user's name in the cluster. The table gains an item for this account, whatever its later name."""
     value = escaped(name.rpartition("\\")[2])
     wanted = f"(|(userPrincipalName={value})(sAMAccountName={value}))" if table["kind"] != "ldap" else f"(uid={value})"
     item = {"name": ADMINISTRATORS, "filter": wanted}
@@ -200,5 +201,5 @@ async def _find_user(draft: Draft, host: Host, table: dict[str, Any], name: str)
         raise NotFound(
             f"the directory has no single, enabled user {name}", advice="enter the name that you sign in with"
         )
-    table["items"] = [table["items"][0], item]
+    table["items"] = [table["items"][0], item | {"filter": id_filter(table["kind"], found.sample[0].id)}]
     return found.sample[0].user_id
