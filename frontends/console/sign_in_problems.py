@@ -303,6 +303,10 @@ WITH_DETAIL: Final[Mapping[str, Plain]] = {
         said("No password tries left until %(until)s, except from familiar IP addresses."),
         said("Elsewhere, the user can verify the second factor first. Unlocking restores the tries."),
     ),
+    "NO_PASSWORD_TRIES renamed": Plain(
+        said("The new user name needs approval."),
+        said("The portal and the console refuse the password until an operator runs “watchword user approve”."),
+    ),
     "REFUSED WRONG_PASSWORD": Plain(
         said("Incorrect passwords: %(count)s."),
         said("If the user has forgotten the password, reset it in the directory."),

@@ -9,6 +9,7 @@ from cluster.state.clients.commands import AddClient, RevokeClient
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Reason
 from cluster.state.mail.commands import Outcome
+from cluster.state.sessions.commands import AddOwnApp, ConfirmOwnApp, OpenByCode
 from cluster.state.sessions.records import LINKS
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in.commands import IssueBypass
@@ -29,6 +30,7 @@ from cluster.state.users.commands import (
 from cluster.state.users.records import Method
 from factors.challenge import Outcome as Reached
 from factors.recovery import SALT_BYTES, fingerprint
+from tests.state.portal import PORTAL, Portal
 from tests.support.state.directory import Directory
 from tests.support.state.fixtures import Driver, hotp, new_state
 from tests.support.state.phones import ONE, PHONE, ROLES, Network, ready
@@ -358,3 +360,15 @@ def test_a_wrong_code_of_a_user_without_a_device_was_that_of_a_text() -> None:
     assert network.driver.verify("anna", "000000").reason is Reason.WRONG
     wrong, *_ = found(network.driver).problems
     assert (wrong.kind, wrong.detail) == (Kind.CODE_WRONG, "text")
+
+
+def test_an_abandoned_qr_code_is_no_problem_while_another_method_works() -> None:
+    portal = Portal()
+    session = portal.press(portal.link_of("anna"))
+    first = portal.add_app(session).token_id
+    assert Kind.TOKEN_PENDING in kinds(portal)
+    portal.run(ConfirmOwnApp(session, first, portal.code_of(first), ""), client=PORTAL)
+    assert portal.run(AddOwnApp(session), client=PORTAL, generated=bytes(range(30))).code is Code.OK
+    assert Kind.TOKEN_PENDING not in kinds(portal)
+    assert portal.run(OpenByCode("anna", "000000"), client=PORTAL).reason is Reason.WRONG
+    assert Kind.TOKEN_PENDING in kinds(portal), "the wrong code may come from that app"

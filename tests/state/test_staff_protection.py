@@ -8,6 +8,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Reason
 from cluster.state.mail.records import MailKind
 from cluster.state.sessions.commands import CountPassword
+from cluster.state.sign_in.problems import explain
 from cluster.state.sign_in.records import PinHash
 from cluster.state.staff.commands import DecideChange, OpenConsoleByCode, SetUserRole
 from cluster.state.staff.records import WAITING_CHANGES, WaitingChange
@@ -93,6 +94,12 @@ def test_a_rejected_change_is_gone():
     cluster.from_directory("ben", phone=BACKUP)
     cluster.ok(DecideChange("ben", WaitingChange((("phone", BACKUP),)), False))
     assert (get_details(cluster.state, "ben").phone, cluster.state.count(WAITING_CHANGES)) == (PHONE, 0)
+
+
+def test_a_new_name_that_needs_approval_is_a_sign_in_problem():
+    cluster, _ = with_staff()
+    cluster.from_directory("benjamin", former="ben")
+    assert explain(cluster.state, "benjamin", cluster.now_ms, str).problems[0].detail == "renamed"
 
 
 def test_the_password_of_a_new_name_counts_only_after_approval():

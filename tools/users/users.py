@@ -244,7 +244,7 @@ async def _problem_lines(client: "Client", user: str) -> list[str]:
     for each in problems:
         title, text = (say(each, clock, "a device").striptags() for say in (title_of, text_of))
         verbs = [commands[remedy] for remedy in each.remedies if remedy in commands]
-        lines += [title, *(f"  {line}" for line in textwrap.wrap(text, 78))]
+        lines += [title[:1].upper() + title[1:], *(f"  {line}" for line in textwrap.wrap(text, 78))]
         lines += [f"  To end this now, run: watchword user {verb} {shlex.quote(user)}" for verb in verbs]
     return [*lines, ""]
 

@@ -184,7 +184,9 @@ class _HindranceKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Hindran
     HINDRANCE_KIND_NOT_PERMITTED: _HindranceKind.ValueType  # 62
     """The user is in none of the application's permitted groups. `detail` is "membership unknown" if that is not certain."""
     HINDRANCE_KIND_NO_PASSWORD_TRIES: _HindranceKind.ValueType  # 70
-    """The pages check no password until `until_ms`. `detail` is "unfamiliar" if they still do from familiar addresses."""
+    """The pages check no password until `until_ms`. `detail` is "unfamiliar" if they still do from familiar addresses.
+    It is "renamed" if the portal and the console check none until an operator approves a staff member's new name.
+    """
     HINDRANCE_KIND_REFUSED: _HindranceKind.ValueType  # 71
     """A front end refused the sign-in. `detail` is the reason's name, with the exact cause if there is one, as in
     "ACCOUNT_RESTRICTED (outside_logon_hours)".
@@ -299,7 +301,9 @@ HINDRANCE_KIND_RULE_METHOD: HindranceKind.ValueType  # 61
 HINDRANCE_KIND_NOT_PERMITTED: HindranceKind.ValueType  # 62
 """The user is in none of the application's permitted groups. `detail` is "membership unknown" if that is not certain."""
 HINDRANCE_KIND_NO_PASSWORD_TRIES: HindranceKind.ValueType  # 70
-"""The pages check no password until `until_ms`. `detail` is "unfamiliar" if they still do from familiar addresses."""
+"""The pages check no password until `until_ms`. `detail` is "unfamiliar" if they still do from familiar addresses.
+It is "renamed" if the portal and the console check none until an operator approves a staff member's new name.
+"""
 HINDRANCE_KIND_REFUSED: HindranceKind.ValueType  # 71
 """A front end refused the sign-in. `detail` is the reason's name, with the exact cause if there is one, as in
 "ACCOUNT_RESTRICTED (outside_logon_hours)".

@@ -23,6 +23,7 @@ from cluster.state.settings.records import Rules
 from cluster.state.sign_in import attempts, one_time_codes, refusals, working_factors
 from cluster.state.sign_in.authentication import is_due
 from cluster.state.sign_in.records import ATTEMPTS, BYPASSES, PINS, Attempt
+from cluster.state.staff.records import WAITING_CHANGES
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users import blocks
 from cluster.state.users.fields import BY_PHONE_NUMBER
@@ -280,6 +281,8 @@ _OF_THE_PRESENT: Final = frozenset({Reason.NO_TRIES_LEFT, Reason.LOCKED, Reason.
 
 
 def _of_allowance(case: _Case) -> Iterator[Problem]:
+    if (waiting := case.state.read(WAITING_CHANGES, case.key)) is not None and waiting.renamed:
+        yield Problem(Kind.NO_PASSWORD_TRIES, detail="renamed")
     for source, detail in ((Source.FAMILIAR, ""), (Source.UNKNOWN, "unfamiliar")):
         if until_ms := allowance.refused_until_ms(case.state, case.key.decode(), source, case.now_ms):
             yield Problem(Kind.NO_PASSWORD_TRIES, (Remedy.UNLOCK, Remedy.TRY_AGAIN), until_ms=until_ms, detail=detail)
@@ -312,10 +315,13 @@ def _has_passkey(case: _Case) -> bool:
 
 def _of_methods(case: _Case, works: tuple[Method, ...]) -> Iterator[Problem]:
     """Yield the problems of the user's devices and preferred method, or of all methods if none works."""
+    # Merely opening the portal's QR code leaves an unconfirmed app. That matters only if the user may be relying on it.
+    is_fine = works and all(each.reason != Reason.WRONG for each in case.failed)
+    abandoned = sessions.access_of(case.state, case.key.decode()).pending if is_fine else ""
     for token_id, token in case.tokens:
         if token.status is TokenStatus.DISABLED:
             yield Problem(Kind.TOKEN_DISABLED, (Remedy.ENABLE_TOKEN, Remedy.SEND_LINK), token_id=token_id)
-        if token.status is TokenStatus.PENDING:
+        if token.status is TokenStatus.PENDING and token_id != abandoned:
             yield Problem(
                 Kind.TOKEN_PENDING, (Remedy.CONFIRM_TOKEN, Remedy.SEND_LINK), token.created_ms, token_id=token_id
             )
