@@ -19,6 +19,7 @@ from frontends.web.languages import said
 from frontends.web.method_labels import LABELS, PROOFS
 from watchword import errors
 from watchword.methods import BYPASS, NAMES
+from watchword.user_search import user_meant
 from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1.rules_pb2 import GetRulesResponse
 
@@ -101,6 +102,7 @@ class RulePages:
         asked["application"] = labels.get(application, application)
         if asked["user"] and asked["application"]:
             try:
+                asked["user"] = (await user_meant(staff.client, asked["user"])).user_id or asked["user"]
                 found = await staff.client.explain_rules(asked["user"], application, asked["address"])
             except errors.InvalidArgument:
                 staff = staff.noting("check_input")
@@ -153,7 +155,8 @@ class RulePages:
         try:
             return await self._preview(staff, found, rules, edit)
         except errors.InvalidArgument as error:
-            return self._form(staff.noting("not_saved"), {**rule, "applications": typed}, edit, len(rules), str(error))
+            problem = str(error).removeprefix("file: ")  # the form has no such field
+            return self._form(staff.noting("not_saved"), {**rule, "applications": typed}, edit, len(rules), problem)
 
     @signed_in
     @with_passkey

@@ -74,6 +74,7 @@ async def test_rules_are_edited_moved_and_explained_and_keep_their_comments(desk
     form = await desk.get("/rules/edit")
     wrong = await desk.send(form, "/rules/edit", name=name, networks="the office", action="require", position="1")
     assert "is not a network" in wrong.text
+    assert "File:" not in wrong.text
     preview = await desk.send(wrong, "/rules/edit", name=name, users="anna", applications="campus", position="3")
     assert "never" in text_of(preview), "the dry run's warning is missing"
     assert (await desk.operator.get_rules()).revision == 1
@@ -203,3 +204,9 @@ async def test_the_helpdesk_gets_no_page_that_changes_applications_or_rules(desk
         assert alert(await desk.get(path)) == WRONG["not_allowed"]
     assert alert(await desk.upload(b"user\nbert\n")) == WRONG["not_allowed"]
     assert [title(await desk.get(each)) for each in ("/rules", "/rules/explain")] == ["Rules", "Test the rules"]
+
+
+async def test_the_rules_are_tested_with_a_name_without_its_domain(desk: Desk) -> None:
+    await desk.operator.add_user("erin@example.org")
+    assert "doesn’t exist" not in text_of(await desk.get("/rules/explain?user=erin&application=campus"))
+    assert "doesn’t exist" in text_of(await desk.get("/rules/explain?user=eri&application=campus"))
