@@ -212,7 +212,10 @@ WITH_DETAIL: Final[Mapping[str, Plain]] = {
             "one, or set one with “watchword pin set”."
         ),
     ),
-    "DISABLED": Plain(said("Disabled in the directory."), said("Enable the account there: %(detail)s.")),
+    "DISABLED": Plain(
+        said("Disabled in the directory."),
+        said("Enable the account there (%(detail)s). Enabling the user here overrides the directory."),
+    ),
     "BLOCKED fraud reported by phone": Plain(
         said("Blocked until %(until)s."),
         said(
