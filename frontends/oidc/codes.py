@@ -54,7 +54,7 @@ class Codes:
     async def issue(self, answered: Answered, request_id: str) -> str:
         """Issue a code. The same `request_id` gives the same code, so a resubmitted form yields only one."""
         # Without the later fields, these are the bytes that releases 0.4.0 and 0.3.0 store if they get the same form.
-        end = None if answered.scope else -2 if answered.claims else -3
+        end = None if answered.scope else Answered.__struct_fields__.index("scope" if answered.claims else "claims")
         contents = msgspec.msgpack.encode(msgspec.structs.astuple(answered)[:end])
         stored = await self._cluster.put_continuation(answered.user, contents, seconds=VALID_S, request_id=request_id)
         return base64.urlsafe_b64encode(stored + self._proof(stored)).decode().rstrip("=")
