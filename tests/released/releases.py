@@ -12,12 +12,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from cluster.state.core.commands import VERSION
 from tests.support.debian_packages import program
 from tests.support.end_to_end.fake_time import faketime
 from tests.support.end_to_end.running import COMMAND, WAIT_S, Process
 
 HERE = Path(__file__).parent
 COMMAND_VERSIONS = {"0.1.0": 5, "0.2.0": 6, "0.3.0": 7, "0.4.0": 8}  # by release, oldest first
+PREVIOUS = [release for release, known in COMMAND_VERSIONS.items() if known < VERSION][-1]  # upgrades begin here
 PIN = "735219"
 TOTP_SECRET = "JBSWY3DPEHPK3PXPJBSWY3DPEHPK3PXP"
 # Commands whose answers are kept beside a stored cluster, by the file's name. Earlier releases lack some of them.

@@ -16,7 +16,7 @@ import jwt
 import pytest
 
 from cluster.state.core.commands import VERSION
-from tests.released.releases import COMMAND_VERSIONS, missing, old_program
+from tests.released.releases import COMMAND_VERSIONS, PREVIOUS, missing, old_program
 from tests.support.directory.servers import certified
 from tests.support.end_to_end.running import COMMAND, WAIT_S, code, enrol, wait_for
 from tests.support.oidc.flow import BACK, VERIFIER, action_of, answer_in, challenge, hidden
@@ -26,7 +26,6 @@ from watchword.v1.people_pb2 import Person, PersonChange
 
 pytestmark = [pytest.mark.timeout(1200), pytest.mark.long]
 
-RELEASE = [*COMMAND_VERSIONS][-1]
 HOST = "mfa.example.org"
 SECRET = "the-secret-of-both-applications-in-this-test"
 STATION = 31
@@ -211,7 +210,7 @@ def upgrade_agent(site, machine):
     machine.agent.close()
     machine.program = COMMAND
     machine.start_agent()
-    wait_for(lambda: site.listed()[machine.name]["release"] != RELEASE, "the new agent to report")
+    wait_for(lambda: site.listed()[machine.name]["release"] != PREVIOUS, "the new agent to report")
     site.until_running(SERVICES * len(site.machines))
 
 
@@ -264,7 +263,7 @@ async def upgrade(site, users, release, folder):
     await step(compare_commands, release)
     await step(upgrade_node, second)
     await step(upgrade_agent, second)
-    assert (await asyncio.to_thread(site.run, "status"))["command_version"] == COMMAND_VERSIONS[RELEASE]
+    assert (await asyncio.to_thread(site.run, "status"))["command_version"] == COMMAND_VERSIONS[PREVIOUS]
     await step(upgrade_node, third)
     await asyncio.to_thread(wait_for, lambda: site.run("status")["command_version"] == VERSION, "the version to rise")
     await step(compare_commands, release)
@@ -275,7 +274,7 @@ async def upgrade(site, users, release, folder):
 
 
 async def test_a_site_keeps_its_sign_ins_through_the_upgrade_and_a_restore(tmp_path):
-    release = old_program(RELEASE, tmp_path / "program")
+    release = old_program(PREVIOUS, tmp_path / "program")
     tls = ssl.create_default_context(cafile=certified(tmp_path / "web", "127.0.0.1"))
     with Site(tmp_path, 3, program=release) as site:
         configure(site, tmp_path)

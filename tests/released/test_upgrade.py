@@ -15,11 +15,10 @@ from pathlib import Path
 import pytest
 
 from cluster.state.core.commands import VERSION
-from tests.released.releases import COMMAND_VERSIONS, PIN, StoredCluster, old_program
+from tests.released.releases import COMMAND_VERSIONS, PIN, PREVIOUS, StoredCluster, old_program
 from tests.support.end_to_end.running import BETWEEN_S, COMMAND, WAIT_S, code, wait_for
 
 pytestmark = pytest.mark.timeout(600)  # these tests wait for each other, and start many processes
-EARLIER = [release for release, known in COMMAND_VERSIONS.items() if known < VERSION]
 
 
 class ReleasedClient:
@@ -101,7 +100,7 @@ def command_version(stored: StoredCluster) -> int:
     return int(stored.answer("status")["command_version"])
 
 
-@pytest.mark.parametrize("version", EARLIER[-1:], scope="module")
+@pytest.mark.parametrize("version", [PREVIOUS], scope="module")
 def test_the_version_rises_when_the_last_node_is_upgraded(
     stored: StoredCluster, release: list[str], version: str
 ) -> None:
@@ -133,7 +132,7 @@ def test_nodes_are_upgraded_while_the_released_client_signs_users_in(
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("version", EARLIER[-1:], scope="module")
+@pytest.mark.parametrize("version", [PREVIOUS], scope="module")
 def test_the_current_client_signs_users_in_at_released_nodes_and_during_their_upgrade(
     stored: StoredCluster, release: list[str], version: str
 ) -> None:

@@ -10,7 +10,7 @@ from itertools import count, cycle, product
 import pytest
 
 from cluster.state.core.commands import VERSION
-from tests.released.releases import COMMAND_VERSIONS, old_program
+from tests.released.releases import COMMAND_VERSIONS, PREVIOUS, old_program
 from tests.sign_in.expected import Row, is_supported
 from tests.support.sign_in.attempts import Attempt
 from tests.support.sign_in.company import NO_PIN, PIN_MODE, PIN_REQUIRED, company
@@ -18,7 +18,7 @@ from tests.support.sign_in.paths import PATHS, SHORTCUTS, sign_in
 from tests.support.sign_in.servers import APPLICATIONS
 from watchword.methods import CALL, CODE, METHODS, PASSKEY
 
-RELEASE, RELEASED_VERSION = [*COMMAND_VERSIONS.items()][-1]
+RELEASED_VERSION = COMMAND_VERSIONS[PREVIOUS]
 HARMLESS = {"NONE", "ACCEPTED", "PIN_MISSING", "CANCELLED"}  # the reasons of a successful sign-in's events
 
 pytestmark = pytest.mark.timeout(900)
@@ -26,12 +26,12 @@ pytestmark = pytest.mark.timeout(900)
 
 @pytest.fixture(scope="module")
 def release(tmp_path_factory):
-    return old_program(RELEASE, tmp_path_factory.mktemp("release") / "program")
+    return old_program(PREVIOUS, tmp_path_factory.mktemp("release") / "program")
 
 
 def cases(methods, pins):
     rows = [each for each in product(PATHS, methods) if is_supported(Row(*each, pins, RELEASED_VERSION))]
-    if RELEASE == "0.4.0":  # its plug-ins can't ask for a PIN, any more than a bind can
+    if PREVIOUS == "0.4.0":  # its plug-ins can't ask for a PIN, any more than a bind can
         rows = [
             (path, each) for path, each in rows if path != "plugin" or is_supported(Row("ldap", each, pins, VERSION))
         ]
