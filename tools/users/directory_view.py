@@ -127,7 +127,7 @@ def print_comparison(
     }
     counts = Counter(map(_verb, compared.changes))
     summary = ", ".join(f"{action} {number}" for action, number in counts.items()) or "nothing to change"
-    lines = [f"{compared.people} users {'compared' if compared.full else 'with changes'}: {summary}"]
+    lines = [f"{compared.people} users compared: {summary}" if compared.full else f"Since the last run: {summary}"]
     if not done or waiting:
         lines += map(_change_line, compared.changes[:SHOWN_MAX])
         lines += ["  …"] if len(changes) > SHOWN_MAX else []

@@ -17,6 +17,7 @@ from cluster.state.clients.records import CONNECTORS
 from cluster.state.mail import daily_limit
 from cluster.state.mail import reads as mail_reads
 from cluster.state.mail.records import AWAITED_MAILS, MAILS, NOTICE_MAILS
+from cluster.state.rules.known_groups import DIRECTORY
 from cluster.state.sign_in import failure_budget
 from cluster.state.sign_in.problems import MAIL_WAITS_MS
 from cluster.state.site.records import NEEDS
@@ -138,16 +139,16 @@ def _of_directories(state: State) -> Iterator[SiteProblem]:
     for key in state.keys(CONNECTORS):
         connector, name = state.read(CONNECTORS, key), key.decode()
         memory = _memory_of(state, name)
-        run = memory.waiting
+        run, directory = memory.waiting, "the directory" if name == DIRECTORY else f"the directory {name}"
         if connector is not None and run is not None and run.run and run.run != connector.approved:
-            text = f"{run.departures} users left the directory {name}: approve the change, or fix the directory"
+            text = f"{run.departures} users left {directory}: approve the change, or fix the directory"
             yield warning("run_waits", text, subject=name, run=run.run, count=run.departures, since_ms=memory.begun_ms)
         if memory.error:
-            text = f"the directory {name} can't be synchronized: {memory.error}"
+            text = f"{directory} can't be synchronized: {memory.error}"
             level = critical if ACCOUNT_REFUSED in memory.error else warning
             yield level("run_failed", text, subject=name, since_ms=memory.begun_ms, cause=memory.error)
         for trouble in sorted(_TROUBLES.keys() & memory.troubles):
-            text = f"the directory {name} {_TROUBLES[trouble]}; `watchword directory status` has details"
+            text = f"{directory} {_TROUBLES[trouble]}; `watchword directory status` has details"
             yield warning(f"directory_{trouble}", text, subject=name)
 
 
