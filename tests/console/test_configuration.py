@@ -139,6 +139,8 @@ async def test_refusals_of_the_cluster_are_shown_at_their_fields(desk):
     assert 'id="service_accounts-objection"' in page.text
     assert 'id="metadata-objection"' in (await add(desk, "saml", name="a", metadata="https://127.0.0.1/metadata")).text
     await desk.send(await desk.get(f"{EDIT}?name=gateway"), EDIT, entity_ids="gateway", groups="")
+    for name in ("ADMINS", "Ärzte"):  # otherwise the console would refuse them as unknown
+        assert await desk.cluster.command("group", "add", name, "anna") == 0
     for groups in ("local:ADMINS", "local:Ärzte\ndirectory:ärzte"):
         page = await desk.send(await desk.get(f"{EDIT}?name=gateway"), EDIT, entity_ids="gateway", groups=groups)
         assert 'id="groups-objection"' in page.text, "a local group could pose as the directory's"

@@ -34,13 +34,13 @@ class Provider:
         monkeypatch.setattr(service, "SignInFlow", self._flow)
         self.configure()
 
-    def configure(self, more="", urls=(ACS, OTHER_ACS), days_old=2):
+    def configure(self, more="", urls=(ACS, OTHER_ACS), days_old=2, entity=ENTITY):
         written(self.folder / "key", key_file(days_old) + key_file(1))
         self.web = web(
             self.folder,
             'posts_per_second = 1000\n[[saml.clients]]\napplication_key = "vpn"\nname = "VPN"\n'
             'signing_key = "file:key"\n'
-            f'entity_ids = ["{ENTITY}", "urn:second"]\nacs_urls = {[*urls]}\n'
+            f'entity_ids = ["{entity}", "urn:second"]\nacs_urls = {[*urls]}\n'
             f'first_factor = "directory"\npasswordless = true\n{more}',
         )
         self.web.cluster.get_claims = self._claims
@@ -107,9 +107,11 @@ def test_responses_go_only_to_registered_urls(provider):
     for changes in (*({"AssertionConsumerServiceURL": each} for each in urls), {"issuer": "urn:other"}):
         page = provider.ask(request(IsPassive="true", **changes))
         assert (page.status_code, "SAMLResponse" in page.text) == (400, False), SENT
-    provider.ask(request())
-    provider.configure(urls=[OTHER_ACS])
-    assert "SAMLResponse" not in provider.finish().text, SENT
+    for meanwhile in ({"urls": [OTHER_ACS]}, {"entity": "urn:other"}):
+        provider.configure()
+        provider.ask(request())
+        provider.configure(**meanwhile)
+        assert "SAMLResponse" not in provider.finish().text, SENT
 
 
 def test_a_sign_in_starts_by_post_or_at_watchword(provider):
