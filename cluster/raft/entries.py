@@ -66,7 +66,7 @@ def unpack(data: bytes) -> Envelope:
     except (ValueError, msgpack.UnpackException) as error:
         raise FrameRefused("malformed entry") from error
     match parts:
-        case (int(kind), int(version), int(stamp_ms), tuple(contents)):
+        case (int(kind), int(version), int(stamp_ms), tuple(contents)) if bool not in map(type, parts):
             pass
         case _:
             raise FrameRefused("malformed entry")
