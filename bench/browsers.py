@@ -47,6 +47,7 @@ class Connection:
         """Get a page, or post a form. Returns the response with its head."""
         body = urlencode(form or {})
         head = f"{'POST' if form else 'GET'} {path} HTTP/1.1\r\nHost: localhost:{self.port}\r\nUser-Agent: bench\r\n"
+        head += "Accept: text/html,*/*;q=0.8\r\n"
         if self.cookies:
             head += f"Cookie: {'; '.join(f'{name}={value}' for name, value in self.cookies.items())}\r\n"
         if form:

@@ -4,7 +4,8 @@ A form is answered by a redirect to a URL that only names the sign-in. The page 
 which is replaced by a mark when the browser leaves for the application.
 
 Some sign-in windows keep no cookies, and some pages are too large for one. Such a page is sent directly, with a script
-that replaces its entry in the history.
+that replaces its entry in the history. So is a page for a program such as a monitoring check, which has no history, and
+may not follow redirects.
 
 After the end, only the last form works again, for a second click, and only while the browser may still show it. A
 redirect to the application leaves no form in the history. A page that posts the result does, unless its script runs. So
@@ -56,6 +57,11 @@ class _Cookie(msgspec.Struct, frozen=True, array_like=True):
     last: bytes = b""
 
 
+def _is_program(request: Request) -> bool:
+    """Browsers name the types that they accept for a page. HTTP libraries accept anything by default."""
+    return request.headers.get("accept", "*/*") == "*/*"
+
+
 class History:
     """Wraps the pages of one service. `purpose` and `action` are as for `SignInPage`."""
 
@@ -101,7 +107,7 @@ class History:
             return answer
         if not tab or (cookie and cookie.ended_s) or not any(map(_NAME.fullmatch, request.cookies)):
             return self._replace_entry(answer, tab if cookie else "")
-        if (view_cookie := self._with_view(answer, tab)) is None:
+        if _is_program(request) or (view_cookie := self._with_view(answer, tab)) is None:
             return self._keep(request, self._replace_entry(answer, tab), tab, self._without_view(answer, tab, page))
         redirect = RedirectResponse(f"{self._action}?view={tab}", 303)
         redirect.raw_headers += [each for each in answer.raw_headers if each[0] == b"set-cookie"]

@@ -24,9 +24,9 @@ ENDED = "This sign-in has ended"
 
 
 class WithCookies(Wiki):
-    def __init__(self, app):
+    def __init__(self, app, client=AsyncBrowser):
         self.app = app
-        self.browser = AsyncBrowser(transport=httpx.ASGITransport(app, client=(HOME, 1)), base_url=BASE, headers=OWN)
+        self.browser = client(transport=httpx.ASGITransport(app, client=(HOME, 1)), base_url=BASE, headers=OWN)
 
     async def _request(self, method, path, **more):
         return await self.browser.request(method, path, **more)
@@ -100,3 +100,12 @@ async def test_without_cookies_or_room_in_them_a_script_replaces_the_entry(org, 
         prompt = await browser.send(first, user="alice", password=PASSWORD)
         assert says(await wiki.browser.get(entry_of(prompt)), "This page has expired")
         assert is_in(await browser.send(prompt, code=org.code("alice")))
+
+
+async def test_a_script_that_follows_no_redirect_signs_in_as_with_earlier_releases(org, wiki):
+    script = WithCookies(wiki.app, httpx.AsyncClient)
+    prompt, code = await script.password("alice", PASSWORD), org.code("alice")
+    assert is_prompt(prompt)
+    assert is_in(await script.send(prompt, code=code))
+    org.node.now_ms += history.REPEAT_S * 1000
+    assert says(await script.send(prompt, code=code), ENDED), LET_IN

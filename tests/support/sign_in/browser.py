@@ -8,6 +8,7 @@ from lxml import html
 from cluster.state.site.declarations import ROUTES
 from tests.support.end_to_end.running import WAIT_S
 from tests.support.sign_in.company import Company
+from tests.support.web.browsers import ACCEPT
 from tests.support.web.in_process import BASE, OWN
 
 _SERVICE_AT = {path.lstrip("/"): service for service, path in ROUTES.items()}
@@ -37,7 +38,7 @@ class _Balancer(httpx.AsyncBaseTransport):
 
 
 def http_client(company: Company, address: str = "") -> httpx.AsyncClient:
-    headers = {"x-forwarded-for": address} if address else {}
+    headers = ACCEPT | ({"x-forwarded-for": address} if address else {})
     return httpx.AsyncClient(
         transport=_Balancer(company), base_url=BASE, headers=headers, timeout=WAIT_S, trust_env=False
     )
