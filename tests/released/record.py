@@ -18,7 +18,9 @@ from watchword.version import __version__
 FILES = {
     "people.csv": "user,phone,mail\nfred,+442079460125,fred@example.org\ngina,,gina@example.org\n",
     "stock.csv": f"serial,secret,type,interval\nSTOCK1,{SECRET},totp,60\n",
-    "rules.toml": '[[rules]]\nname = "Contractors"\ngroups = ["contractors"]\naction = "deny"\n',
+    "rules.toml": (
+        '[[rules]]\nname = "Contractors"\ngroups = ["local:Contractors", "directory:Contractors"]\naction = "deny"\n'
+    ),
 }
 ANNA = "--phone +442079460123 --mail anna@example.org --language de --group vpn --display-name Anna"
 CARLA = "--phone +493023125005 --backup-phone +493023125001 --group vpn --method phone-call --allow text-message"
@@ -41,7 +43,8 @@ def pack_cluster(to: Path, directory: Path) -> None:
         up.end()
         up.close()
     for path in (*directory.rglob("*.toml"), *directory.rglob("*.json")):
-        path.write_text(path.read_text().replace(str(directory), "@DIR@"))
+        if path != directory / "site.json":  # the cluster stores the backup folder's path, which unpacking can't change
+            path.write_text(path.read_text().replace(str(directory), "@DIR@"))
     with tarfile.open(to, "w:gz") as archive:
         archive.add(directory, ".", filter=lambda it: None if Path(it.name).name in {"log", "pid"} else it)
 
@@ -74,7 +77,7 @@ def fill(directory: Path) -> None:
         run(f"user delete {user} --yes")
     for user in (f"anna {ANNA}", f"carla {CARLA}", "dora", "erin", "bjørn", "blocked", "former"):
         run(f"user add {user}")
-    for user in ("anna", "dora", "bjørn"):
+    for user in ("anna", "dora", "bjørn", "former"):
         run(f"token add {user} --type hotp --secret {SECRET}")
         asyncio.run(sign_in(user, code(0)))
     run(f"token add anna --type totp --algorithm sha256 --digits 8 --secret {TOTP_SECRET}")
@@ -84,6 +87,7 @@ def fill(directory: Path) -> None:
     run("user block blocked --reason test --for 3650d")
     run("user delete former --yes")
     run("rules apply rules.toml --yes")
+    run("application add limited --radius 192.0.2.10 --permitted-group local:vpn")
     run("api-key add script --role auditor")
     for user in ("anna", "dora"):
         run(f"pin set {user}", f"{PIN}\n")

@@ -86,6 +86,11 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
         stored.answer("unlock", "bjørn")
     assert stored.verify("bjørn", code(1)) == "ACCEPT"
 
+    if COMMAND_VERSIONS[version] >= 9:
+        assert stored.verify("former", code(1)) == "REJECT"
+        stored.answer("user", "restore", "former")
+        assert [stored.verify("former", code(counter)) for counter in (0, 1)] == ["REJECT", "ACCEPT"]
+
     stored.stop(1)
     assert stored.answer("events", "verify", str(stored.directory / "cluster" / "node-1" / "events"))["intact"]
 

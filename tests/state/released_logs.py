@@ -2,8 +2,8 @@ r"""Logs with the digests and the records that a release gave them. Every later 
 
 This is also a plugin for pytest that records them. Run it once for each release, from the commit that is released:
 
-    python -m pytest -p tests.state.released_logs --deselect tests/state/test_released_logs.py \
-        tests/{state,services,rules,locations,authority,first_factor} tests/saml/test_keys.py \
+    python -m pytest --assert plain -p tests.state.released_logs --deselect tests/state/test_released_logs.py \
+        tests/{state,services,rules,locations,authority,first_factor,saml} tests/node/test_comparisons.py \
         tests/site/test_authors.py tests/console/test_{administration,checklist}.py
 
 Of the logs that the tests apply, it keeps one for each outcome of each kind of command, also by the kind of the command
