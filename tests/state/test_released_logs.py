@@ -6,9 +6,10 @@ from cluster.state.handlers import CURRENT
 from tests.released.releases import COMMAND_VERSIONS
 from tests.state import released_logs
 from tests.state.version_checks import VERSIONS, checks_of, notices
+from tests.support.long import long_except
 
 
-@pytest.mark.parametrize("release", COMMAND_VERSIONS)
+@pytest.mark.parametrize("release", long_except(COMMAND_VERSIONS, [*COMMAND_VERSIONS][-1]))
 def test_the_log_of_a_release_gives_the_digest_and_records_that_it_gave_there(release: str) -> None:
     """A change of records, results or events needs a new command or feature (see cluster/state/handlers.py)."""
     kinds = set()
