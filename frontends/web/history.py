@@ -4,8 +4,8 @@ A form is answered by a redirect to a URL that only names the sign-in. The page 
 which is replaced by a mark when the browser leaves for the application.
 
 Some sign-in windows keep no cookies, and some pages are too large for one. Such a page is sent directly, with a script
-that replaces its entry in the history. So is a page for a program such as a monitoring check, which has no history, and
-may not follow redirects.
+that replaces its entry in the history. Programs such as monitoring checks also get pages directly, because they have no
+history and might not follow redirects.
 
 After the end, only the last form works again, for a second click, and only while the browser may still show it. A
 redirect to the application leaves no form in the history. A page that posts the result does, unless its script runs. So
@@ -58,7 +58,7 @@ class _Cookie(msgspec.Struct, frozen=True, array_like=True):
 
 
 def _is_program(request: Request) -> bool:
-    """Browsers name the types that they accept for a page. HTTP libraries accept anything by default."""
+    """Browsers list media types in the Accept header. Most HTTP libraries omit it or send `*/*`."""
     return request.headers.get("accept", "*/*") == "*/*"
 
 
