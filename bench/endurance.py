@@ -30,7 +30,7 @@ import psutil
 
 from bench import callers, front_ends, open_loop, organization, rules
 from bench.cluster_under_test import ClusterUnderTest, running
-from bench.figures import median, pace_ms, percentile, processor_time_s
+from bench.figures import StolenTime, median, pace_ms, percentile, processor_time_s
 from bench.load import CAPACITY_CALLERS, CAPACITY_S, closed_loop
 from bench.open_loop import Call
 from bench.overload import MIB
@@ -187,13 +187,16 @@ class Run:
         shown = failed = 0
         psutil.cpu_percent()
         while True:
+            stolen, earlier = StolenTime(), len(self._paces_ms)
             await asyncio.sleep(PROGRESS_S)
+            pace = median([*self._paces_ms[earlier:], pace_ms()])
             new = dict(islice(self._ended.items(), shown, None))
             reasons = Counter(f"{self._kinds[number]}: {each.error}" for number, each in new.items() if each.error)
             shown, failed = shown + len(new), failed + reasons.total()
             print(
                 f"  {self._now_s() / 60:2.0f} min: {described(_of_calls(list(new.values())))}",
                 f"processor {psutil.cpu_percent():.0f}% busy; {failed} failed since the start",
+                f"a fixed piece of work takes {pace:.2f} ms; the host took {stolen.share():.0%} of the time",
                 *(f"{number} x {reason}" for reason, number in reasons.most_common(5)),
                 sep="\n          ",
                 flush=True,
