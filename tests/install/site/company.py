@@ -154,7 +154,8 @@ class Company:
                 ended.set()
         browsing.result()
         print(f"sign-ins: {seen.gateway.count} by RADIUS, {seen.browser.count + carol.count} by SAML")  # noqa: T201
-        assert (seen.gateway.failures, seen.browser.failures, carol.failures) == ([], [], []), self._logged_trouble()
+        failures = {"RADIUS": seen.gateway.failures, "SAML": seen.browser.failures + carol.failures}
+        assert not any(failures.values()), f"{failures}\n{self._logged_trouble()}"
         assert min(seen.gateway.count, carol.count) > 3
 
     def _logged_trouble(self) -> str:
