@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import fcntl
-import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,6 +10,7 @@ import pytest
 
 from tests.released.releases import COMMAND_VERSIONS, StoredCluster
 from tests.support.end_to_end.fake_time import warm
+from tests.support.kept_files import kept_path
 from tests.support.long import long_except
 
 
@@ -28,7 +28,7 @@ def archive() -> str:
 @pytest.fixture
 def stored(tmp_path: Path, version: str, archive: str) -> Iterator[StoredCluster]:
     # Stored nodes keep their ports, so only one test at a time may start them.
-    with (Path(tempfile.gettempdir()) / "watchword-tests-stored.lock").open("w") as lock:
+    with kept_path("stored.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         cluster = StoredCluster.unpack(version, tmp_path / "stored", archive)
         with warm(cluster.environment) as cluster.environment:

@@ -3,17 +3,18 @@
 import fcntl
 import shutil
 import subprocess
-import tempfile
 from pathlib import Path
 
 import pytest
+
+from tests.support.kept_files import kept_path
 
 INSTALL_S = 300
 
 
 def conda_program(name: str, version: str) -> str:
     """The path of the program in the package of the same name. It is installed once for all tests."""
-    directory = Path(tempfile.gettempdir()) / f"watchword-tests-{name}-{version}"
+    directory = kept_path(f"{name}-{version}")
     installed = directory / "bin" / name
     with Path(f"{directory}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)

@@ -8,14 +8,15 @@ import fcntl
 import os
 import shutil
 import subprocess
-import tempfile
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import pytest
 
+from tests.support.kept_files import kept_path
+
 INSTALL_S = 600
-LOCK = Path(tempfile.gettempdir()) / "watchword-tests-apt.lock"
+LOCK = kept_path("apt.lock")
 # What `make test` needs. The long tests install the rest when they come to it.
 OFTEN_NEEDED = (
     *("apache2-bin", "chromium-headless-shell", "curl", "eapoltest", "freeradius", "freeradius-common"),

@@ -2,12 +2,12 @@
 
 import fcntl
 import subprocess
-import tempfile
 from pathlib import Path
 
 import pytest
 
 from tests.support.debian_packages import program
+from tests.support.kept_files import kept_path
 
 INSTALL_S = 120
 
@@ -16,7 +16,7 @@ def node_modules(package: str) -> Path:
     """The folder `node_modules` with a package, such as `openid-client@6`. It is installed once for all tests."""
     program("node", "nodejs")
     npm = program("npm", "npm")
-    directory = Path(tempfile.gettempdir()) / f"watchword-tests-{package.replace('/', '-')}"
+    directory = kept_path(package.replace("/", "-"))
     installed = directory / "node_modules"
     with Path(f"{directory}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)

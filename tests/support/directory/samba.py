@@ -9,7 +9,6 @@ import re
 import shutil
 import socket
 import subprocess
-import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
@@ -18,6 +17,7 @@ import pytest
 from tests.support.debian_packages import packages, program
 from tests.support.directory.servers import certified, change, own_address
 from tests.support.end_to_end.running import Process, wait_for
+from tests.support.kept_files import kept_path
 
 PACKAGES = (
     "samba",
@@ -67,7 +67,7 @@ def filled(entries: str, forest: str = "") -> Path:
 
 def kept(name: str, make: Callable[[Path], None]) -> Path:
     """A directory that is made only once on this machine. Tests copy it."""
-    directory = Path(tempfile.gettempdir()) / f"watchword-tests-samba-{name}"
+    directory = kept_path(f"samba-{name}")
     with directory.with_suffix(".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (directory / "ready").exists():
