@@ -194,4 +194,6 @@ def hear(session: pytest.Session, copies: dict[Connection, Copy], copy: Copy, sh
         hook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
     else:
         report = hook.pytest_report_from_serializable(config=session.config, data=json.loads(message))
+        if isinstance(report.longrepr, list):  # the place and reason of a skip, which pytest needs as a tuple
+            report.longrepr = tuple(report.longrepr)
         hook.pytest_runtest_logreport(report=report)

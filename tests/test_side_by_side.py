@@ -18,6 +18,7 @@ def shared():
     raise OSError
 
 def test_before(): pass
+def test_skipped(): pytest.skip("it needs root")
 def test_that_ends_its_process(): os._exit(3)
 def test_after(): print("what it wrote"); raise ValueError
 def test_last(shared): pass
@@ -39,12 +40,13 @@ def test_the_others_run_after_a_process_has_ended(tmp_path: Path) -> None:
     (tmp_path / "test_other.py").write_text("def test_other(): pass\n")
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     environment |= {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTHONPATH": str(Path(__file__).parents[1])}
-    command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "-p", "tests.side_by_side"]
+    command = [sys.executable, "-m", "pytest", "-qra", "-p", "no:cacheprovider", "-p", "tests.side_by_side"]
     ended = subprocess.run(
         [*command, "--copies", "2"], env=environment, cwd=tmp_path, capture_output=True, text=True, check=False
     )
-    assert "2 failed, 3 passed, 1 error" in ended.stdout, ended.stdout + ended.stderr
+    assert "2 failed, 3 passed, 1 skipped, 1 error" in ended.stdout, ended.stdout + ended.stderr
     assert "test_that_ends_its_process - the process ended with 3" in ended.stdout
+    assert "it needs root" in ended.stdout
     assert "what it wrote" in ended.stdout
     assert "the end of the fixture" in ended.stdout
     assert ended.returncode == 1

@@ -234,7 +234,7 @@ def test_a_write_protected_directory_fails_the_check(node: Path, place: str, mon
         found = check(node)["permissions"]
         assert found.verdict == Verdict.FAIL
         assert f"{node / place}: can't be written" in found.text
-        with pytest.raises(DirectoryError, match="can't be written by user"):
+        with pytest.raises(DirectoryError, match=f"{protected.name}: can't be written"):
             prepare(load_configuration(node / "watchword.toml"), accept_clock=False)
     finally:
         protected.chmod(0o700)
