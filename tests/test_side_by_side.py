@@ -18,7 +18,7 @@ def shared():
     raise OSError
 
 def test_before(): pass
-def test_skipped(): pytest.skip("it needs root")
+def test_skipped(): pytest.skip("it needs root")  # a sample, whose report must reach the summary
 def test_that_ends_its_process(): os._exit(3)
 def test_after(): print("what it wrote"); raise ValueError
 def test_last(shared): pass

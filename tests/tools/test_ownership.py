@@ -16,7 +16,7 @@ from tools.main import run
 
 Run = Callable[..., tuple[int, dict[str, Any]]]
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="machine: only root can give files away")
 USER = 65_534
 
 
