@@ -28,6 +28,7 @@ from agent.leases import holding
 from agent.maintenance import Maintenance, is_drained
 from agent.node_units import NodeUnits
 from agent.offsite.watch import OffsiteWatch
+from agent.ordering import start_all, stop_all
 from agent.plans import Plan, fallback, plans_of
 from agent.processes import Launcher, Supervised, short
 from agent.renewal import Renewal
@@ -108,7 +109,7 @@ class Agent:
             for task in (following, reporting, renewing, floating, guarding, watching):
                 task.cancel()
             await asyncio.wait({renewing, floating, guarding})  # so the floating address leaves before the pages stop
-            await asyncio.gather(*(each.stop() for each in self._running.values()))
+            await stop_all([*self._running.values()])
             await self._client.close()
 
     def _is_back(self) -> bool:
@@ -144,7 +145,7 @@ class Agent:
     async def _forget(self) -> None:
         """The machine was removed: stop its programs, and delete their secrets."""
         running, self._running = self._running, {}
-        await asyncio.gather(*(each.stop() for each in running.values()))
+        await stop_all([*running.values()])
         self._kept, self._dealt_with = Kept(endpoints=self._kept.endpoints), None
         self._keep(Delivery())
         await self._renewal.take(self._good, 0)
@@ -264,7 +265,7 @@ class Agent:
                 self._has_interrupted = self._has_interrupted or bool(replacing)
                 stops_pages = any(each.plan.command in {"web", HAPROXY} for each in replacing)
                 async with self._floating.handed_over() if stops_pages else nullcontext():
-                    causes = dict(zip(new, await asyncio.gather(*map(self._replace, new)), strict=True))
+                    causes = dict(zip(new, await start_all(new, self._replace), strict=True))
         except OSError as error:
             return short(f"the programs' files can't be written ({error.strerror})")
         finally:

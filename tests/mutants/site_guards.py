@@ -1,5 +1,6 @@
 """Mutants for the console's origin, the site's destinations and kept revision, join codes, and connections."""
 
+from agent import ordering
 from cluster.services.site import file_facts
 from cluster.services.tokens import passkeys
 from cluster.state.members import join_codes
@@ -115,5 +116,12 @@ SITE_GUARDS = (
         haproxy_keeps_all_alive=replacing(haproxy, "KEPT_ALIVE", 9_999),
         pages_without_a_share=replacing(limits, "SHARE", 9_999),
         pages_keep_all_alive=replacing(limits, "KEPT_ALIVE", 9_999),
+    ),
+    *_caught(
+        "a machine that restarts shows no error page",
+        "site/test_program_order.py",
+        "listens without its programs",
+        start_haproxy_at_once=editing(ordering.start_all, "program.plan.command == HAPROXY", "False"),
+        stop_pages_with_haproxy=editing(ordering.stop_all, " if each.plan.command == HAPROXY", ""),
     ),
 )
