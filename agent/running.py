@@ -24,6 +24,7 @@ from cluster.node.signals import handling_signals
 from frontends.site.machine_options import MachineOptions
 from watchword.errors import FailedPrecondition, InvalidArgument, Unavailable
 from watchword.profile import load_profile
+from watchword.version import __version__
 
 RETRY_S: Final = 1.0
 PACKAGED_NODE: Final = Path("/var/lib/watchword/node/watchword.toml")
@@ -68,7 +69,7 @@ async def _until_stopped(
         if not profile_path(directory).exists():
             await _enroll(directory, options.node, log)
         running = Agent(directory, launcher, options, load_profile(profile_path(directory)), log)
-        await running.run(lambda: manager.tell("READY=1"))
+        await running.run(lambda: manager.tell("READY=1", f"STATUS=Release {__version__}"))  # for `watchword restart`
 
     working, feeding = asyncio.ensure_future(work()), asyncio.ensure_future(manager.feed())
     with handling_signals(lambda: working.cancelling() or working.cancel(), log):

@@ -21,6 +21,7 @@ from watchword.errors import FailedPrecondition, NotAllowed
 
 NODE: Final = "watchword.service"
 AGENT: Final = "watchword-agent.service"
+WEB_PROXY: Final = "watchword-haproxy.service"
 DRILL: Final = "watchword-drill.service"
 DRILL_TIMER: Final = "watchword-drill.timer"
 USER: Final = "watchword"
@@ -158,6 +159,10 @@ class Host:
 
     def is_enabled(self, unit: str) -> bool:
         return _systemctl("is-enabled", unit).stdout.strip() == b"enabled"
+
+    def lacks_status(self, unit: str) -> bool:
+        """Whether systemd confirms that the unit's program has sent no STATUS; see sd_notify(3)."""
+        return _systemctl("show", "--property=StatusText", unit).stdout.strip() == b"StatusText="
 
     def active_units(self) -> list[str]:
         listed = _systemctl("list-units", "--plain", "--no-legend", "--state=active", "watchword*").stdout

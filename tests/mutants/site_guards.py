@@ -17,6 +17,7 @@ from tools.site import changes
 APART = "a machine with other pages can't open the console"
 UNDONE = "a certificate can undo a console's changes"
 SHARED = "one address can't take all connections"
+NO_ERROR_PAGE = "a machine that restarts shows no error page"
 _ORIGIN = "site/test_console_origin.py::test_"
 _AUTHORS = "site/test_authors.py::test_"
 _CONNECTIONS = "web/test_connection_limits.py::test_one_address_cannot_take_all_connections"
@@ -118,10 +119,15 @@ SITE_GUARDS = (
         pages_keep_all_alive=replacing(limits, "KEPT_ALIVE", 9_999),
     ),
     *_caught(
-        "a machine that restarts shows no error page",
-        "site/test_program_order.py",
+        NO_ERROR_PAGE,
+        "site/test_program_order.py::test_haproxy_waits_for_the_web_programs_and_for_no_other",
         "listens without its programs",
         start_haproxy_at_once=editing(ordering.start_all, "program.plan.command == HAPROXY", "False"),
+    ),
+    *_caught(
+        NO_ERROR_PAGE,
+        "site/test_program_order.py::test_the_web_programs_run_until_haproxy_has_stopped",
+        "listens without its programs",
         stop_pages_with_haproxy=editing(ordering.stop_all, " if each.plan.command == HAPROXY", ""),
     ),
 )

@@ -8,7 +8,7 @@ from typing import Final
 import httpx
 
 from agent.directory import profile_path
-from agent.machine.host import AGENT, DRILL_TIMER, NODE, Host, set_aside
+from agent.machine.host import AGENT, DRILL_TIMER, NODE, WEB_PROXY, Host, set_aside
 from agent.maintenance import voters_in
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
 from tools.cluster.renewal import installed
@@ -33,12 +33,25 @@ async def restart(host: Host, output: Output, *, force: bool) -> ExitCode:
         await _restart_node(host, node, output, force=force)
         restarted.append(NODE)
     for unit in host.active_units():
+        if unit == AGENT:
+            _close_web_port_of_old_agent(host)
         if unit == AGENT or any(fnmatch.fnmatch(unit, each) for each in HAND_WRITTEN):
             host.systemctl("restart", unit)
             restarted.append(unit)
     done = f"Restarted {', '.join(restarted)}. The next machine may follow."
     output.answer({"restarted": restarted}, done if restarted else "Nothing of Watchword runs on this machine.")
     return ExitCode.OK
+
+
+def _close_web_port_of_old_agent(host: Host) -> None:
+    """Agents before 0.5.0, which send no status, would stop the web services while HAProxy still has requests for them.
+
+    The agent is paused, so that it neither reports a failure nor starts HAProxy again. systemd resumes it for the
+    restart. If this command is interrupted before that, the agent's watchdog restarts it.
+    """
+    if WEB_PROXY in host.active_units() and host.lacks_status(AGENT):
+        host.systemctl("kill", "--kill-who=main", "--signal=STOP", AGENT)
+        host.systemctl("stop", WEB_PROXY)
 
 
 async def _restart_node(host: Host, node: LoadedConfiguration, output: Output, *, force: bool) -> None:
