@@ -33,6 +33,7 @@ def test_gitea(organization, tmp_path):
         press(page, "Complete Account")
         page.wait_for_url(f"{url}/")
         for method in METHODS:
+            page.goto("about:blank")  # Gitea would return to what the open page requests after its cookies are cleared
             organization.sign_in(f"{url}/user/oauth2/watchword", method, f"{url}/")
             page.goto(f"{url}/user/settings")
             assert page.input_value("[name=name]") == USER
