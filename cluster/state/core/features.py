@@ -87,3 +87,5 @@ SESSION_IN_ENVELOPE: Final = 9  # a command that may need a passkey names its co
 SHARED_TABLES: Final = 9  # clients get shares of the tables that sign-ins fill, and ended challenges make room
 SITE_OPTIONS_AFTER_0_4: Final = 9  # the site file may have options that release 0.4.0 doesn't know
 UNCOUNTED_TESTS: Final = 9  # verifying a phone number or a caller is no sign-in
+
+# Version 10, release 0.6.0
