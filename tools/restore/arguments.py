@@ -37,6 +37,8 @@ class RestoreArguments:
     operator: str | None
     incarnation: int
     location: str = ""
+    trial: bool = False
+    allowed: tuple[str, ...] = ()  # the networks that a trial answers, besides loopback
     stored_before_ms: int | None = None
     from_incarnation: str = ""
     recovery_key_files: str = ""

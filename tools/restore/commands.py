@@ -47,6 +47,23 @@ KitOption = Annotated[
         show_default=False,
     ),
 ]
+TrialOption = Annotated[
+    bool,
+    typer.Option(
+        "--trial",
+        help="With --kit: rehearse the recovery beside the live site. The copy checks passwords, but contacts nothing"
+        " else, and can't become the live site.",
+    ),
+]
+AllowOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--allow",
+        help="With --trial: an IP address or network that the trial answers, besides loopback. May be repeated.",
+        metavar="ADDRESS",
+        show_default=False,
+    ),
+]
 SourceArgument = Annotated[
     Path | None,
     typer.Argument(
@@ -179,6 +196,8 @@ def restore(
     source: SourceArgument = None,
     directory: DirectoryOption = None,
     kit: KitOption = None,
+    trial: TrialOption = False,
+    allow: AllowOption = None,
     at: AtOption = None,
     index: IndexOption = None,
     counter_jump: CounterJumpOption = COUNTER_JUMP,
@@ -239,6 +258,8 @@ def restore(
         operator=operator,
         incarnation=incarnation or 0,
         location=location or "",
+        trial=trial,
+        allowed=tuple(allow or ()),
         stored_before_ms=None if stored_before is None else moment_ms("stored-before", stored_before, zone=True),
         from_incarnation=from_incarnation,
         recovery_key_files=recovery_key_files or "",

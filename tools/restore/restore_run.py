@@ -84,6 +84,13 @@ def restore_command(session: Session, asked: RestoreArguments, kit: Path | None 
 
 def _conflict_in(asked: RestoreArguments, *, has_kit: bool) -> tuple[str, str] | None:
     """What is wrong with the combination of arguments, and what to do."""
+    if asked.trial and not has_kit:
+        return "--trial needs the recovery kit", "add --kit FILE"
+    if asked.allowed and not asked.trial:
+        return "--allow is only for a trial", "add --trial, or leave it out"
+    if asked.trial and (asked.address or asked.peer_address or asked.metrics_address or asked.hosts):
+        advice = "leave out --address, --peer-address, --metrics-address and --host"
+        return "a trial's node listens only on loopback", advice
     if not has_kit and asked.directory is None:
         return "--dir is missing", "add --dir NODE_DIR, or --kit FILE"
     if not has_kit and asked.source is None:

@@ -43,6 +43,8 @@ COMMAND: Final = "restore"
 def restore_with_kit(session: Session, asked: RestoreArguments, kit_file: Path) -> int:
     """Raises NodeError and DatastoreError as `restore` does."""
     host, output = hosts.this_host(), session.output
+    if asked.trial:
+        return output.wrong_use("--trial is not available yet", "use `watchword drill`")
     with host.changing():
         host.check_free_for(COMMAND)
         document = {} if host.is_member else _restore(host, asked, kits.read(kit_file, output), output)
