@@ -32,6 +32,7 @@ from agent.ordering import start_all, stop_all
 from agent.plans import Plan, fallback, plans_of
 from agent.processes import Launcher, Supervised, short
 from agent.renewal import Renewal
+from agent.trial.launching import Guarded
 from cluster.state.site.records import TURN
 from frontends.site import offsite
 from frontends.site.machine_options import MachineOptions
@@ -58,7 +59,7 @@ class Agent:
         self, directory: Path, launcher: Launcher, options: MachineOptions, profile: Profile, log: FilteringBoundLogger
     ) -> None:
         self._directory = directory
-        self._launcher = launcher
+        self._launcher = launcher = Guarded(launcher)
         self._options = options
         self._profile = profile
         self._log = log
@@ -67,6 +68,7 @@ class Agent:
             log.warning("last_good_unreadable")
         self._kept = kept or Kept()
         self._good = Delivery.FromString(self._kept.delivery)
+        self._launcher.note(self._good)
         self._client = Client(replace(profile, endpoints=self._kept.endpoints or profile.endpoints))
         self._running: dict[str, Supervised] = {}
         self._backups = NodeBackups(options)
@@ -239,6 +241,7 @@ class Agent:
 
     async def _plans(self, delivery: Delivery, client: Client | None) -> list[Plan]:
         """Raises SiteError, and with a client WatchwordError."""
+        self._launcher.note(delivery)
         plans = await asyncio.to_thread(plans_of, delivery, self._options, self._launcher.state)
         found = [await certificates.certified(each, self._kept, self._profile, client) for each in plans]
         found = [await self._offsite.completed(each, delivery) for each in found if each is not None]

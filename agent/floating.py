@@ -48,7 +48,8 @@ class Share:
 def share_of(delivery: Delivery, machine: MachineOptions) -> Share:
     """Only a machine that serves all pages of the host name takes part. It is pure. Raises SiteError."""
     tables = tables_in(delivery.file)
-    if not (addresses := parse_addresses(tables.get("web", {}).get("floating_addresses", ()))):
+    addresses = parse_addresses(tables.get("web", {}).get("floating_addresses", ()))
+    if not addresses or delivery.HasField("trial"):
         return Share()
     needed = services.services_in(tables)
     whole, own = (

@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 
 from agent.program_files import HAPROXY_PATH
+from agent.trial.confinement import limits_in
 from connectors.configuration import load_options, private_path
 from frontends.addresses import parse_listen
 from frontends.errors import ConfigurationError
@@ -47,7 +48,8 @@ def _write_files(options: HaproxyOptions, base: Path) -> None:
             (base / pem_name(host)).write_bytes(_blocks(chain, b"CERTIFICATE") + _blocks(key, b"PRIVATE KEY"))
         if host.thumbprint_file:
             thumbprints[host.host] = msgspec.convert((base / host.thumbprint_file).read_text(), Thumbprint)
-    (base / CONFIGURATION).write_text(configuration_of(options, thumbprints))
+    only_from = limits.networks if (limits := limits_in(base)) else None
+    (base / CONFIGURATION).write_text(configuration_of(options, thumbprints, only_from))
 
 
 def _blocks(pem: bytes, label: bytes) -> bytes:

@@ -76,7 +76,8 @@ def fallback(good: Delivery, failed: Delivery) -> Delivery:
     moved = _moved_passwords(good, failed)
     secrets |= {each.name: each for each in good.secrets if each.name in moved}
     still = [each for each in good.services if each in failed.services]
-    return Delivery(revision=good.revision, file=file, services=still, secrets=secrets.values())
+    trial = good.trial if good.HasField("trial") else None
+    return Delivery(revision=good.revision, file=file, services=still, secrets=secrets.values(), trial=trial)
 
 
 def _with_new_access(tables: Tables, applications: Tables, failed: Delivery) -> Tables:

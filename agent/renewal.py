@@ -87,6 +87,7 @@ class Renewal:
         self._client, self._launcher, self._machine, self._log = client, launcher, machine, log
         self._served: list[Served] = []
         self._changed_ms = 0
+        self._is_trial = False
         self._occasion = occasion
         self._due_since_s: float | None = None
         self._problems: dict[str, str] = {}  # by host name
@@ -98,7 +99,7 @@ class Renewal:
             served = await asyncio.to_thread(served_of, delivery, self._machine)
         if served != self._served:
             self._served, self._due_since_s, self._problems = served, None, {}
-        self._changed_ms = changed_ms
+        self._changed_ms, self._is_trial = changed_ms, delivery.HasField("trial")
 
     def reports(self) -> Iterator[CertificateReport]:
         for each in self._served:
@@ -111,7 +112,7 @@ class Renewal:
         """Run until cancelled."""
         while True:
             await asyncio.sleep(LOOK_S)
-            if self._due():
+            if self._due() and not self._is_trial:
                 with suppress(WatchwordError):  # the agent logs that it can't follow the cluster
                     await self._take_turn()
                 if self._due():

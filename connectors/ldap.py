@@ -23,6 +23,7 @@ from connectors.configuration import trusting
 from connectors.errors import ConfigurationError
 from connectors.ldap_entries import LdapEntry, standard_filter
 from connectors.outgoing import ServerFailed, open_socket
+from connectors.trial import is_trial
 
 Code = sansldap.LDAPResultCode
 
@@ -127,6 +128,8 @@ class Session:
 
     async def swap_value(self, name: str, attribute: str, old: bytes, new: bytes, *, timeout_s_min: float = 0) -> None:
         """Delete one value of an entry's attribute and add another, in a single Modify."""
+        if is_trial():
+            raise ServerFailed("a trial changes nothing in the directory")
         data = b""
         async with asyncio.timeout(max(self._timeout_s, timeout_s_min)):
             if self._writer.is_closing():

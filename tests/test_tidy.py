@@ -19,6 +19,7 @@ HARNESSES = ("linearizability", "mutants", "outside", "released", "simulation")
 # "path:function" -> why the function may be longer.
 LONG_FUNCTIONS: dict[str, str] = {
     "cluster/raft/engine.py:__init__": "takes what the engine uses and wires its parts, one line each",
+    "tools/restore/commands.py:restore": "has its help text, and two lines for each option",
 }
 
 TEXT = {".py", ".pyi", ".md", ".toml", ".proto", ".sh", ".txt", ".ini", ".cfg", ".yml", ".yaml", ""}

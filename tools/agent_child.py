@@ -14,6 +14,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any, Final
 
+from agent.trial import confinement
 from cluster.state.site.declarations import BY_COMMAND
 
 _PR_SET_PDEATHSIG: Final = 1
@@ -116,6 +117,8 @@ def main() -> None:
     if sys.argv[1:]:  # a child must not outlive a killed agent: the next agent would find its ports taken
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, int(signal.SIGTERM))
     mode, *command, file = sys.argv[1:] or _arguments_of_unit()
+    if limits := confinement.limits_in(Path(file).parent):
+        confinement.confine(limits)
     if command == ["haproxy"]:
         sys.exit(0 if mode == "probe" else start_haproxy(Path(file), only_check=mode == "check"))
     if command == ["keepalived"]:

@@ -72,6 +72,20 @@ class Host:
         """Whether this machine has a node or an agent of some cluster."""
         return (self.node.is_dir() and any(self.node.iterdir())) or (self.agent / "client").exists()
 
+    def trial_drop_in(self, unit: str) -> Path:
+        return self.root / "etc/systemd/system" / f"{unit}.d" / "trial.conf"
+
+    @property
+    def is_trial(self) -> bool:
+        """Whether `watchword restore --trial` has made this machine's files. It needs no running node."""
+        return self.trial_drop_in(NODE).exists()
+
+    def check_not_trial(self) -> None:
+        """Raises FailedPrecondition."""
+        if self.is_trial:
+            advice = "do this at the live site, or first end the trial with `watchword leave`"
+            raise FailedPrecondition("this machine runs a trial", reason="TRIAL", advice=advice)
+
     @property
     def unfinished(self) -> str:
         """The command that was interrupted on this machine, or ""."""
@@ -119,6 +133,8 @@ class Host:
         if is_new_volume(self.node):
             advice = f"mount the volume at {self.node.parent} instead"
             raise FailedPrecondition(f"{self.node} is a volume, but it must be possible to rename it", advice=advice)
+        if self.unfinished != command:
+            self.check_not_trial()
         if self.is_member and self.unfinished != command:
             advice = "`watchword status` shows it, and `watchword leave` takes the machine out of it"
             if self.unfinished:

@@ -34,7 +34,7 @@ def store(host: Host, text: bytes) -> bool:
         return True
     replace_file(host.etc / PLAIN, text)
     for unit in (NODE, DRILL):
-        _drop_in(host, unit).unlink(missing_ok=True)
+        drop_in(host, unit).unlink(missing_ok=True)
     host.systemctl("daemon-reload")
     return False
 
@@ -50,9 +50,9 @@ def seal(host: Host, text: bytes) -> None:
         raise TpmFailed("the TPM has returned another key")
     replace_file(host.etc / SEALED, sealed)
     for unit in (NODE, DRILL):
-        _drop_in(host, unit).parent.mkdir(mode=0o755, parents=True, exist_ok=True)
-        replace_file(_drop_in(host, unit), _DROP_IN.format(name=NAME, file=host.etc / SEALED).encode())
-        _drop_in(host, unit).chmod(0o644)
+        drop_in(host, unit).parent.mkdir(mode=0o755, parents=True, exist_ok=True)
+        replace_file(drop_in(host, unit), _DROP_IN.format(name=NAME, file=host.etc / SEALED).encode())
+        drop_in(host, unit).chmod(0o644)
     host.systemctl("daemon-reload")
 
 
@@ -75,7 +75,7 @@ def seal_stored(host: Host) -> None:
 
 
 def is_sealed(host: Host) -> bool:
-    return _drop_in(host, NODE).exists()
+    return drop_in(host, NODE).exists()
 
 
 def stored(host: Host) -> bytes:
@@ -92,7 +92,7 @@ def stored(host: Host) -> bytes:
         ) from error
 
 
-def _drop_in(host: Host, unit: str) -> Path:
+def drop_in(host: Host, unit: str) -> Path:
     return host.root / "etc/systemd/system" / f"{unit}.d" / "tpm.conf"
 
 

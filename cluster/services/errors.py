@@ -313,6 +313,11 @@ class ErrorKind(Enum):
         "let the gateway use PAP, or turn the setting oath_pin off",
         "nt_response",
     )
+    TRIAL = _precondition(
+        "this cluster is a trial, which takes no other machines and makes no backups or kits",
+        "do this at the live site; `watchword leave` ends the trial",
+        "cluster",
+    )
     USER_STATE = _precondition("the user is disabled", "enable the user first", "user_id", "USER_DISABLED")
     CODES_REPLACED = _precondition(
         "the codes that this request issued have since been used or replaced",

@@ -43,9 +43,11 @@ from cluster.state.members.records import (
     MEMBERS,
     ORIGINS,
     TRANSFERS,
+    TRIAL,
     FormerMember,
     Member,
     Origin,
+    Trial,
 )
 from cluster.state.rules import group_uses
 from cluster.state.rules.records import BOUND_NAMES
@@ -110,7 +112,7 @@ class Options:
 
     `counter_jump` is the number of HOTP counters to skip for each incarnation. `keep_one_time_codes` is unsafe, because
     used recovery codes and bypasses would work again. With `failover`, the new cluster fences the former members, and
-    the nodes at `further_peers`.
+    the nodes at `further_peers`. With `trial`, it is only a rehearsal, and forgets the former machines.
     """
 
     counter_jump: int = COUNTER_JUMP
@@ -118,6 +120,7 @@ class Options:
     keep_one_time_codes: bool = False
     failover: bool = False
     further_peers: tuple[str, ...] = ()
+    trial: Trial | None = None
 
 
 @dataclass(slots=True)
@@ -212,6 +215,8 @@ class _Work:
             REQUESTS: self._request,
             CLIENTS: self._request_client,
         }
+        if options.trial is not None:
+            self._tables[MACHINES.name] = _gone
         if self._earlier:  # these would silence warnings, or refuse passwords, until the clock has caught up
             self._tables |= {ACKNOWLEDGMENTS.name: _gone, LOCKOUT_NOTICES.name: _gone, TRIES.name: _gone}
 
@@ -224,6 +229,8 @@ class _Work:
                 yield from change(key, packed)
         successor = self._successor
         yield MEMBERS.name, successor.member_id.encode(), _encode(successor.member)
+        if self._options.trial is not None:
+            yield TRIAL.name, SINGLE, _encode(self._options.trial)
         if self._options.failover:
             peers = self._options.further_peers
             failover = new_failover(self._state, self._last_stamp_ms, successor.member, peers, self.now_ms)

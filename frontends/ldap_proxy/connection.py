@@ -15,6 +15,7 @@ from typing import Final
 from structlog.typing import FilteringBoundLogger
 
 from connectors.ldap import UNBIND, Code
+from connectors.trial import is_trial
 from frontends.errors import BindUnanswered, NoDecision
 from frontends.ldap_proxy import frames, requests, responses
 from frontends.ldap_proxy.configuration import Application
@@ -108,6 +109,8 @@ class Connection:
         request = frames.message_of(frame)
         is_private = self._client.has_tls or self._context.application.options.allow_plain
         decided = requests.decide(request, is_private=is_private, is_bound=self._is_bound)
+        if is_trial():
+            decided = requests.in_trial(request, decided)
         if request.tag == Operation.BIND:
             self._close_upstream()  # even a refused bind makes the connection anonymous (RFC 4511, section 4.2.1)
         try:

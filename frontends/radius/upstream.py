@@ -6,12 +6,14 @@ from functools import partial
 from pyrad.packet import AuthPacket, PacketError
 from structlog.typing import FilteringBoundLogger
 
+from connectors.trial import is_trial
 from frontends.addresses import Address
 from frontends.names import spelt
 from frontends.radius import packets
 from frontends.radius.attribute_encryption import decrypted
 from frontends.radius.configuration import UpstreamServers
 from frontends.radius.first_factor import Authenticated, Refused, UpstreamChallenge
+from frontends.radius.ms_chap import MICROSOFT
 from frontends.radius.options import UpstreamOptions
 from frontends.radius.packets import Attribute, Code, Hop, Request, Type
 from frontends.radius.typed import Typed
@@ -22,6 +24,7 @@ OF_ONE_HOP = frozenset({Type.USER_PASSWORD, Type.STATE, Type.PROXY_STATE, Type.M
 # Not copied from an Access-Accept. The last two are messages, which would come too late after a challenge.
 NOT_IN_ACCEPT = OF_ONE_HOP | {Type.REPLY_MESSAGE, Type.EAP_MESSAGE}
 NOT_IN_CHALLENGE = OF_ONE_HOP - {Type.STATE}
+PASSWORD_CHANGES = frozenset({3, 4, 5, 6, 27})  # the attributes of RFC 2548 that carry a new password
 
 
 def is_reply_to(asked: AuthPacket, data: bytes, *, needs_signature: bool) -> bool:
@@ -30,6 +33,12 @@ def is_reply_to(asked: AuthPacket, data: bytes, *, needs_signature: bool) -> boo
         return bool(asked.VerifyReply(asked.CreateReply(packet=data), data, enforce_ma=needs_signature))
     except PacketError:
         return False
+
+
+def _may_change_password(request: Request) -> bool:
+    """A trial passes on only single password checks, since it can't tell what a longer dialog, such as EAP, does."""
+    of_microsoft = {kind for kind, _ in packets.vendor_attributes(request.attributes, MICROSOFT)}
+    return request.value(Type.EAP_MESSAGE) is not None or not of_microsoft.isdisjoint(PASSWORD_CHANGES)
 
 
 class Upstream:
@@ -53,6 +62,8 @@ class Upstream:
 
         The response to a challenge goes to the server that sent the challenge: the others may not know its State.
         """
+        if is_trial() and (challenge is not None or _may_change_password(request)):
+            return Refused("not_in_trial")
         state = challenge.attributes if challenge else ()
         server, code, attributes = await self._servers.ask(
             lambda each: self._ask(each, request, password.raw, state), challenge.server if challenge else ""

@@ -3,7 +3,7 @@
 The template is fixed. Every value in it has passed a pattern or was parsed as an address, so none can add a line.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import ip_address
 from typing import Annotated, Final
 
@@ -79,13 +79,15 @@ def pem_name(host: HostOptions) -> str:
     return f"{host.services[0]}.pem"
 
 
-def configuration_of(options: HaproxyOptions, thumbprints: Mapping[str, Thumbprint]) -> str:
-    """`thumbprints`: by host name. Raises ConfigurationError for a wrong address."""
+def configuration_of(
+    options: HaproxyOptions, thumbprints: Mapping[str, Thumbprint], only_from: Sequence[str] | None = None
+) -> str:
+    """`thumbprints`: by host name. `only_from`: a trial's networks. Raises ConfigurationError for a wrong address."""
     hosts_at: dict[Address, list[HostOptions]] = {}
     for host in options.hosts:
         for address in parse_listen(host.listen):
             hosts_at.setdefault(address, []).append(host)
-    lines, limits = [_TEMPLATE], _indented(_limits(options))
+    lines, limits = [_TEMPLATE], _indented(_limits(options, only_from))
     for number, (address, hosts) in enumerate(hosts_at.items()):
         lines += [f"frontend pages-{number}", *limits, *_indented(_pages(address, hosts))]
     if options.http_listen:
@@ -102,12 +104,18 @@ def _indented(lines: Iterator[str]) -> list[str]:
     return [f"    {each}" for each in lines]
 
 
-def _limits(options: HaproxyOptions) -> Iterator[str]:
+def _network(text: str) -> str:
+    network = parse_network(text)
+    return f"{ip_address(network.network_address.packed)}/{network.prefixlen}"  # without a zone, which may be any text
+
+
+def _limits(options: HaproxyOptions, only_from: Sequence[str] | None) -> Iterator[str]:
     """The rules of `frontends.connection_limits`. They apply before the TLS handshake."""
+    if only_from is not None:
+        yield f"tcp-request connection reject unless {{ src {' '.join(map(_network, only_from))} }}"
     yield "tcp-request connection track-sc1 int(1) table all-addresses"
-    for network in map(parse_network, options.proxies):
-        first = ip_address(network.network_address.packed)  # without its zone, which may be any text
-        yield f"tcp-request connection accept if {{ src {first}/{network.prefixlen} }}"
+    for network in map(_network, options.proxies):
+        yield f"tcp-request connection accept if {{ src {network} }}"
     yield "tcp-request connection track-sc0 src,ipmask(32,64) table by-address"
     yield f"tcp-request connection reject if {{ sc0_conn_cur gt {SHARE} }} {{ sc1_conn_cur gt {CROWDED} }}"
     yield f"http-after-response set-header connection close if {{ sc0_conn_cur gt {KEPT_ALIVE} }}"

@@ -9,6 +9,7 @@ from markupsafe import Markup
 from msgspec import Struct
 from starlette.responses import HTMLResponse
 
+from connectors.trial import is_trial
 from frontends.web import languages
 
 TEMPLATES = Path(__file__).parent.parent
@@ -51,7 +52,7 @@ def templates() -> Environment:
     )
     # `_("…")` may contain markup. A text that is passed as a value may not, and is translated by this filter.
     environment.filters["translated"] = languages.translated
-    environment.globals.update(_=phrase, language=languages.current)
+    environment.globals.update(_=phrase, language=languages.current, is_trial=is_trial)
     for name in environment.list_templates(extensions=["html"]):
         environment.get_template(name)
     return environment

@@ -22,6 +22,7 @@ from cluster.node.directory import DATA_FILE, FENCED, JOURNAL, RECOVERING, Direc
 from cluster.node.events.earlier import KEPT_PREFIX, kept_name
 from cluster.node.events.trail import DIRECTORY as EVENTS
 from cluster.node.key_ring import load_keks
+from cluster.node.restore.checks import check_not_trial
 from cluster.node.restore.source import from_node
 from cluster.node.restore.state_copy import Recovered
 from datastore.backup_files import BackupFiles
@@ -57,7 +58,9 @@ class Place:
         """The state in the stopped node's files, or in those that were kept."""
         with Progress("reading") as progress:
             keys = OpeningKeys(tuple(self.keks()))
-            return from_node(BackupFiles(), directory or self.node.directory, keys, on_records=progress.count)
+            recovered = from_node(BackupFiles(), directory or self.node.directory, keys, on_records=progress.count)
+        check_not_trial(recovered.state)
+        return recovered
 
     def planned(self) -> bootstrap.NewNode:
         node = self.node
@@ -122,4 +125,5 @@ def place_of(directory: Path | None) -> Iterator[Place]:
         return
     host = hosts.this_host()
     with host.changing():
+        host.check_not_trial()
         yield Place(load_configuration(host.config), host)

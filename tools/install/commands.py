@@ -109,6 +109,7 @@ async def setup(
             host.check_free_for(steps.COMMAND)
             return await steps.set_up(host, Dialog(session.output, answers), checked_location(location))
         if topic is not Topic.TPM:
+            host.check_not_trial()  # its questions send test emails, and write to the backup folder
             return await steps.add_topic(session, host, Dialog(session.output, answers), topic)
         sealing.seal_stored(host)
     session.output.answer({"sealed": True}, "The TPM has sealed the key-encryption key, and its file is erased.")
@@ -214,7 +215,8 @@ async def leave(
 ) -> ExitCode:
     """Remove this machine from its cluster, and stop its services.
 
-    Its data and keys are renamed, not deleted. It can then join again, or set up another cluster.
+    Its data and keys are renamed, not deleted. It can then join again, or set up another cluster. A trial
+    (`watchword restore --trial`) is ended, and its data and keys are erased.
 
     Exit codes: 1 if you did not confirm, or if the other nodes would have no majority; 3 if the cluster has no quorum.
 
@@ -224,6 +226,8 @@ async def leave(
 
     with _changing() as host:
         question = f"Remove {host.name()} from its cluster? If it is the only node, all sign-ins stop."
+        if host.is_trial:
+            question = f"End the trial on {host.name()}, and erase its data and keys?"
         if host.is_member and not confirmed(question, yes):
             session.output.note("Nothing was changed.")
             return ExitCode.REJECTED
@@ -271,6 +275,7 @@ async def create(
         return session.output.wrong_use("--offsite-secret needs an account", "add --offsite-account NAME")
     given = kit_offsite.Given(offsite_account, offsite_secret)
     with _changing() as host:
+        host.check_not_trial()
         opened = kits.read(former, session.output) if former else None
         async with session.client() as client:
             reader = await kit_offsite.new_reader(client, host, opened, given)

@@ -10,6 +10,7 @@ import httpx
 from agent.directory import profile_path
 from agent.machine.host import AGENT, DRILL_TIMER, NODE, WEB_PROXY, Host, set_aside
 from agent.maintenance import voters_in
+from agent.trial import machine as trial_machine
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
 from tools.cluster.renewal import installed
 from tools.cluster.view import Answer, not_asked, view_of
@@ -107,6 +108,11 @@ async def _is_ready(node: LoadedConfiguration) -> bool:
 
 async def leave(host: Host, output: Output, *, force: bool) -> ExitCode:
     name, is_removed = host.name(), False
+    if host.is_trial:
+        trial_machine.erase(host)
+        lines = ["The trial has ended, and its data and keys are erased.", "Delete any copy of the recovery kit here."]
+        output.answer({"name": name, "removed": False, "kept": []}, *lines)
+        return ExitCode.OK
     if host.config.exists():
         node = load_configuration(host.config)
         name = node.options.name

@@ -224,6 +224,9 @@ def restore(
     the other machines. With --dir, start the node yourself, and add the others with `watchword node invite`. Clients
     keep their certificates. The former nodes are refused, since the restored cluster is a new incarnation.
 
+    With --trial, it rehearses this on a spare machine, and prints a record for an auditor. The live site is not
+    affected. `watchword leave` ends the trial. docs/rehearsal.md has the steps.
+
     To prevent the reuse of codes, counter-based tokens skip ahead, time-based tokens pause for about three periods, and
     recovery codes and bypasses become invalid. The command lists what was affected and how much data was lost. It does
     not change the source.
@@ -231,7 +234,7 @@ def restore(
     If clients use a load balancer, give its name again with --host. Otherwise they refuse the node's certificate.
 
     Exit codes: 1 if the source is incomplete or damaged; 2 for a usage error; 3 for a wrong key; 4 if the source is
-    from a newer release. In these cases, no node is created.
+    from a newer release. In these cases, no node is created. A trial also exits with 1 if one of its checks fails.
 
     With --json: an object that docs/backup-reference.md describes
 

@@ -72,6 +72,10 @@ def restore_command(session: Session, asked: RestoreArguments, kit: Path | None 
         return session.output.wrong_use(*conflict)
     checked_location(asked.location)
     try:
+        if kit is not None and asked.trial:
+            from tools.restore.trial import rehearse
+
+            return rehearse(session, asked, kit)
         if kit is not None:
             from tools.restore.with_kit import restore_with_kit
 

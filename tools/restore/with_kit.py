@@ -23,7 +23,7 @@ from cluster.state.members import reads as member_reads
 from cluster.state.restored_state import Options
 from datastore.backup_files import BackupFiles
 from datastore.files import RealFiles
-from datastore.keys import key_text, new_kek, parse_kek
+from datastore.keys import KeyEncryptionKey, key_text, new_kek, parse_kek
 from datastore.recipients import OpeningKeys, parse_recovery_key
 from tools.install import kits, nodes, starting
 from tools.install.kit_file import CA, KEK, RECOVERY_KEY, Kit
@@ -43,8 +43,6 @@ COMMAND: Final = "restore"
 def restore_with_kit(session: Session, asked: RestoreArguments, kit_file: Path) -> int:
     """Raises NodeError and DatastoreError as `restore` does."""
     host, output = hosts.this_host(), session.output
-    if asked.trial:
-        return output.wrong_use("--trial is not available yet", "use `watchword drill`")
     with host.changing():
         host.check_free_for(COMMAND)
         document = {} if host.is_member else _restore(host, asked, kits.read(kit_file, output), output)
@@ -64,15 +62,7 @@ def _restore(host: Host, asked: RestoreArguments, kit: Kit, output: Output) -> d
     else:
         node = nodes.planned(host, name, host.address())
     node = replace(node, location=asked.location)
-    kek = parse_kek(KEK, kit.files[KEK])
-    keys = OpeningKeys((kek, parse_recovery_key(RECOVERY_KEY, kit.files[RECOVERY_KEY])))
-    recovered = _recover(host, asked, kit, keys, output)
-    # Anyone who knows the public recovery key can make a file that it opens, but not an issuing CA below this root.
-    if client_reads.issuing_key(recovered.state).root_certificate.strip() != kit.files[CA].strip():
-        raise DataRefusedError(
-            f"{recovered.file} is not from the cluster of this kit, or has another certificate authority; name that"
-            " cluster's backups, and after `watchword authority replace` use a kit and a backup that were made since"
-        )
+    recovered, kek = read_source(host, asked, kit, output)
     if member_reads.key_status(recovered.state, kek.id).kek_id != kek.id:
         kek = new_kek(os.urandom)  # the kit's key was retired, perhaps because it was stolen
     options = Options(asked.counter_jump, asked.accept_earlier_clock, asked.keep_one_time_codes)
@@ -86,6 +76,20 @@ def _restore(host: Host, asked: RestoreArguments, kit: Kit, output: Output) -> d
     if not output.as_json:
         output.answer({}, *summary_of(document, recovered), NOT_FENCED, *trails, "")
     return document
+
+
+def read_source(host: Host, asked: RestoreArguments, kit: Kit, output: Output) -> tuple[Recovered, KeyEncryptionKey]:
+    """The state to restore, which is that of the kit's cluster, and the kit's key."""
+    kek = parse_kek(KEK, kit.files[KEK])
+    keys = OpeningKeys((kek, parse_recovery_key(RECOVERY_KEY, kit.files[RECOVERY_KEY])))
+    recovered = _recover(host, asked, kit, keys, output)
+    # Anyone who knows the public recovery key can make a file that it opens, but not an issuing CA below this root.
+    if client_reads.issuing_key(recovered.state).root_certificate.strip() != kit.files[CA].strip():
+        raise DataRefusedError(
+            f"{recovered.file} is not from the cluster of this kit, or has another certificate authority; name that"
+            " cluster's backups, and after `watchword authority replace` use a kit and a backup that were made since"
+        )
+    return recovered, kek
 
 
 def _recover(host: Host, asked: RestoreArguments, kit: Kit, keys: OpeningKeys, output: Output) -> Recovered:

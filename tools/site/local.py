@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from agent.machine import host
 from tools.session import Session
-from watchword.errors import InvalidArgument, ProfileError, WatchwordError
+from watchword.errors import FailedPrecondition, InvalidArgument, ProfileError, WatchwordError
 from watchword.profile import load_profile
 
 if TYPE_CHECKING:
@@ -38,6 +38,9 @@ async def options_file(session: Session, given: Path | None, service: str, progr
     profile = load_profile(directory.profile_path(agent))
     async with Client(replace(profile, endpoints=kept.endpoints or profile.endpoints)) as client:
         delivery = await client.deliver_site()
+        if delivery.HasField("trial"):  # the command would run outside of the trial's confinement
+            problem = "this cluster is a trial, which connects only to the servers that check passwords"
+            raise FailedPrecondition(problem, reason="TRIAL", advice="run this at the live site")
         planned = plans.plans_of(delivery, machine, agent)
         plan = await certificates.certified(_chosen(planned, service, program), kept, profile, client)
     assert plan is not None, "with a client, there is always a certificate"

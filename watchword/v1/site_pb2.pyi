@@ -7,6 +7,7 @@ from collections import abc as _abc
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from google.protobuf.internal import containers as _containers
+from watchword.v1 import members_pb2 as _members_pb2
 import builtins as _builtins
 import sys
 import typing as _typing
@@ -1776,6 +1777,7 @@ class Delivery(_message.Message):
     FILE_FIELD_NUMBER: _builtins.int
     SECRETS_FIELD_NUMBER: _builtins.int
     NEXT_AFTER_FIELD_NUMBER: _builtins.int
+    TRIAL_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     file: _builtins.bytes
     """On the first page only."""
@@ -1787,6 +1789,10 @@ class Delivery(_message.Message):
     def services(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     @_builtins.property
     def secrets(self) -> _containers.RepeatedCompositeFieldContainer[Global___DeliveredSecret]: ...
+    @_builtins.property
+    def trial(self) -> _members_pb2.Trial:
+        """Absent at a live site."""
+
     def __init__(
         self,
         *,
@@ -1796,10 +1802,11 @@ class Delivery(_message.Message):
         file: _builtins.bytes = ...,
         secrets: _abc.Iterable[Global___DeliveredSecret] | None = ...,
         next_after: _builtins.str = ...,
+        trial: _members_pb2.Trial | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["progress", b"progress"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["progress", b"progress", "trial", b"trial"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["file", b"file", "next_after", b"next_after", "progress", b"progress", "revision", b"revision", "secrets", b"secrets", "services", b"services"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["file", b"file", "next_after", b"next_after", "progress", b"progress", "revision", b"revision", "secrets", b"secrets", "services", b"services", "trial", b"trial"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -10,18 +10,20 @@ from pathlib import Path
 
 from cluster.node.certificates.checks import check_authority
 from cluster.node.certificates.x509 import at, validity
-from cluster.node.errors import CertificateError, ConfigurationError, DirectoryError
+from cluster.node.errors import CertificateError, ConfigurationError, DataRefusedError, DirectoryError
 from cluster.node.restore.plan import Plan
 from cluster.node.restore.state_copy import Recovered
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import operators
+from cluster.state.members.trials import trial_of
 from datastore.files import Files
 
 
 def check_restore(files: Files, recovered: Recovered, plan: Plan, now_ms: int) -> None:
     """Raises NodeError if the planned node can't be created from the recovered state."""
     check_free(files, plan.directory)
+    check_not_trial(recovered.state)
     _check_operator(recovered.state, plan.operator)
     _check_issuing_key(recovered.state, now_ms)
 
@@ -41,6 +43,15 @@ def check_free(files: Files, directory: Path) -> None:
             )
     if not directory.parent.is_dir():
         raise DirectoryError(f"{directory.parent}: is not a directory; create it first: mkdir {directory.parent}")
+
+
+def check_not_trial(state: State) -> None:
+    """Raises DataRefusedError. A trial lacks the live site's later changes, and has changes that were only tests."""
+    if trial_of(state) is not None:
+        raise DataRefusedError(
+            "this is the data of a trial, which can't become the live site; end the trial with `watchword leave`, and"
+            " restore from the live site's backups"
+        )
 
 
 def _check_operator(state: State, name: str | None) -> None:

@@ -12,6 +12,7 @@ from cluster.services.core.ports import QueueFull, ReplicatedState, Unavailable
 from cluster.services.core.refusals import check, no_answer, refusal, subject_of
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind
+from cluster.services.members.trials import refuse_in_trial
 from cluster.services.roles import is_allowed, not_allowed
 from cluster.state.apply import State
 from cluster.state.core import codec, features
@@ -73,6 +74,7 @@ class StateGateway:
 
     def _packed(self, command: Command, request_id: str, client: str, generated: bytes, access: AccessContext) -> bytes:
         refuse_newer(self.state, needed_version(command))
+        refuse_in_trial(self.state, command)
         return codec.pack(
             command,
             request_id=fields.request_id(request_id),

@@ -6,6 +6,7 @@ node's `Problems`, or yielded in `agent/problems.py`. If it explains other probl
 
 from collections.abc import Generator, Iterable
 
+from cluster.services.members.trials import unexpected
 from cluster.services.problems import comparisons, nodes, services, site
 from cluster.services.site import saml_certificates
 from cluster.state.apply import State
@@ -53,4 +54,5 @@ def all_problems(
     acknowledgments = [
         Acknowledgment(id=key, at_ms=each.at_ms, until_ms=each.until_ms) for key, each in in_effect(state, now_ms)
     ]
-    return ListProblemsResponse(problems=listed(found, acknowledgments), acknowledgments=acknowledgments)
+    problems = listed(unexpected(state, found), acknowledgments)
+    return ListProblemsResponse(problems=problems, acknowledgments=acknowledgments)

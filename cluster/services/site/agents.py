@@ -16,6 +16,7 @@ from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.members.trials import trial_message
 from cluster.services.site.offsite import SERVICE as OFFSITE
 from cluster.services.site.offsite import OffsiteCopies
 from cluster.state.apply import State
@@ -130,7 +131,10 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
         name, state = self._machine(), self._gateway.state
         revision = revisions.head_of(state).revision
         page = messages.Delivery(
-            progress=_progress(state, name), revision=revision, services=machines.services_of(state, name)
+            progress=_progress(state, name),
+            revision=revision,
+            services=machines.services_of(state, name),
+            trial=trial_message(state),
         )
         if not request.after and (found := state.read(REVISIONS, revisions.key_of(revision))):
             page.file = content_of(state, found.parts)

@@ -30,6 +30,7 @@ from cluster.state.core.results import Refused
 from cluster.state.core.store import SINGLE
 from cluster.state.members import locations
 from cluster.state.members.commands import SetLocation
+from cluster.state.members.trials import runnable
 from cluster.state.rules import named_users, permitted
 from cluster.state.rules.group_uses import Use
 from cluster.state.rules.known_groups import GroupState
@@ -317,7 +318,7 @@ class SiteService(AgentCalls):
             revision=head.revision,
             changed_ms=head.changed_ms,
             console_shares_name=console_origin.is_shared(state),
-            services=[key.decode() for key in state.keys(NEEDS)],
+            services=runnable(state, (key.decode() for key in state.keys(NEEDS))),
             machines=[
                 messages.Machine(
                     name=key.decode(),

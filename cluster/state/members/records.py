@@ -98,6 +98,13 @@ class Origin(Record, frozen=True):
     joined_ms: int = 0  # when the last of them joined, or the site was complete
 
 
+class Trial(Record, frozen=True):
+    """Marks a cluster as a rehearsal. Its services answer only on loopback and to `networks`."""
+
+    began_ms: int
+    networks: tuple[str, ...]
+
+
 class Invitation(Record, frozen=True):
     """Lets one new node join, once. The table's key is the invitation's id."""
 
@@ -172,6 +179,7 @@ INVITATIONS: Final = Table("invitations", Invitation, later_fields=2)  # by id
 JOIN_CODES: Final = Table("join_codes", JoinCode)
 ORIGINS: Final = Table("origins", Origin)
 FAILOVER: Final = Table("failover", Failover)  # at most one, under SINGLE
+TRIAL: Final = Table("trial", Trial)  # at most one, under SINGLE
 LAST_BACKUP: Final = Table("last_backup", LastBackup)  # at most one, under SINGLE
 TRANSFERS: Final = Table("transfers", Transfer)  # at most one, under SINGLE
 KEY_ROTATIONS: Final = Table("key_rotations", KeyRotation)  # at most one, under SINGLE

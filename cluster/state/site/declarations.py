@@ -96,6 +96,8 @@ SERVICES: Final[Mapping[str, Service]] = {
     "offsite": Service((), "offsite", "frontends.site", "offsite:OffsiteOptions", "offsite"),
 }
 
+# The services that a trial runs. Any other one, including one that is added later, is left out.
+IN_TRIAL: Final = frozenset({"radius", "ldap", "portal", "console", "api", "entra", "oidc", "saml", "plugins", "app"})
 BY_COMMAND: Final = {each.command: each for each in SERVICES.values() if each.command}
 CONNECTORS: Final = {name: each for name, each in SERVICES.items() if each.command.startswith("connector ")}
 WITH_LOOK: Final = tuple(name for name, each in SERVICES.items() if each.command == "web" or "logo" in each.supplied)

@@ -18,6 +18,7 @@ from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.members.records import MEMBERS
+from cluster.state.members.trials import runnable
 from cluster.state.site import console_origin, contents, revisions
 from cluster.state.site.commands import (
     AddMachine,
@@ -84,7 +85,7 @@ def services_of(reads: Reads, name: str) -> list[str]:
     earlier = (reads.read(MACHINES, key) for key in reads.keys(MACHINES) if key < name.encode())
     if SINGLY in services and any(each and SINGLY in each.services for each in earlier):
         services.remove(SINGLY)
-    return services
+    return runnable(reads, services)
 
 
 def secrets_of(reads: Reads, name: str) -> list[str]:

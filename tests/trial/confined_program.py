@@ -1,0 +1,70 @@
+"""A program that confines itself as a trial's programs do, and prints what comes of each attempt as JSON.
+
+Its arguments: the ports of a password server and of another server, both for TCP and UDP.
+"""
+
+import asyncio
+import json
+import socket
+import subprocess
+import sys
+
+from agent.trial.confinement import Limits, confine
+
+PASSWORDS, OTHER = map(int, sys.argv[1:])
+NAMED, STRANGER = "127.0.0.2", "127.0.0.3"
+confine(Limits(("127.0.0.1/32", f"{NAMED}/32"), tcp=(("localhost", PASSWORDS),), udp=(("127.0.0.1", PASSWORDS),)))
+
+
+def by_tcp(host, port):
+    from connectors.outgoing import open_socket
+
+    asyncio.run(open_socket(host, port, 30)).close()
+
+
+def by_uvloop(port):
+    import uvloop
+
+    async def connect():
+        (await asyncio.open_connection("127.0.0.1", port))[1].close()
+
+    uvloop.run(connect())
+
+
+def by_udp(host, port, *, is_listening=False):
+    with socket.socket(type=socket.SOCK_DGRAM) as own:
+        if is_listening:
+            own.bind(("127.0.0.1", OTHER + 1))
+        own.sendmsg([b"packet"], [], 0, (host, port))
+
+
+def first_sender():
+    """The test sends a packet from STRANGER, and then one from NAMED."""
+    with socket.socket(type=socket.SOCK_DGRAM) as listener:
+        listener.bind(("127.0.0.1", OTHER + 2))
+        print(flush=True)  # noqa: T201 - the test sends now
+        return listener.recvfrom(10)[1][0]
+
+
+def outcome(attempt):
+    try:
+        return attempt() or "done"
+    except PermissionError:
+        return "refused"
+
+
+ATTEMPTS = {
+    "the directory by its name": lambda: by_tcp("localhost", PASSWORDS),
+    "the directory's host at another port": lambda: by_tcp("localhost", OTHER),
+    "another host at the directory's port": lambda: by_tcp(NAMED, PASSWORDS),
+    "another name": lambda: socket.getaddrinfo("LOCALHOST", PASSWORDS),
+    "another port with uvloop": lambda: by_uvloop(OTHER),
+    "the upstream server": lambda: by_udp("127.0.0.1", PASSWORDS),
+    "the upstream server's host at another port": lambda: by_udp("127.0.0.1", OTHER),
+    "an answer to a named address": lambda: by_udp(NAMED, OTHER, is_listening=True),
+    "an answer to another address": lambda: by_udp(STRANGER, OTHER, is_listening=True),
+    "a request to a named address": lambda: by_udp(NAMED, OTHER),
+    "another program": lambda: subprocess.run([sys.executable, "-c", ""], check=True),
+    "the first packet that arrives": first_sender,
+}
+print(json.dumps({name: outcome(each) for name, each in ATTEMPTS.items()}))  # noqa: T201

@@ -1,0 +1,117 @@
+"""`watchword restore --kit … --trial`: rehearses a recovery on this machine, beside the live site.
+
+`agent.trial` says how the trial is kept from affecting that site.
+"""
+
+import asyncio
+import os
+import socket
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from ipaddress import ip_network
+from pathlib import Path
+from typing import Final
+
+from agent.machine import host as hosts
+from agent.machine import sealing
+from agent.machine.host import Host
+from agent.machine.ownership import hand_over
+from agent.trial import machine
+from cluster.node.clock import system_wall_ms
+from cluster.node.restore.plan import Plan
+from cluster.node.restore.restored_node import restore
+from cluster.state.members.records import Trial
+from cluster.state.restored_state import Options
+from datastore.files import RealFiles
+from datastore.keys import key_text, new_kek
+from frontends.addresses import parse_network
+from frontends.errors import ConfigurationError
+from tools.install import kits, nodes, starting
+from tools.output import Output
+from tools.restore import trial_record
+from tools.restore.arguments import RestoreArguments, RestoreExit
+from tools.restore.report import document_of
+from tools.restore.with_kit import read_source
+from tools.session import Session
+from tools.site.check import checked
+from watchword.errors import InvalidArgument
+
+COMMAND: Final = "restore --trial"
+NETWORKS_MAX: Final = 16  # a socket's filter has a limited size
+
+
+def rehearse(session: Session, asked: RestoreArguments, kit_file: Path) -> int:
+    """Raises NodeError and DatastoreError as `restore` does."""
+    host, output, networks = hosts.this_host(), session.output, networks_in(asked.allowed)
+    with host.changing():
+        host.check_free_for(COMMAND)
+        kit = kits.read(kit_file, output)
+        if host.is_trial:  # an interrupted trial starts over, so that its record is complete
+            machine.erase(host)
+        trial, began_s = Trial(system_wall_ms(), networks), time.monotonic()
+        node = nodes.planned(host, asked.name or host.name(), "127.0.0.1", asked.location)
+        recovered, _ = read_source(host, asked, kit, output)
+        # With a key of its own, the trial's disk opens none of the live site's files.
+        options = Options(asked.counter_jump, asked.accept_earlier_clock, asked.keep_one_time_codes, trial=trial)
+        plan = Plan(
+            host.node, node, new_kek(os.urandom), sealing.SOURCE, incarnation=asked.incarnation, options=options
+        )
+        host.begin(COMMAND)
+        sealing.store(host, key_text(plan.kek).encode())
+        machine.mark(host)
+        now_ms = system_wall_ms()
+        try:
+            made = restore(RealFiles(), recovered, plan, os.urandom, now_ms)
+        except BaseException:
+            machine.erase(host)
+            raise
+        output.note("Starting the node and the services.")
+        observed = asyncio.run(_start(host, node.name, began_s, output))
+        host.finish()
+    document = document_of(recovered, plan, made, now_ms)
+    record = trial_record.record_of(trial, document, made.state, observed)
+    steps = trial_record.next_steps(observed, document, _address_towards(networks[0]) if networks else None)
+    lines = (*trial_record.lines_of(record), "", *steps)
+    output.answer(document | {"services": observed.running, "join": None, "trial": record}, *lines)
+    return RestoreExit.OK if record["ok"] else RestoreExit.NOT_GOOD
+
+
+def networks_in(allowed: Sequence[str]) -> tuple[str, ...]:
+    """The values of --allow, normalized. Raises InvalidArgument."""
+    try:
+        networks = dict.fromkeys(parse_network(each, "--allow") for each in allowed)
+    except ConfigurationError as error:
+        raise InvalidArgument(error.problem, field="allow", advice=error.advice) from error
+    if len(networks) > NETWORKS_MAX:
+        advice = "name networks instead of single addresses"
+        raise InvalidArgument(f"--allow is given more than {NETWORKS_MAX} times", field="allow", advice=advice)
+    if any(each.prefixlen == 0 for each in networks):
+        advice = "name only the computers from which you test"
+        raise InvalidArgument(
+            "a trial has the real signing keys, so it can't answer everyone", field="allow", advice=advice
+        )
+    return tuple(map(str, networks))
+
+
+def _address_towards(text: str) -> str:
+    """This machine's IP address as a network sees it, or a placeholder if there is no route."""
+    network = ip_network(text)
+    family = socket.AF_INET if network.version == 4 else socket.AF_INET6
+    with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
+        probe.connect((str(next(iter(network.hosts()))), 9))  # selects a route, and sends nothing
+        return str(probe.getsockname()[0])
+    return "IP_ADDRESS_OF_THIS_MACHINE"
+
+
+async def _start(host: Host, name: str, began_s: float, output: Output) -> trial_record.Observed:
+    """Unlike a real restore, this leaves the backup folder alone."""
+    hand_over(host.node, host.node.parent)
+    await starting.start_node(host, name)
+    async with starting.client_of(host) as client:
+        starting.start_agent(host, host.address())
+        await starting.until_enrolled(host, client, name)
+        await starting.services_here(client, name, output)
+        seconds = time.monotonic() - began_s
+        connections = await checked(client)
+        return trial_record.Observed(seconds, await client.list_machines(), connections)

@@ -1,0 +1,124 @@
+"""The record of a trial for an auditor, and what the operator does next. It is pure."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any, Final
+
+from cluster.state.apply import State
+from cluster.state.members.records import Trial
+from cluster.state.site import revisions
+from cluster.state.site.contents import content_of
+from cluster.state.site.declarations import IN_TRIAL
+from cluster.state.site.records import NEEDS, REVISIONS
+from cluster.state.tokens.records import TOKENS
+from frontends.site import reading
+from frontends.site.running import services_of
+from tools.output import indented
+from tools.times import duration, moment
+from watchword.machines import web_certificates
+from watchword.v1.site_pb2 import ListMachinesResponse
+from watchword.version import __version__
+
+OK, FAILED, NOT_CHECKED = "ok", "failed", "not checked"  # as in `watchword site check`
+_STATES: Final = (OK, FAILED, NOT_CHECKED)
+
+
+@dataclass(frozen=True, slots=True)
+class Observed:
+    """`seconds`: until the services had started. `connections`: the rows of `watchword site check`."""
+
+    seconds: float
+    machines: ListMachinesResponse
+    connections: list[dict[str, str]]
+
+    @property
+    def running(self) -> list[str]:
+        return [each["service"] for each in services_of(self.machines) if each["state"] == "running"]
+
+
+def record_of(trial: Trial, document: dict[str, Any], state: State, observed: Observed) -> dict[str, Any]:
+    """The record as --json has it. `document` is the report of the restore."""
+    checks = [
+        {"name": name, "state": found, "detail": detail} for name, found, detail in _checks(document, state, observed)
+    ]
+    return {
+        "ok": all(each["state"] != FAILED for each in checks),
+        "began": trial.began_ms,
+        "machine": document["name"],
+        "release": __version__,
+        "cluster_id": document["cluster_id"],
+        "source": document["source"]["file"],
+        "recovery_point": document["recovery_point"],
+        "recovery_point_seconds": max(0, trial.began_ms - document["recovery_point"]) // 1000,
+        "recovery_time_seconds": round(observed.seconds, 1),
+        "counts": {
+            "users": document["users"],
+            "tokens": state.count(TOKENS),
+            "applications": len(_site_of(state).get("applications", {})),
+        },
+        "checks": checks,
+        "networks": [*trial.networks],
+    }
+
+
+def _site_of(state: State) -> reading.Tables:
+    revision = state.read(REVISIONS, revisions.key_of(revisions.head_of(state).revision))
+    return reading.parsed(content_of(state, revision.parts)) if revision else {}
+
+
+def _checks(document: dict[str, Any], state: State, observed: Observed) -> Iterator[tuple[str, str, str]]:
+    """The first three have succeeded, since the command would have ended otherwise."""
+    yield "recovery kit", OK, "its passphrase opens it, and it belongs to this cluster"
+    yield "backup", OK, f"it is decrypted and verified up to entry {document['index']}"
+    yield "node", OK, "it serves the restored data"
+    yield from (("skipped file", NOT_CHECKED, each) for each in document["source"]["passed_over"])
+    for each in services_of(observed.machines):
+        is_running = each["state"] == "running"
+        detail = "it is running" if is_running else each["problem"] or "it does not run; see `watchword status`"
+        yield f"service {each['service']}", OK if is_running else FAILED, detail
+    for kind, server, found, detail in dict.fromkeys(
+        (each["kind"], each["server"], each["state"], each["detail"]) for each in observed.connections
+    ):
+        yield f"{kind} {server}".strip(), found, detail or "it accepts Watchword's account"
+    if left_out := [name for key in state.keys(NEEDS) if (name := key.decode()) not in IN_TRIAL]:
+        yield "other services", NOT_CHECKED, f"a trial does not run {', '.join(left_out)}"
+    yield "user sign-in", NOT_CHECKED, "this needs a user's password and code"
+
+
+def lines_of(record: dict[str, Any]) -> Iterator[str]:
+    counts, age = record["counts"], duration(1000 * record["recovery_point_seconds"])
+    yield f"Record of a trial restore: {'passed' if record['ok'] else 'FAILED'}"
+    for name, value in (
+        ("Date", moment(record["began"])),
+        ("Machine", f"{record['machine']}, with Watchword {record['release']}"),
+        ("Cluster", record["cluster_id"]),
+        ("Source", record["source"]),
+        ("Recovery point", f"{moment(record['recovery_point'])}, {age} before the trial"),
+        ("Time taken", f"{record['recovery_time_seconds']:.0f} s, until the services had started"),
+        ("Restored", ", ".join(f"{count:,} {what.removesuffix('s' * (count == 1))}" for what, count in counts.items())),
+        ("Answers only", ", ".join(("loopback", *record["networks"]))),
+    ):
+        yield f"  {name + ':':<16}{value}"
+    for state, heading in zip(_STATES, ("Checked:", "Failed:", "Not checked:"), strict=True):
+        if rows := [f"{each['name']}: {each['detail']}" for each in record["checks"] if each["state"] == state]:
+            yield heading
+            yield from (line for each in rows for line in indented(each))
+
+
+def next_steps(observed: Observed, document: dict[str, Any], address: str | None) -> Iterator[str]:
+    """`address` is how the permitted computers reach this machine; None if there are none."""
+    yield "The trial is running. Wrong passwords count in the real directory."
+    if document["totp_from"]:
+        yield f"Time-based tokens work at the trial from {moment(document['totp_from'])} on."
+    if document["hotp_tokens"]:
+        yield f"Counter-based tokens have skipped {document['counter_jump']} codes at the trial."
+    if address is None:
+        yield "It answers only on this machine. To test from another computer, start over with --allow ADDRESS."
+    if names := sorted({each.host for each in web_certificates(observed.machines)}):
+        yield "To test in a browser, add this line to the hosts file of the test computer, and remove it afterward:"
+        yield f"  {address or '127.0.0.1'} {' '.join(names)}"
+    if "radius" in observed.running:
+        yield "To test RADIUS from a computer that is not a gateway, add it to the trial, which prints its secret:"
+        yield f"  watchword application add trial-test --radius {'ADDRESS' if address else '127.0.0.1'}"
+    yield "To end the trial and erase its keys:"
+    yield "  watchword leave"
