@@ -29,6 +29,7 @@ kind = "oidc"
 redirect_uris = ["https://wiki.example.org/back"]
 """
 MOVED = FILE.replace("mfa.example.org", "login.example.com")
+ANSWERS = '[web]\nname = "login.example.com"\ncertificate = "temporary"\n'
 
 
 @pytest.fixture
@@ -83,18 +84,43 @@ async def entity_id(run):
     return (await run("application", "show", "gate", "--json"))[1]["entity_id"]
 
 
-async def test_each_command_lists_what_is_affected_and_changes_nothing(desk, run, monkeypatch, tmp_path):
+@pytest.fixture
+def moving(monkeypatch, tmp_path):
+    """The commands that change the host name."""
     monkeypatch.setenv("VISUAL", "sed -i /^address/s/mfa.example.org/login.example.com/")
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
-    answers = '[web]\nname = "login.example.com"\ncertificate = "temporary"\n'
+    return ("site", "apply", MOVED), ("site", "edit"), ("setup", "web", "--answers", ANSWERS)
+
+
+def lists_all(said):
+    return all(f": {each}\n" in said for each in ("olga", "gate", "wiki"))
+
+
+async def test_at_a_terminal_each_command_lists_what_is_affected_and_asks(desk, run, moving, monkeypatch):
+    def typing(answer):
+        monkeypatch.setattr("sys.stdin", Mock(isatty=lambda: True, readline=lambda: answer))
+
     assert await interrupted(run, MOVED) == {"passkeys": ["olga"], "saml": ["gate"], "oidc": ["wiki"]}
-    for words in (("site", "apply", MOVED), ("site", "edit"), ("setup", "web", "--answers", answers)):
-        code, said = await run(*words)
+    typing("n\n")
+    for words in (*moving[:2], ("setup", "web", "--answers", ANSWERS + "apply_anyway = false\n")):
+        _, said = await run(*words)
         assert (await desk.operator.get_site()).revision == 2, APPLIED
-        assert (code, [f": {each}\n" in said for each in ("olga", "gate", "wiki")]) == (1, [True] * 3), said
-    assert (await run("setup", "web", "--answers", answers + "apply_anyway = true\n"))[0] == 0
-    assert await entity_id(run) == ENTITY_ID
+        assert lists_all(said), said
+    typing("y\n")
+    assert (await run("site", "apply", MOVED, "--json"))[1]["changed"]
+    typing("n\n")
     assert [(await run("site", "revert", "2", *each))[0] for each in ((), ("--yes",))] == [1, 0], APPLIED
+
+
+async def test_a_script_is_warned_of_a_new_host_name_and_goes_on(desk, run, moving):
+    for words in moving:
+        code, said = await run(*words)
+        assert (code, lists_all(said), "can interrupt sign-ins" in said) == (0, True, True), said
+        assert b"https://login.example.com" in (await desk.operator.get_site()).file
+        assert await entity_id(run) == ENTITY_ID
+        code, reverted = await run("site", "revert", "2", "--json")
+        assert (code, reverted["changed"], bool(reverted["interruptions"])) == (0, True, True)
+    assert (await run("site", "apply", texts.with_option(FILE, "idp_entity_id", {"gate": "urn:new"})))[0] == 1, APPLIED
 
 
 async def test_a_saml_application_keeps_its_entity_id_until_it_names_another(desk, run):
@@ -140,3 +166,5 @@ async def test_a_mistyped_floating_address_replaces_no_working_one_unasked(run):
     }.items():
         assert await interrupted(run, floating(*addresses)) == expected, APPLIED
     assert (await run("site", "apply", floating("192.0.2.1")))[0] == 1, APPLIED
+    code, said = await run("site", "apply", floating("192.0.2.31"))
+    assert (code, "given up: 192.0.2.30" in said, "warning: this change can" in said) == (0, True, True)

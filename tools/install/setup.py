@@ -198,7 +198,7 @@ async def add_topic(session: Session, host: Host, dialog: Dialog, topic: str) ->
 
 
 async def _is_confirmed(client: Client, text: str, draft: Draft, host: Host, dialog: Dialog) -> bool:
-    """Show the change, and ask. A change that interrupts sign-ins needs an explicit yes, also in a file of answers."""
+    """Show the change, and ask. At a terminal, a change that interrupts sign-ins needs an explicit yes."""
     before, settings = reading.parsed(text.encode()), settings_document(await client.get_settings())
     draft.tables = reading.parsed(interruptions.with_entity_ids(before, texts.with_tables(text, draft.tables)).encode())
     settings |= interruptions.following(before, draft.tables, settings)
@@ -209,6 +209,8 @@ async def _is_confirmed(client: Client, text: str, draft: Draft, host: Host, dia
     if not found:
         return not diff or dialog.confirms("Apply this?")
     if not dialog.is_asking and not dialog.has("web.apply_anyway"):
+        if not interruptions.stops_scripts(found):
+            return True
         advice = "to apply it anyway, add apply_anyway = true to [web] in the file of answers"
         raise FailedPrecondition("nothing was changed, because this can interrupt sign-ins", advice=advice)
     return dialog.flag("web.apply_anyway")

@@ -81,8 +81,8 @@ async def apply(
 
     Machines take the change one at a time. If it fails on one, that machine keeps its last good revision, and
     those that share a service with it don't take the change. A file from `site show` is refused if another operator has
-    changed the site since. For new rules or permitted groups, it shows who gains and who loses. It asks before a new
-    host name or floating address interrupts sign-ins.
+    changed the site since. For new rules or permitted groups, it shows who gains and who loses. At a terminal, it
+    asks before a new host name or floating address interrupts sign-ins.
 
     Exit codes: 1 if another operator was first, if you don't confirm, or if the change has failed on a machine; 2 if
     the file is wrong.
@@ -202,11 +202,19 @@ async def _is_worth_repeating(client: "Client", present: "GetSiteResponse", text
 
 def _confirm(found: "list[Interruption]", output: Output, *, yes: bool) -> None:
     """Show what the change would interrupt. Raises FailedPrecondition unless the operator accepts that."""
-    from tools.site.interruptions import lines_of
+    from tools.site.interruptions import lines_of, stops_scripts
 
     if not output.as_json:
         output.answer({}, *lines_of(found))
-    if found and not (yes or (is_interactive() and not output.as_json and confirmed("Apply it anyway?", yes))):
+    if yes or not found:
+        return
+    if not is_interactive() and not stops_scripts(found):
+        output.note("warning: this change can interrupt sign-ins: see docs/host-name.md")
+        return
+    if is_interactive() and output.as_json:  # the question needs its reasons, and standard output is for the result
+        for line in lines_of(found):
+            Output().note(line)
+    if not (is_interactive() and confirmed("Apply it anyway?", yes)):
         advice = "review that with --dry-run, and add --yes to apply it anyway"
         raise FailedPrecondition("nothing was changed, because this can interrupt sign-ins", advice=advice)
 

@@ -32,6 +32,8 @@ NEEDS: Final = {
     "entra": "Microsoft Entra ID needs the new discovery URL and redirect URI:",
     "ldap": "These LDAP applications get a certificate with the new name:",
 }
+# What a new host name or a removed floating address interrupts. Release 0.4.0 let scripts make these changes.
+ONLY_ASKED_AT_A_TERMINAL: Final = frozenset({*NEEDS, "passkeys", "app", "floating_address_removed"})
 
 
 class Interruption(NamedTuple):
@@ -40,6 +42,11 @@ class Interruption(NamedTuple):
     kind: str
     text: str
     names: Sequence[str] = ()
+
+
+def stops_scripts(found: Sequence[Interruption]) -> bool:
+    """Whether the change needs a confirmation even if nobody can be asked. Otherwise a script is only warned."""
+    return any(each.kind not in ONLY_ASKED_AT_A_TERMINAL for each in found)
 
 
 def tables_of(file: bytes) -> Tables:
