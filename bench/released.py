@@ -1,4 +1,4 @@
-"""The previous release, from `tests/released`, on this Python and with these libraries.
+"""The release that the targets compare with, from `tests/released`, on this Python and with these libraries.
 
 A process imports the release's packages if it starts in their folder. The release has no `bench`, so that package is
 always today's. As a program, this module makes a cluster's files in the format of the packages that it imports.

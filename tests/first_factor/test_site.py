@@ -7,7 +7,7 @@ import pytest
 
 from cluster.services.site.new_options import new_options
 from cluster.state.core.commands import VERSION
-from cluster.state.site.upgrades import EARLIER_RELEASES, takes_options_of_0_4
+from cluster.state.site.upgrades import EARLIER_RELEASES, oldest_in_use, takes_options_of_0_4, takes_options_of_0_5
 from frontends.site import reading, services
 from tests.released.releases import COMMAND_VERSIONS
 from tests.support.first_factor.wiki import LET_IN
@@ -80,6 +80,17 @@ async def test_a_machine_holds_back_only_the_options_that_its_release_does_not_k
         await org.manage(later)
     await agent.report_machine(MachineReport(release=__version__))
     await org.manage(later)
+
+
+async def test_a_machine_with_0_5_takes_no_feature_of_that_release_away(org):
+    await changes.activate(org.operator, WEB, 0)
+    agent = org.client(await org.machine("dmz"))
+    await agent.report_machine(MachineReport(release="0.5.0"))
+    assert (oldest_in_use(org.node.state), takes_options_of_0_5(org.node.state)) == ("0.5", True)
+    assert await org.command(*ADD) == 0
+    assert b"token_lifetime_s" in (await org.operator.get_site()).file
+    await agent.report_machine(MachineReport(release="0.4.0"))
+    assert not takes_options_of_0_5(org.node.state)
 
 
 def test_every_earlier_release_with_agents_is_listed():

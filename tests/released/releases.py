@@ -69,8 +69,8 @@ class StoredCluster:
             text = path.read_text()
             if "@DIR@" in text:
                 path.write_text(text.replace("@DIR@", str(directory)))
-        stopped_ms = json.loads((directory / "bypass.json").read_text())["expires_ms"] - 24 * 3600 * 1000
-        offset_s = stopped_ms // 1000 + 60 - int(time.time())
+        stopped_s = max(each.stat().st_mtime for each in directory.rglob("*.journal"))
+        offset_s = int(stopped_s + 30 - time.time())
         profile = {"WATCHWORD_PROFILE": str(directory / "cluster" / "client.toml")}
         return cls(directory, faketime(f"{offset_s:+d}") | profile, offset_s)
 

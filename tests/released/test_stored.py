@@ -34,8 +34,12 @@ NEWEST = next(each for each in ARCHIVES if each[0] == ARCHIVES[-1][0])
 
 
 def site_in(shown: str) -> dict:
-    """The output of `site show` without the digest of the settings, since a release may add settings."""
+    """The output of `site show` without the digest of the settings, since a release may add settings.
+
+    The backup folder is left out too: the encrypted data has the path at which the cluster was recorded.
+    """
     tables = tomllib.loads(shown)
+    tables.get("backups", {}).pop("directory", None)
     return tables | {"revision": tables["revision"].split("-")[::2]}
 
 
@@ -48,6 +52,7 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
     kept = [name for name in PRINTED if (stored.directory / f"{name}.json").exists()]
     assert len(kept) >= 4
     has_saml = (stored.directory / "saml.json").exists()
+    has_wiki = (stored.directory / "wiki.json").exists()
     for name in kept:
         old, new = stored.stored(name), stored.answer(*PRINTED[name].split())
         if name == "staff":  # a report may gain columns, and some clusters got these two afterward
@@ -66,6 +71,10 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
         old, new = stored.stored("saml"), stored.answer("application", "show", "portal-vpn")
         assert (new["entity_id"], new["certificate"]) == (old["entity_id"], old["certificate"])
         assert stored.answer("user", "show", "hanna")["scope"] == ["local:Berlin"]
+
+    if has_wiki:
+        old, new = stored.stored("wiki"), stored.answer("application", "show", "wiki")
+        assert (new["issuer"], new["client_id"]) == (old["issuer"], old["client_id"])
 
     added = stored.answer("events", "search", "--user", "anna", "--kind", "user_added")["events"]
     assert [event["at_ms"] for event in added][-1:] == [stored.stored("anna")["created_ms"]]
@@ -87,9 +96,10 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
     assert stored.verify("bjørn", code(1)) == "ACCEPT"
 
     if COMMAND_VERSIONS[version] >= 9:
-        assert stored.verify("former", code(1)) == "REJECT"
-        stored.answer("user", "restore", "former")
-        assert [stored.verify("former", code(counter)) for counter in (0, 1)] == ["REJECT", "ACCEPT"]
+        deleted, pin = ("ines", PIN) if has_wiki else ("former", "")
+        assert stored.verify(deleted, pin + code(1)) == "REJECT"
+        stored.answer("user", "restore", deleted)
+        assert [stored.verify(deleted, pin + code(counter)) for counter in (0, 1)] == ["REJECT", "ACCEPT"]
 
     stored.stop(1)
     assert stored.answer("events", "verify", str(stored.directory / "cluster" / "node-1" / "events"))["intact"]
@@ -113,13 +123,27 @@ def test_a_released_backup_is_restored(stored: StoredCluster, tmp_path: Path) ->
     assert {user["user_id"] for user in stored.answer("user", "list")["users"]} >= {"anna", "dora"}
 
 
+@pytest.mark.long
+@pytest.mark.parametrize(("version", "archive"), [("0.5.0", "cluster-oidc")])
+def test_a_released_backup_folder_is_restored_with_its_archive(stored: StoredCluster, tmp_path: Path) -> None:
+    cluster, node = stored.directory / "cluster", tmp_path / "restored"
+    stored.answer(
+        *("restore", str(cluster / "company" / "backups"), "--dir", str(node), "--name", "node-1"),
+        *("--kek", str(cluster / "kek.key"), "--address", f"127.0.0.1:{PORT}"),
+    )
+    stored.nodes[1] = Process("serve", "--config", str(node / "watchword.toml"), environment=stored.environment)
+    stored.nodes[1].says('"event": "started"')
+    stored.answer("user", "restore", "ines")  # only the archive has her
+    assert stored.verify("ines", PIN + code(21)) == "ACCEPT"
+
+
 async def decisions(stored: StoredCluster, version: int) -> dict[tuple[str, str], tuple[str, int]]:
     """The deciding rule and its action for each user at each application, once the cluster has this version."""
     async with Client(load_profile(Path(stored.environment["WATCHWORD_PROFILE"])), timeout_s=30) as client:
         while (await client.get_status()).command_version < version:  # noqa: ASYNC110 - nothing announces it
             await asyncio.sleep(0.1)
         rules = tomllib.loads((await client.get_rules()).file.decode())["rules"]
-        applications = {"other", *(name for each in rules for name in each.get("applications", ()))}
+        applications = {"other", "limited", *(name for each in rules for name in each.get("applications", ()))}
         users = [each.user_id for each in (await client.list_users(page_size=1_000)).users]
         found = {(user, each): await client.explain_rules(user, each) for user in users for each in applications}
     return {key: (each.rule, each.action) for key, each in found.items()}

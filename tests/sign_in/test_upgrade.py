@@ -31,10 +31,6 @@ def release(tmp_path_factory):
 
 def cases(methods, pins):
     rows = [each for each in product(PATHS, methods) if is_supported(Row(*each, pins, RELEASED_VERSION))]
-    if PREVIOUS == "0.4.0":  # its plug-ins can't ask for a PIN, any more than a bind can
-        rows = [
-            (path, each) for path, each in rows if path != "plugin" or is_supported(Row("ldap", each, pins, VERSION))
-        ]
     return rows + [(path, method) for path, (method, *_) in SHORTCUTS.items() if method == PASSKEY]
 
 

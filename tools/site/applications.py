@@ -215,6 +215,7 @@ def _kind_in(by_kind: dict[str, list[str] | None], only_for: dict[str, tuple[str
 async def _completed(client: "Client", kind: str, options: dict[str, Any], output: Output) -> dict[str, Any]:
     """The options with the defaults of new applications, and without those that must wait for an upgrade."""
     from cluster.state.site.kept_options import NEW_TOKEN_LIFETIME_S
+    from cluster.state.site.upgrades import BEFORE_0_5
     from tools.site import changes
 
     options = dict(options)
@@ -225,7 +226,7 @@ async def _completed(client: "Client", kind: str, options: dict[str, Any], outpu
     attributes = options.get("attributes", {})
     later = [(options, "", str(each)) for each in ("token_lifetime_s", "acs_indexes") if each in options]
     later += [(attributes, "attributes.", each) for each in ("given_name", "family_name") if each in attributes]
-    if later and (await changes.unfinished_upgrade(client))[0]:
+    if later and (await changes.unfinished_upgrade(client))[0] in BEFORE_0_5:
         for table, prefix, option in later:
             line = f"{prefix}{option} = {json.dumps(table.pop(option))}"
             output.note(f"warning: when all machines are upgraded, add this with `watchword site edit`: {line}")

@@ -66,7 +66,7 @@ class SiteWithProblems(SiteService):
         of_file += host_name.problems(self._web.address, state.settings, found)
         if status.quorum:  # otherwise this node may be the one that is cut off from the holder
             of_file += self._of_holders(found)
-        if upgrades.oldest_in_use(state) is None:  # until then, there is no fix
+        if upgrades.takes_options_of_0_5(state):  # until then, there is no fix
             of_file += floating.without_failover(self._web, found)
         return all_problems(status, found, reported, state, self._wall_ms(), of_file)
 

@@ -36,7 +36,7 @@ def checked(state: State, use: Use, texts: Iterable[str]) -> list[Finding]:
     known, texts = known_groups.of(state, state.position.stamp_ms), list(texts)
     if use is not Use.RULES and not all(SourcedGroup.of(each).source for each in texts):
         refuse_newer(state, features.GROUP_IDENTITIES)
-        if use is Use.CLAIMS and upgrades.oldest_in_use(state):
+        if use is Use.CLAIMS and not upgrades.takes_options_of_0_5(state):
             problem = "a machine with the previous release can't read a group without its source"
             raise CallError(ErrorKind.CLUSTER_VERSION, problem, advice="write directory:NAME or local:NAME")
     found = findings(state, [use], texts)

@@ -10,6 +10,8 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from cluster.state.site.upgrades import BEFORE_0_5
+
 
 @cache
 def _recorded(release: str) -> tuple[frozenset[str], frozenset[str], frozenset[str]]:
@@ -37,7 +39,7 @@ def new_options(written: Mapping[str, Any], release: str) -> Iterator[str]:
 
 def _new_redirects(release: str, uris: object, shown: str) -> Iterator[str]:
     """The recordings have no patterns. These releases take neither an app's own scheme nor a long URI."""
-    for each in uris if release in {"0.3", "0.4"} and isinstance(uris, list) else ():
+    for each in uris if release in BEFORE_0_5 and isinstance(uris, list) else ():
         if not re.fullmatch(r"(?i)(?=https?:).{1,200}", str(each)):
             yield f"{shown} = {json.dumps(str(each)[:200])}"
 

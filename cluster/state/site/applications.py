@@ -70,7 +70,7 @@ def add_saml_application(transaction: Transaction, command: AddSamlApplication, 
     wanted = command.application
     if wanted is None or wanted.kind != "saml" or not command.choices.are_valid(len(wanted.peers)):
         raise Refused(Code.INVALID_ARGUMENT, "saml")
-    if upgrades.oldest_in_use(transaction):
+    if not upgrades.takes_options_of_0_5(transaction):
         raise Refused(Code.FAILED_PRECONDITION, "machine_outdated")
     if command.name in index_of(transaction).editable:
         raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
@@ -290,7 +290,7 @@ def _kept_lines(reads: Reads, command: ChangeApplication, before: Editable | Non
         return lines
     if isinstance(command, AddSamlApplication):
         return command.choices.lines()
-    has_lifetime = wanted.kind == "oidc" and not upgrades.oldest_in_use(reads)
+    has_lifetime = wanted.kind == "oidc" and upgrades.takes_options_of_0_5(reads)
     return b"token_lifetime_s = %d\n" % kept_options.NEW_TOKEN_LIFETIME_S if has_lifetime else b""
 
 

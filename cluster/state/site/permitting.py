@@ -23,7 +23,7 @@ _place: Final = msgspec.msgpack.Decoder(tuple[int, int])
 def permit_groups(transaction: Transaction, command: PermitGroups, context: Context) -> Result:
     """Returns the new revision. FAILED_PRECONDITION: `site_changed`, `machine_outdated`, `application_fixed`."""
     file, name = writing.present_file(transaction, command.replaces), command.name
-    if upgrades.oldest_in_use(transaction) is not None:
+    if not upgrades.takes_options_of_0_5(transaction):
         raise Refused(Code.FAILED_PRECONDITION, "machine_outdated")
     if not permitted.is_of_site(transaction, name):
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")

@@ -13,7 +13,12 @@ from cluster.state.site.records import MACHINE_REPORTS
 
 FIRST_WITH_AGENTS: Final = "0.3"
 # The earlier releases, oldest first. Each has the first command version that its nodes don't know.
-EARLIER_RELEASES: Final = {FIRST_WITH_AGENTS: features.NEW_SITE_OPTIONS, "0.4": features.SITE_OPTIONS_AFTER_0_4}
+EARLIER_RELEASES: Final = {
+    FIRST_WITH_AGENTS: features.NEW_SITE_OPTIONS,
+    "0.4": features.SITE_OPTIONS_AFTER_0_4,
+    "0.5": features.SITE_OPTIONS_AFTER_0_5,
+}
+BEFORE_0_5: Final = frozenset({FIRST_WITH_AGENTS, "0.4"})
 
 
 def outdated(releases: Mapping[str, str], earlier: str) -> list[str]:
@@ -28,6 +33,7 @@ def oldest_among(releases: Mapping[str, str], command_version: int) -> str | Non
 
 
 def oldest_in_use(reads: Reads) -> str | None:
+    """Each release adds a possible answer, so a command must ask for a certain release, with the functions below."""
     reports = ((key.decode(), reads.read(MACHINE_REPORTS, key)) for key in reads.keys(MACHINE_REPORTS))
     return oldest_among({name: each.release for name, each in reports if each}, command_version_of(reads))
 
@@ -35,3 +41,8 @@ def oldest_in_use(reads: Reads) -> str | None:
 def takes_options_of_0_4(reads: Reads) -> bool:
     """Whether all nodes and agents run release 0.4.0 or a later one. Released commands decide by this."""
     return oldest_in_use(reads) != FIRST_WITH_AGENTS
+
+
+def takes_options_of_0_5(reads: Reads) -> bool:
+    """Whether all nodes and agents run release 0.5.0 or a later one. Released commands decide by this."""
+    return oldest_in_use(reads) not in BEFORE_0_5

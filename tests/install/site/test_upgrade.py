@@ -1,4 +1,4 @@
-"""A site of the last release is upgraded by docs/upgrade.md while its users work. The tests run in order."""
+"""A site of each recent release is upgraded by docs/upgrade.md while its users work. The tests run in order."""
 
 import re
 import time
@@ -12,11 +12,16 @@ from tests.install.releases import Backup, released_site
 from tests.install.site.company import ANSWERS, IN_DOMAIN, Company
 from watchword.version import __version__
 
+# As a parameter of `lab`, each release gets machines of its own.
+pytestmark = pytest.mark.parametrize(
+    ("lab", "release"), [(each, each) for each in ("0.5.0", "0.4.0")], indirect=["lab"], scope="module"
+)
+
 
 @pytest.fixture(scope="module")
-def company(lab: Lab) -> Company:
+def company(lab: Lab, release: str) -> Company:
     """It has no floating address: the browsers' host name has the addresses of all three machines."""
-    return Company(released_site(lab, "0.4.0", ANSWERS, IN_DOMAIN))
+    return Company(released_site(lab, release, ANSWERS, IN_DOMAIN))
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -33,7 +38,7 @@ def check_restart(machine: Machine, since_s: float, *, is_paused: bool) -> None:
     assert ("SIGSTOP" in journal) == is_paused
 
 
-def test_no_sign_in_fails_during_the_upgrade(company: Company) -> None:
+def test_no_sign_in_fails_during_the_upgrade(company: Company, release: str) -> None:
     site, package = company.site, packages.built()
     first = site.machines[0]
 
@@ -49,7 +54,7 @@ def test_no_sign_in_fails_during_the_upgrade(company: Company) -> None:
             printed = machine.install(package)
             assert "did not finish" not in printed, printed
             more_sign_ins()
-            check_restart(machine, began_s, is_paused=True)
+            check_restart(machine, began_s, is_paused=release == "0.4.0")
         first.run("watchword settings set version_rise_held off")
         site.settle(3)
         more_sign_ins()
