@@ -30,7 +30,7 @@ from watchword.profile import load_profile
 
 pytestmark = pytest.mark.timeout(600)  # these tests wait for each other, and start many processes
 ARCHIVES = [(each.parent.name, each.name.removesuffix(".tar.gz")) for each in sorted(HERE.glob("*/cluster*.tar.gz"))]
-NEWEST = next(each for each in ARCHIVES if each[0] == ARCHIVES[-1][0])
+NEWEST = (ARCHIVES[-1][0], "cluster")
 
 
 def site_in(shown: str) -> dict:
@@ -96,10 +96,10 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
     assert stored.verify("bjørn", code(1)) == "ACCEPT"
 
     if COMMAND_VERSIONS[version] >= 9:
-        deleted, pin = ("ines", PIN) if has_wiki else ("former", "")
-        assert stored.verify(deleted, pin + code(1)) == "REJECT"
+        deleted = "ines" if has_wiki else "former"
+        assert stored.verify(deleted, code(1)) == "REJECT"
         stored.answer("user", "restore", deleted)
-        assert [stored.verify(deleted, pin + code(counter)) for counter in (0, 1)] == ["REJECT", "ACCEPT"]
+        assert [stored.verify(deleted, code(counter)) for counter in (0, 1)] == ["REJECT", "ACCEPT"]
 
     stored.stop(1)
     assert stored.answer("events", "verify", str(stored.directory / "cluster" / "node-1" / "events"))["intact"]
