@@ -26,7 +26,10 @@ from connectors.errors import ConfigurationError
 
 ADDRESS_S_MIN: Final = 1.0  # the least time for each IP address of a server's name
 REPORTED_S: Final = 3600.0  # how long a failure is reported if another server has taken over
+DOWN_S: Final = 30.0  # for this long all servers must keep failing before they count as down
+DOWN_FRESH_S: Final = 120.0  # without a further failure in this time, it is not known whether they still are
 SLOW: Final = "it answers slowly"
+_NOT_DOWN: Final = (-math.inf, -math.inf)
 NO_PROXY: Final = "none"
 # Empty: follow HTTPS_PROXY and NO_PROXY. "none": connect directly. Otherwise the URL of the proxy for all requests.
 Proxy = Annotated[str, Meta(pattern=r"^(none|https?://[A-Za-z0-9._:\[\]-]{1,253}/?)?$")]
@@ -228,6 +231,7 @@ class Failover(Generic[Server]):
         self._slow_s = slow_s
         self._first_slow_s: dict[Server, float] = {}  # when the first of its consecutive slow answers arrived
         self._took_s: dict[Server, float] = {}  # the latest answer of each slow server
+        self._down_s = _NOT_DOWN  # the first and the latest failure since no server is left
         if kind:
             _reported.add(self)
 
@@ -236,6 +240,7 @@ class Failover(Generic[Server]):
         self._order = [*self._configured]
         self.problems.clear()
         self._took_s.clear()
+        self._down_s = _NOT_DOWN
 
     def in_order(self) -> list[Server]:
         return [*self._order]
@@ -244,14 +249,31 @@ class Failover(Generic[Server]):
         self._order.remove(server)
         self._order.append(server)
         self.problems[server] = problem
-        self._failed_s[server] = self._monotonic()
+        now_s = self._failed_s[server] = self._monotonic()
+        if self.have_all_failed():
+            first_s, latest_s = self._down_s
+            self._down_s = first_s if now_s - latest_s < DOWN_FRESH_S else now_s, now_s
+
+    def refused(self, server: Server, problem: str) -> None:
+        """Note a refusal that every server would repeat. They are down at once, and until one of them answers."""
+        for each in (*self._order, server):  # this one goes last
+            self.failed(each, problem)
+        self._down_s = -math.inf, math.inf
+
+    def have_all_failed(self) -> bool:
+        return len(self.problems) == len(self._order)
+
+    def are_down(self) -> bool:
+        """Whether all servers keep failing. One failure of each, as after a slow answer or a restart, is not enough."""
+        first_s, latest_s = self._down_s
+        return self._monotonic() - latest_s < DOWN_FRESH_S and latest_s - first_s >= DOWN_S
 
     def recent_problems(self) -> dict[Server, str]:
         """Return the problems that are likely to persist.
 
         While another server works, a failed one is not asked again, so its recovery goes unnoticed.
         """
-        all_failed, since_s = len(self.problems) == len(self._order), self._monotonic() - REPORTED_S
+        all_failed, since_s = self.have_all_failed(), self._monotonic() - REPORTED_S
         return {each: why for each, why in self.avoided().items() if all_failed or self._failed_s[each] > since_s}
 
     def avoided(self) -> dict[Server, str]:
@@ -261,6 +283,7 @@ class Failover(Generic[Server]):
 
     def answered(self, server: Server) -> None:
         self.problems.pop(server, None)
+        self._down_s = _NOT_DOWN
         self._sort()
 
     def timed(self, server: Server, began_s: float, waited_s: float) -> None:
@@ -320,6 +343,11 @@ _reported: Final = WeakSet[Failover[Any]]()
 def reported_failures() -> dict[tuple[str, str], str]:
     """Return the problems that this process reports to the cluster, by kind and server."""
     return {(each.kind, str(server)): why for each in _reported for server, why in each.recent_problems().items()}
+
+
+def servers_down(kind: str) -> set[str]:
+    """The servers of this kind that have no working alternative; see `Failover.are_down`."""
+    return {str(server) for each in _reported if each.kind == kind and each.are_down() for server in each.problems}
 
 
 _PROBLEMS: Final[tuple[tuple[tuple[type[Exception], ...], str], ...]] = (

@@ -8,14 +8,16 @@ import asyncio
 import re
 import secrets
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from typing import Final, NoReturn
 
-from connectors.outgoing import reported_failures
+from connectors.outgoing import reported_failures, servers_down
 from watchword.client import Client
 from watchword.v1.cluster_pb2 import FailedServer, FrontEndLoad
 
+DIRECTORY: Final = "ldap"  # the kind of the servers at which front ends check passwords
 CHECK_S: Final = 1.0
+WITHDRAW_S: Final = 1.0
 REPEAT_S: Final = 30.0  # nodes forget a report after 90 s
 SERVERS_MAX: Final = 32  # these limits are those of ReportFailedServers
 TEXT_BYTES_MAX: Final = 300
@@ -25,24 +27,34 @@ _USER_INFO: Final = re.compile(r"(?<=//).*@")  # a configured URL may contain a 
 @asynccontextmanager
 async def reporting(client: Client, load: Callable[[], FrontEndLoad] = FrontEndLoad) -> AsyncIterator[None]:
     """Keep the nodes informed while the block runs."""
-    task = asyncio.create_task(_keep_reporting(client, load))
+    reporter = secrets.token_hex(8)
+    task = asyncio.create_task(_keep_reporting(client, reporter, load))
     try:
         yield
     finally:
         task.cancel()
         await asyncio.wait([task])
+        if servers_down(DIRECTORY):  # the outage must not outlast a restart with the correct password
+            with suppress(TimeoutError):
+                await asyncio.wait_for(client.report_failed_servers(reporter, ()), WITHDRAW_S)
 
 
 def current_report() -> list[FailedServer]:
     """Build the report of all failures that this process knows of."""
+    down = servers_down(DIRECTORY)
     return [
-        FailedServer(kind=kind, server=_printable(_USER_INFO.sub("", server)), problem=_printable(problem))
+        FailedServer(
+            kind=kind,
+            server=_printable(_USER_INFO.sub("", server)),
+            problem=_printable(problem),
+            outage=kind == DIRECTORY and server in down,
+        )
         for (kind, server), problem in sorted(reported_failures().items())[:SERVERS_MAX]
     ]
 
 
-async def _keep_reporting(client: Client, load: Callable[[], FrontEndLoad]) -> NoReturn:
-    loop, reporter = asyncio.get_running_loop(), secrets.token_hex(8)
+async def _keep_reporting(client: Client, reporter: str, load: Callable[[], FrontEndLoad]) -> NoReturn:
+    loop = asyncio.get_running_loop()
     sent: tuple[list[FailedServer], list[str]] = [], []
     peaks: dict[str, float] = {}  # since the last report
     repeat_at = 0.0

@@ -18,9 +18,12 @@ _UNUSABLE: Final = (*_FOLDER, *_here("share_unwritable", "backup_hanging"))
 # consequences, so no problems can hide each other.
 CONSEQUENCES: Final[Mapping[str, tuple[str, ...]]] = {
     "no_quorum": ("problems_unknown", "connector_away", "mail_waits"),
+    "no_node_serves": ("connector_away", "mail_waits"),
+    "front_end_down": ("service_unassigned:{subject}",),
     "disk_full": _here("node_away", "change_failed"),
     "node_fenced": (*_SERVICE, *_here("service_failed:offsite")),
     "node_stopped": _here("node_away", "older_copy"),
+    "node_waiting": _here("node_away"),
     **dict.fromkeys(("older_copy", "address_unreachable"), _here("node_away")),
     "node_away": (*_SERVICE, *_here("machine_silent", "service_failed:offsite", "records_not_compared")),
     "disk_nearly_full": _here("events_failing"),
@@ -34,7 +37,7 @@ CONSEQUENCES: Final[Mapping[str, tuple[str, ...]]] = {
     **dict.fromkeys(
         ("archive_damaged", "archive_doubted", "backup_overdue", "pruning_failing", "configuration_refused"), _SERVICE
     ),
-    "service_failed": ("connector_away:{subject}",),
+    **dict.fromkeys(("service_failed", "service_slow"), ("connector_away:{subject}",)),
 }
 _ORDER: Final = {name: place for place, name in enumerate(CONSEQUENCES)}
 

@@ -23,10 +23,11 @@ from watchword.v1.problems_pb2 import (
 Answers = Mapping[str, GetStatusResponse | WatchwordError]  # by endpoint
 
 NO_QUORUM: Final = "no_quorum"
+NO_NODE_SERVES: Final = "no_node_serves"
 NODE_AWAY: Final = "node_away"
 UNKNOWN: Final = "problems_unknown"
 MACHINE_PROBLEMS_MAX: Final = 32  # in an agent's report
-# How front ends and directory connectors report that the service account is refused. Earlier releases say the same.
+# How front ends up to release 0.5.0, and directory connectors, report that the service account is refused.
 BIND_NAME_REFUSED: Final = "it refuses ldap.bind_name, or its password"
 ACCOUNT_REFUSED: Final = "refuses the account"
 ARCHIVE_LAGS_MS: Final = 10 * 60_000
@@ -37,6 +38,8 @@ def _problem(severity: Severity.ValueType, name: str, text: str, **details: Any)
 
 
 critical: Final = partial(_problem, SEVERITY_CRITICAL)
+# Users can't sign in now. That alone decides what leads `status` and alerts, and whether `--check` exits with 2.
+outage: Final = partial(critical, outage=True)
 warning: Final = partial(_problem, SEVERITY_WARNING)
 notice: Final = partial(_problem, SEVERITY_NOTICE)
 
@@ -51,6 +54,12 @@ def needs_attention(problem: SiteProblem) -> bool:
     return problem.severity != SEVERITY_NOTICE and not problem.acknowledged
 
 
+def serves(node: NodeStatus) -> bool:
+    """Whether users can sign in through a node, by its own status. After a jump of its clock it accepts no changes."""
+    is_ready = node.serving or not node.HasField("serving")
+    return is_ready and all(each.name != "clock_jumped" for each in node.problems)
+
+
 def severity_of(problem: SiteProblem) -> str:
     return {SEVERITY_CRITICAL: "critical", SEVERITY_NOTICE: "notice"}.get(problem.severity, "warning")
 
@@ -60,7 +69,7 @@ def line_of(problem: SiteProblem) -> str:
 
 
 def listed(problems: Iterable[SiteProblem], acknowledgments: Iterable[Acknowledgment]) -> list[SiteProblem]:
-    """Keep the first problem with each ID, mark acknowledged ones and consequences, and put the most severe first."""
+    """Keep the first problem with each ID, mark acknowledged ones and consequences, and put the worst first."""
     at_ms = {each.id: each.at_ms for each in acknowledgments}
     found: dict[str, SiteProblem] = {}
     for each in problems:
@@ -68,7 +77,7 @@ def listed(problems: Iterable[SiteProblem], acknowledgments: Iterable[Acknowledg
     for key, each in found.items():
         each.acknowledged = key in at_ms and each.severity != SEVERITY_CRITICAL and each.since_ms <= at_ms[key]
     mark_consequences(found)
-    return sorted(found.values(), key=lambda each: (each.acknowledged, -each.severity, id_of(each)))
+    return sorted(found.values(), key=lambda each: (each.acknowledged, not each.outage, -each.severity, id_of(each)))
 
 
 def current_statuses(answers: Answers) -> dict[str, GetStatusResponse]:
@@ -88,27 +97,40 @@ def completed(answers: Answers, known: Iterable[SiteProblem]) -> Iterator[SitePr
     yield from of_cluster(answers)
     answered = {each.node.id for each in current_statuses(answers).values()}
     for each in known:
-        if each.name not in {NO_QUORUM, NODE_AWAY} and not (each.of_node and each.machine in answered):
+        if each.name not in {NO_QUORUM, NO_NODE_SERVES, NODE_AWAY} and not (each.of_node and each.machine in answered):
             yield each
+
+
+def outage_of_nodes(answers: Answers) -> SiteProblem | None:
+    """The problem if no node serves. A running node that has not answered here may serve, so it rules that out."""
+    statuses = [*current_statuses(answers).values()]
+    if not (statuses and statuses[0].quorum):
+        text = (
+            "a majority of the nodes is unreachable, so no user can sign in: start the nodes that are offline; only if"
+            " they are lost, run `watchword failover` on a remaining machine"
+        )
+        return outage(NO_QUORUM, text)
+    idle = {each.node.id for each in statuses if not serves(each.node)}
+    running = (each for each in (statuses[0].node, *statuses[0].peers) if each.role != NODE_ROLE_UNREACHABLE)
+    if any(serves(each.node) for each in statuses) or any(each.id not in idle for each in running):
+        return None
+    return outage(NO_NODE_SERVES, "no node serves, so no user can sign in: see the problems of the nodes")
 
 
 def of_cluster(answers: Answers) -> Iterator[SiteProblem]:
     """The problems in the nodes' answers, and the nodes that gave none."""
     statuses = current_statuses(answers)
     best = next(iter(statuses.values()), GetStatusResponse())
-    if not best.quorum:
-        text = (
-            "a majority of the nodes is unreachable, so no user can sign in: start the nodes that are offline; only if"
-            " they are lost, run `watchword failover` on a remaining machine"
-        )
-        yield critical(NO_QUORUM, text)
+    if stopped := outage_of_nodes(answers):
+        yield stopped
     found = [each for status in statuses.values() for node in (status.node, *status.peers) for each in of_node(node)]
     yield from found
     for peer in best.peers:
         answer = answers.get(peer.address)
         is_cut_off = best.quorum and isinstance(answer, GetStatusResponse) and not answer.quorum
         if peer.role == NODE_ROLE_UNREACHABLE or isinstance(answer, WatchwordError) or is_cut_off:
-            text = _why_away(peer, answer, is_explained=any(each.machine == peer.id for each in found))
+            is_explained = any(each.machine == peer.id and each.name != "node_copied" for each in found)
+            text = _why_away(peer, answer, is_explained=is_explained)
             yield (warning if best.failure_tolerance else critical)(NODE_AWAY, text, machine=peer.id)
     for at, answer in answers.items():
         if isinstance(answer, GetStatusResponse):
@@ -134,11 +156,12 @@ def _of_servers(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
     reports = sorted((each for status in statuses for each in status.failed_servers), key=lambda each: each.since_ms)
     for client in {each.client for each in reports}:
         own = {each.server: each for each in reversed(reports) if each.client == client}
-        cause = "; ".join(f"{server}: {own[server].problem}" for server in sorted(own))
-        level, advice = warning, "check that server and the network"
-        if BIND_NAME_REFUSED in cause:
-            level, advice = critical, "correct the password with `watchword secret set`, and unlock that account"
-        text = f"client {client} can't use {cause}; {advice}"
+        alike = {each.problem: [at for at in sorted(own) if own[at].problem == each.problem] for each in own.values()}
+        cause = "; ".join(sorted(f"{', '.join(servers)}: {problem}" for problem, servers in alike.items()))
+        level, text = warning, f"client {client} can't use {cause}; check that server and the network"
+        if BIND_NAME_REFUSED in cause or any(each.outage for each in reports if each.client == client):
+            level, text = outage, f"{client} can use no directory server, so it can't check passwords: {cause}"
+            text += "; `watchword site check` tests the servers from each machine"
         since_ms = max(each.since_ms for each in own.values())  # so that an acknowledgment covers no further server
         yield level("server_failed", text, subject=client, since_ms=since_ms, cause=cause)
 

@@ -22,6 +22,7 @@ HEADINGS: Final = {PROBLEM: "Problem", RESOLVED: "Resolved", **EVENTS, GAP: "Eve
 LINE_CHARACTERS_MAX: Final = 700
 CHAT_CHARACTERS_MAX: Final = 1_900  # of subject and text together: Discord takes 2,000, and a block in Slack 3,000
 HEADINGS_IN_SUBJECT: Final = 3
+OUTAGE: Final = "OUTAGE, users can't sign in"
 _MORE: Final = "- …"
 # What chat services read as HTML, Markdown, a mention or a link. No way of escaping works in all of them.
 _MARKUP: Final = re.compile(r"[<>\[\]*~|&]|(?<![^\W_])[@_]|_(?![^\W_])|:(?=//)")
@@ -39,6 +40,7 @@ class Alert(Struct, frozen=True, omit_defaults=True):
     user: str = ""
     count: int = 1  # more if the line stands for events that are not listed
     caused_by: str = ""  # the ID of the problem that explains this one, which is then only in the JSON
+    outage: bool = False  # users can't sign in
 
 
 class Message(Struct, frozen=True):
@@ -58,11 +60,14 @@ def alert_of(event: AuditEvent) -> Alert:
 
 
 def message_of(alerts: Sequence[Alert], organization: str, machine: str) -> Message:
-    """Word the alerts, with the most urgent kind first. `machine` is the one that sends them."""
-    counts, shown = _counts(alerts), [each for each in alerts if not each.caused_by]
+    """Word the alerts, with outages and then the most urgent kind first. `machine` is the one that sends them."""
+    counts = _counts(alerts)
+    shown = sorted((each for each in alerts if not each.caused_by), key=lambda each: not each.outage)
     titles = {kind: f"{heading} ({counts[kind]:,})" for kind, heading in HEADINGS.items() if counts[kind]}
     lines = {title: [f"- {_one_line(e.text)}" for e in shown if e.kind == kind] for kind, title in titles.items()}
     summary = ", ".join([*titles.values()][:HEADINGS_IN_SUBJECT]) + (", …" if len(titles) > HEADINGS_IN_SUBJECT else "")
+    if any(each.outage and each.kind == PROBLEM for each in shown):
+        summary = f"{OUTAGE}: {summary}"
     footer = f"Sent by {machine}. For details, run `watchword status` or `watchword events search`."
     subject = _one_line(f"Watchword at {organization}: {summary}" if organization else f"Watchword: {summary}")
     fitting = _fitting(lines, CHAT_CHARACTERS_MAX - len(subject) - len(_text_of({}, footer)))

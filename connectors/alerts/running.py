@@ -219,7 +219,15 @@ class Alerter:
 def problems_of(listed: Sequence[SiteProblem], *, has_quorum: bool) -> Problems:
     """Turn the site's list into alerts: one for each problem that makes `status --check` fail."""
     current = {
-        id_of(each): Alert(PROBLEM, line_of(each), each.name, each.machine, severity_of(each), caused_by=each.caused_by)
+        id_of(each): Alert(
+            PROBLEM,
+            line_of(each),
+            each.name,
+            each.machine,
+            severity_of(each),
+            caused_by=each.caused_by,
+            outage=each.outage,
+        )
         for each in filter(needs_attention, listed)
     }
     return Problems(

@@ -34,6 +34,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("No user can sign in, because most servers are offline."),
         said("Start them, or repair the network between them."),
     ),
+    "no_node_serves": Plain(said("No user can sign in, because no server is ready.")),
     "node_away": Plain(
         said("%(subject)s is offline."),
         said("The other servers have taken over. Restart it before another one fails."),
@@ -180,10 +181,11 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("Passkeys don’t work at %(subject)s."),
         said("Change the web address, or the settings passkey_domain and passkey_origins."),
     ),
-    "service_unassigned": Plain(said("No machine runs the service %(subject)s.")),
+    **dict.fromkeys(("service_unassigned", "front_end_down"), Plain(said("No machine runs the service %(subject)s."))),
+    "service_slow": Plain(said("The service %(subject)s is slow to start.")),
     "service_failed": Plain(said("The service %(subject)s has failed.")),
     "machine_silent": Plain(said("The agent of %(subject)s is offline."), said("Start that machine, or its agent.")),
-    **dict.fromkeys(("node_stopped", "node_fenced"), Plain(said("%(subject)s is offline."))),
+    **dict.fromkeys(("node_stopped", "node_fenced", "node_waiting"), Plain(said("%(subject)s is offline."))),
     "disk_full": Plain(
         said("The disk of %(subject)s is full."), said("Free up space there. The server then starts by itself.")
     ),

@@ -10,6 +10,7 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, closing, contextmanager
 from dataclasses import replace
+from pathlib import PurePath
 from typing import TypeVar
 from unicodedata import normalize
 
@@ -27,6 +28,7 @@ from connectors.ldap import (
 )
 from connectors.ldap_entries import LdapEntry, domain_of, escaped, escaped_in_name
 from connectors.outgoing import Failover, NoServerAnswered, ServerFailed, problem_of
+from connectors.reporting import DIRECTORY
 from frontends.errors import AmbiguousName, BindUnanswered, NoDecision
 from frontends.names import spelt
 from frontends.password.access import LdapAccess
@@ -37,10 +39,11 @@ from frontends.password.refusals import is_barred, refusal_of, refusal_of_change
 from frontends.password.results import BeforeBind, RefusedPassword, RightPassword
 from watchword.names import normalised_name
 from watchword.password_change import PasswordChange
-from watchword.problems import BIND_NAME_REFUSED
+from watchword.toml_files import MANAGED
 
 # After so many unanswered passwords in a row, and with no other server left, pages send none for a while.
 UNANSWERED_MAX, PAUSE_S = 3, 30.0
+PROBE_S = 10.0  # between two attempts to reach the servers while all have failed
 SLOW_SHARE = 1 / 3  # of `timeout_s`, for all requests of a check together
 _AS_MEANT = str.maketrans("\u2019İ", "'i")
 _PREFIXES = {"proxyaddresses": "smtp:"}  # the prefix that Exchange adds to each value
@@ -58,7 +61,7 @@ class Directory:
         self._options = options
         self._access = access
         self._log = log
-        self._servers = Failover(options.servers, "ldap", slow_s=options.timeout_s * SLOW_SHARE)
+        self._servers = Failover(options.servers, DIRECTORY, slow_s=options.timeout_s * SLOW_SHARE)
         self._logged: dict[str, str] = {}
         named = (*options.login_attributes, *options.name_attributes)
         self._attributes = tuple(dict.fromkeys(filter(None, named)))
@@ -68,6 +71,8 @@ class Directory:
         self._domain = domain_of(options.base)
         self._listed = {each.casefold() for each in options.domains}
         self._unanswered, self._paused_until_s = 0, 0.0
+        self._refusal = _account_refusal(options.password or "")
+        self._probing: asyncio.Task[None] | None = None
 
     async def check(
         self, user: str, password: str, typed: str = "", *, before_bind: BeforeBind | None = None
@@ -205,6 +210,40 @@ class Directory:
                 raise NoDecision(f"no directory answers ({error})") from None
             finally:
                 self._log_changes()
+                if self._servers.have_all_failed() and (self._probing is None or self._probing.done()):
+                    self._probing = asyncio.create_task(self._probe())
+
+    async def _probe(self) -> None:
+        """Tell an outage from a slow answer, and notice its end, without waiting for the next sign-in.
+
+        If a server answers the first time, its failure was brief or has another cause, and only sign-ins can tell.
+        """
+        has_failed = False
+        while True:
+            await asyncio.sleep(PROBE_S)
+            if not self._servers.have_all_failed():
+                return
+            servers = self._servers.in_order()
+            problems = dict(zip(servers, await asyncio.gather(*map(self._why_silent, servers)), strict=True))
+            if not all(problems.values()):
+                break
+            if self._servers.have_all_failed():  # a sign-in may have succeeded meanwhile
+                has_failed = True
+                for server, problem in problems.items():
+                    self._servers.failed(server, problem)
+        for server, problem in problems.items():
+            if has_failed and not problem:
+                self._servers.answered(server)
+        self._log_changes()
+
+    async def _why_silent(self, server: str) -> str:
+        """Why the server doesn't answer, or "". It reads the root entry without a bind, so it can lock no account."""
+        try:
+            with closing(await self._session(server)) as session:
+                await self._read(session, "")
+        except (ServerFailed, OSError) as error:
+            return problem_of(error)
+        return ""
 
     def _log_changes(self) -> None:
         before, self._logged = self._logged, self._servers.avoided()
@@ -368,14 +407,13 @@ class Directory:
     async def _service_session(self, server: str) -> AsyncIterator[Session]:
         try:
             async with self._connections.bound(server) as session:
-                for each in [each for each, why in self._servers.problems.items() if why == BIND_NAME_REFUSED]:
+                for each in [each for each, why in self._servers.problems.items() if why == self._refusal]:
                     self._servers.answered(each)
                 with self._timing(server, session):
                     yield session
         except AccountRefused:
-            for each in (*self._servers.in_order(), server):  # none is asked during the pause, and this one goes last
-                self._servers.failed(each, BIND_NAME_REFUSED)
-            raise NoDecision("the directory refuses ldap.bind_name, or its password") from None
+            self._servers.refused(server, self._refusal)  # none is asked during the pause
+            raise NoDecision("the directory refuses the service account") from None
 
     @contextmanager
     def _timing(self, server: str, session: Session) -> Iterator[None]:
@@ -392,6 +430,14 @@ class Directory:
         return await open_connection(
             server, ca_file=ca_file, allow_plain=options.allow_plain, timeout_s=options.timeout_s
         )
+
+
+def _account_refusal(password_source: str) -> str:
+    """How a refused service account is reported. An agent names the password's file after the secret."""
+    fix = "correct its password"
+    if password_source.endswith(MANAGED):
+        fix = f"store its password with `watchword secret set {PurePath(password_source).stem}`"
+    return f"it refuses the service account ({fix}, and unlock the account)"
 
 
 def _refusal(error: Exception) -> RefusedPassword | None:

@@ -9,6 +9,7 @@ import pytest
 import sansldap
 
 from connectors import ldap as ldap_client
+from connectors import outgoing
 from connectors.reporting import current_report
 from frontends.errors import BindUnanswered, NoDecision
 from frontends.password import connections, directory
@@ -17,7 +18,7 @@ from frontends.password.options import LdapOptions
 from frontends.password.results import RefusedPassword, RightPassword
 from tests.support.directory.scripted_ldap import answering, scripted_server
 from tests.support.radius.openldap import PASSWORD, PEOPLE, SERVICE_PASSWORD, OpenLdap
-from watchword.problems import of_cluster, severity_of
+from watchword.problems import of_cluster
 from watchword.v1.cluster_pb2 import GetStatusResponse
 
 EXPIRATION = (
@@ -88,11 +89,11 @@ async def test_a_refused_service_account_is_critical_and_is_tried_ever_more_rare
         asked.append(minute)
         answering(bind=49 if minute < 100 else 0)(codec, request)
 
-    def severities():
+    def reported():
         status = GetStatusResponse(
             quorum=True, failed_servers=[each for each in current_report() if each.server in urls]
         )
-        return [severity_of(each) for each in of_cluster({"node": status})]
+        return [(each.outage, each.text.count("`watchword secret set ad.reader`")) for each in of_cluster({"": status})]
 
     asked, minute = [], 0
     monkeypatch.setattr(connections, "monotonic", lambda: minute * 60)
@@ -100,17 +101,18 @@ async def test_a_refused_service_account_is_critical_and_is_tried_ever_more_rare
     monkeypatch.setattr(connections, "REUSED_S", 0)
     async with scripted_server(script) as first, scripted_server(script) as second:
         urls = first, second
-        options = LdapOptions(urls, bind_name="cn=service", base="dc=example", allow_plain=True, timeout_s=30)
+        account = {"bind_name": "cn=service", "password": "file:secrets/ad.reader.managed"}
+        options = LdapOptions(urls, base="dc=example", allow_plain=True, timeout_s=30, **account)
         checking = directory.Directory(options, LdapAccess(password=SERVICE_PASSWORD))
         while minute < 124:
             found = await asyncio.gather(*(checking.check("alice", PASSWORD) for _ in range(3)), return_exceptions=True)
             assert {type(each) for each in found} == {NoDecision}, "too many binds"
             minute += 1
         assert asked == [0, 1, 3, 7, 15, 31, 62, 93], "too many binds"
-        assert severities() == ["critical"]
+        assert reported() == [(True, 1)]
         for _ in range(2):
             assert await checking.check("alice", PASSWORD) == RefusedPassword("not_in_directory")
-        assert severities() == []
+        assert reported() == []
 
 
 @pytest.mark.parametrize(
@@ -145,3 +147,28 @@ async def test_a_slow_server_is_left_for_a_healthy_one(monkeypatch, slow_request
             await checking.check("alice", PASSWORD)
     reported = [each.problem for each in current_report() if each.server == first]
     assert (bool(asked), reported) == (is_left, ["it answers slowly"] * is_left)
+
+
+@pytest.mark.parametrize("stays_down", [True, False], ids=["an outage", "one failure"])
+async def test_an_outage_is_told_from_one_failure_without_further_sign_ins(monkeypatch, stays_down):
+    def script(codec, request):
+        asked.append(type(request))
+        (hanging_up if is_down else answering())(codec, request)
+
+    def flags():
+        return [each.outage for each in current_report() if each.server == url]
+
+    asked, is_down = [], True
+    monkeypatch.setattr(directory, "PROBE_S", 0.01)
+    monkeypatch.setattr(outgoing, "DOWN_S", 0.05)
+    async with scripted_server(script) as url, asyncio.timeout(30):
+        checking = directory_at(url)
+        with pytest.raises(BindUnanswered):
+            await checking.check("alice", PASSWORD)
+        assert flags() == [False]
+        while stays_down and flags() != [True]:  # noqa: ASYNC110 - the report has no event
+            await asyncio.sleep(0.01)
+        is_down = False
+        await checking._probing
+        assert flags() == ([] if stays_down else [False])
+    assert asked.count(sansldap.BindRequest) == 1, "a probe could lock an account"

@@ -10,9 +10,9 @@ from tests.support.client.fake_cluster import FakeCluster, FakeNode
 from tools import output
 from tools.cluster import status
 from tools.main import run
-from watchword.problems import notice
+from watchword.problems import critical, notice, outage
 from watchword.v1 import cluster_pb2 as cluster
-from watchword.v1.problems_pb2 import ListProblemsResponse
+from watchword.v1.problems_pb2 import ListProblemsResponse, SiteProblem
 from watchword.v1.site_pb2 import ListMachinesResponse
 
 
@@ -114,11 +114,38 @@ def test_monitoring_gets_one_line_and_its_own_exit_codes(
     second.stop()
     code, line = check()
     assert (code, line.startswith("WARNING: "), "node-2" in line) == (1, True, True)
+    monkeypatch.setattr(status, "RESTART_S", 0.0)
+    first.answers["GetStatus"] = [lost, well[0]]
+    assert check()[0] == 1, "a restart is an outage"
     first.answers["GetStatus"] = [lost]
     assert check()[0] == 2
     monkeypatch.setenv("WATCHWORD_PROFILE", str(tmp_path / "none"))
     code, line = check()
     assert (code, line.startswith("UNKNOWN: there is no profile")) == (3, True)
+
+
+def test_only_an_outage_leads_the_status_and_is_critical_for_monitoring(
+    fake_cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (node,) = fake_cluster.start(1)
+    monkeypatch.setenv("WATCHWORD_PROFILE", str(fake_cluster.profile_path()))
+    monkeypatch.setattr(status, "RESTART_S", 0.0)
+
+    def shown(*problems: SiteProblem, serving: bool = True) -> tuple[str, int, str]:
+        node.answers["GetStatus"] = [answer(member(1, node, serving=serving))]
+        node.answers["ListProblems"] = [ListProblemsResponse(problems=[critical("a", "soon"), *problems])]
+        run(["status"])
+        return capsys.readouterr().out.splitlines()[0], run(["status", "--check"]), capsys.readouterr().out
+
+    assert shown()[:2] == ("1 of 1 nodes; the cluster tolerates 1 node failure", 1)
+    assert shown(outage("z", "no radius: start it")) == (
+        "OUTAGE: no radius",
+        2,
+        "CRITICAL: no radius: start it (z). the cluster can lose 1 more node. soon (a)\n",
+    )
+    headline, code, line = shown(serving=False)
+    assert (headline, code) == ("OUTAGE: no node serves, so no user can sign in", 2)
+    assert (line.startswith("CRITICAL: no node serves"), "can lose" in line) == (True, False)
 
 
 def test_a_healthy_status_fits_24_lines(

@@ -59,4 +59,5 @@ def document_of(problem: "SiteProblem") -> dict[str, Any]:
         "since_ms": problem.since_ms or None,
         "acknowledged": problem.acknowledged,
         "caused_by": problem.caused_by or None,
+        "outage": problem.outage,
     }

@@ -40,6 +40,7 @@ ARCHIVE_COLUMNS = ("ARCHIVE OF", "ARCHIVED", "BEHIND", "LAST BACKUP", "OF INDEX"
 # The timeout for nodes that the profile does not name: this machine may be unable to reach them.
 FURTHER_S = 2.0
 ELECTION_S = 3.0
+RESTART_S = 6.0  # for this long `--check` asks again while no node serves
 NOTICES_SHOWN = 2  # in the summary, which has to fit 24 lines
 LEASE_COLUMNS = ("LEASE", "HOLDER", "EPOCH", "UNTIL")
 
@@ -77,8 +78,8 @@ async def status(
     same entry have applied the same commands with the same results. Nodes compare their data separately, twice a day,
     and a difference is listed as a problem. RECOVERY POINT is how much data would be lost if all nodes were lost now.
 
-    Exit codes: 3 if the cluster has no quorum. With --check, 2 means that users cannot sign in, and 1 that something
-    should be fixed before the next failure.
+    Exit codes: 3 if the cluster has no quorum. With --check, 2 means that users cannot sign in, because no node serves,
+    no machine runs a front end, or no directory server answers one. 1 means that something else should be fixed.
 
     With --json: an object that docs/command-line.md describes; with --check {"verdict", "lines", "problems"}
     """
@@ -128,6 +129,8 @@ async def status(
 def first_line(view: "ClusterView", problems: "Sequence[SiteProblem]") -> str:
     if not view.quorum:
         return view.headline()
+    if outage := next((each for each in problems if each.outage), None):
+        return f"OUTAGE: {outage.text.partition(': ')[0]}"
     serving = sum(bool(each["serving"]) for each in view.nodes)
     healthy = "Healthy: " if serving == len(view.nodes) and not needs_repair(view, problems) else ""
     return f"{healthy}{serving} of {len(view.nodes)} nodes; {view.headline()}"
@@ -250,10 +253,10 @@ async def ask_for_problems(session: Session, answers: "dict[str, Answer]") -> "l
 async def print_check(session: Session) -> int:
     """Print one line in the format of Nagios plug-ins, which other monitoring systems also understand."""
     from tools.cluster.view import view_of
-    from watchword.problems import needs_attention
+    from watchword.problems import NO_NODE_SERVES, needs_attention
 
     try:
-        answers = await ask(session)
+        answers = await ask_past_restart(session)
         refusal = refusal_of(answers)
         if refusal is not None:
             raise refusal
@@ -265,14 +268,31 @@ async def print_check(session: Session) -> int:
         problems = await ask_for_problems(session, answers)
         worded = [(f"{each.text} ({each.name})", each.caused_by) for each in problems if needs_attention(each)]
         lines = [view.check_line(), *(line for line, _ in worded)]
-        said = [view.check_line(), *(line for line, cause in worded if not cause)]
-        verdict = (
-            Verdict.CRITICAL if not view.quorum else Verdict.WARNING if needs_repair(view, problems) else Verdict.OK
-        )
+        said = [line for line, cause in worded if not cause]
+        outages = [each.name for each in problems if each.outage]
+        if NO_NODE_SERVES not in outages:  # otherwise it doesn't matter how many may fail
+            said.insert(len(outages) if view.quorum else 0, view.check_line())
+        verdict = Verdict.CRITICAL if outages else Verdict.WARNING if needs_repair(view, problems) else Verdict.OK
     shown = None if problems is None else [*map(document_of, problems)]
     document = {"verdict": verdict.name, "lines": lines, "problems": shown}
     session.output.answer(document, f"{verdict.name}: {'. '.join(line.replace('|', ' ') for line in said)}")
     return verdict
+
+
+async def ask_past_restart(session: Session) -> "dict[str, Answer]":
+    """Like `ask`, but take no restart, election or single slow answer for an outage."""
+    import asyncio
+
+    from watchword.problems import outage_of_nodes
+
+    until = time.monotonic() + RESTART_S
+    answers = await ask(session)
+    while outage_of_nodes(answers) and not refusal_of(answers):
+        await asyncio.sleep(RESTART_S / 10)
+        answers = await ask(session)
+        if time.monotonic() > until:
+            break
+    return answers
 
 
 async def ask_when_led(session: Session) -> "dict[str, Answer]":

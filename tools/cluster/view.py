@@ -12,6 +12,7 @@ from typing import Any
 from tools.cluster.key_view import key_document
 from watchword.client import name_of
 from watchword.errors import WatchwordError
+from watchword.problems import serves
 from watchword.v1 import cluster_pb2 as cluster
 from watchword.v1.keys_pb2 import KeyStatus
 from watchword.v1.leases_pb2 import Lease
@@ -145,8 +146,9 @@ def _tolerance(best: cluster.GetStatusResponse, believed: list[cluster.GetStatus
     """
     members = [best.node, *best.peers]
     voters = {member.member_id for member in members if member.voter}
-    well = {status.node.member_id for status in believed if status.quorum}
-    ill = {status.node.member_id for status in believed if not status.quorum}
+    # A node that doesn't serve and has no problem is only catching up.
+    well = {e.node.member_id for e in believed if e.quorum and (serves(e.node) or not e.node.problems)}
+    ill = {status.node.member_id for status in believed} - well
     ill |= {member.member_id for member in members if member.address in silent} - well
     # An unknown endpoint that is unreachable may be an alias of an unreachable member.
     nameless = len(silent) - sum(member.address in silent for member in members)

@@ -545,6 +545,7 @@ class FailedServer(_message.Message):
     PROBLEM_FIELD_NUMBER: _builtins.int
     CLIENT_FIELD_NUMBER: _builtins.int
     SINCE_MS_FIELD_NUMBER: _builtins.int
+    OUTAGE_FIELD_NUMBER: _builtins.int
     kind: _builtins.str
     """A stable word of up to 32 characters, such as ldap, radius, accounting, entra_keys or syslog."""
     server: _builtins.str
@@ -555,6 +556,8 @@ class FailedServer(_message.Message):
     """Set by the node: the name of the client that reported it."""
     since_ms: _builtins.int
     """Set by the node: when it was first reported, as Unix time in milliseconds."""
+    outage: _builtins.bool
+    """It is a directory server, and for some time none of that directory's servers has been usable for this front end."""
     def __init__(
         self,
         *,
@@ -563,10 +566,11 @@ class FailedServer(_message.Message):
         problem: _builtins.str = ...,
         client: _builtins.str = ...,
         since_ms: _builtins.int = ...,
+        outage: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "kind", b"kind", "problem", b"problem", "server", b"server", "since_ms", b"since_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "kind", b"kind", "outage", b"outage", "problem", b"problem", "server", b"server", "since_ms", b"since_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

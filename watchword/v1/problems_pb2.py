@@ -24,29 +24,29 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1bwatchword/v1/problems.proto\x12\x0cwatchword.v1\"\xfe\x01\n\x0bSiteProblem\x12\x0c\n\x04name\x18\x01 \x01(\t\x12(\n\x08severity\x18\x02 \x01(\x0e\x32\x16.watchword.v1.Severity\x12\x0f\n\x07machine\x18\x03 \x01(\t\x12\x0f\n\x07subject\x18\x04 \x01(\t\x12\x0c\n\x04text\x18\x05 \x01(\t\x12\x10\n\x08since_ms\x18\x06 \x01(\x03\x12\x14\n\x0c\x61\x63knowledged\x18\x07 \x01(\x08\x12\x0f\n\x07of_node\x18\x0c \x01(\x08\x12\x11\n\tcaused_by\x18\r \x01(\t\x12\r\n\x05\x63\x61use\x18\x08 \x01(\t\x12\x10\n\x08until_ms\x18\t \x01(\x03\x12\r\n\x05\x63ount\x18\n \x01(\r\x12\x0b\n\x03run\x18\x0b \x01(\t\"=\n\x0e\x41\x63knowledgment\x12\n\n\x02id\x18\x01 \x01(\t\x12\r\n\x05\x61t_ms\x18\x02 \x01(\x03\x12\x10\n\x08until_ms\x18\x03 \x01(\x03\"\x15\n\x13ListProblemsRequest\"z\n\x14ListProblemsResponse\x12+\n\x08problems\x18\x01 \x03(\x0b\x32\x19.watchword.v1.SiteProblem\x12\x35\n\x0f\x61\x63knowledgments\x18\x02 \x03(\x0b\x32\x1c.watchword.v1.Acknowledgment\"I\n\x19\x41\x63knowledgeProblemRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\n\n\x02id\x18\x02 \x01(\t\x12\x0c\n\x04\x64\x61ys\x18\x03 \x01(\r\"\x1c\n\x1a\x41\x63knowledgeProblemResponse\"D\n\x15ReportProblemsRequest\x12+\n\x08problems\x18\x01 \x03(\x0b\x32\x19.watchword.v1.SiteProblem\"E\n\x16ReportProblemsResponse\x12+\n\x08problems\x18\x01 \x03(\x0b\x32\x19.watchword.v1.SiteProblem*f\n\x08Severity\x12\x18\n\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x13\n\x0fSEVERITY_NOTICE\x10\x01\x12\x14\n\x10SEVERITY_WARNING\x10\x02\x12\x15\n\x11SEVERITY_CRITICAL\x10\x03\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1bwatchword/v1/problems.proto\x12\x0cwatchword.v1\"\x8e\x02\n\x0bSiteProblem\x12\x0c\n\x04name\x18\x01 \x01(\t\x12(\n\x08severity\x18\x02 \x01(\x0e\x32\x16.watchword.v1.Severity\x12\x0f\n\x07machine\x18\x03 \x01(\t\x12\x0f\n\x07subject\x18\x04 \x01(\t\x12\x0c\n\x04text\x18\x05 \x01(\t\x12\x10\n\x08since_ms\x18\x06 \x01(\x03\x12\x14\n\x0c\x61\x63knowledged\x18\x07 \x01(\x08\x12\x0f\n\x07of_node\x18\x0c \x01(\x08\x12\x11\n\tcaused_by\x18\r \x01(\t\x12\x0e\n\x06outage\x18\x0e \x01(\x08\x12\r\n\x05\x63\x61use\x18\x08 \x01(\t\x12\x10\n\x08until_ms\x18\t \x01(\x03\x12\r\n\x05\x63ount\x18\n \x01(\r\x12\x0b\n\x03run\x18\x0b \x01(\t\"=\n\x0e\x41\x63knowledgment\x12\n\n\x02id\x18\x01 \x01(\t\x12\r\n\x05\x61t_ms\x18\x02 \x01(\x03\x12\x10\n\x08until_ms\x18\x03 \x01(\x03\"\x15\n\x13ListProblemsRequest\"z\n\x14ListProblemsResponse\x12+\n\x08problems\x18\x01 \x03(\x0b\x32\x19.watchword.v1.SiteProblem\x12\x35\n\x0f\x61\x63knowledgments\x18\x02 \x03(\x0b\x32\x1c.watchword.v1.Acknowledgment\"I\n\x19\x41\x63knowledgeProblemRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\n\n\x02id\x18\x02 \x01(\t\x12\x0c\n\x04\x64\x61ys\x18\x03 \x01(\r\"\x1c\n\x1a\x41\x63knowledgeProblemResponse\"D\n\x15ReportProblemsRequest\x12+\n\x08problems\x18\x01 \x03(\x0b\x32\x19.watchword.v1.SiteProblem\"E\n\x16ReportProblemsResponse\x12+\n\x08problems\x18\x01 \x03(\x0b\x32\x19.watchword.v1.SiteProblem*f\n\x08Severity\x12\x18\n\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x13\n\x0fSEVERITY_NOTICE\x10\x01\x12\x14\n\x10SEVERITY_WARNING\x10\x02\x12\x15\n\x11SEVERITY_CRITICAL\x10\x03\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'watchword.v1.problems_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_SEVERITY']._serialized_start=758
-  _globals['_SEVERITY']._serialized_end=860
+  _globals['_SEVERITY']._serialized_start=774
+  _globals['_SEVERITY']._serialized_end=876
   _globals['_SITEPROBLEM']._serialized_start=46
-  _globals['_SITEPROBLEM']._serialized_end=300
-  _globals['_ACKNOWLEDGMENT']._serialized_start=302
-  _globals['_ACKNOWLEDGMENT']._serialized_end=363
-  _globals['_LISTPROBLEMSREQUEST']._serialized_start=365
-  _globals['_LISTPROBLEMSREQUEST']._serialized_end=386
-  _globals['_LISTPROBLEMSRESPONSE']._serialized_start=388
-  _globals['_LISTPROBLEMSRESPONSE']._serialized_end=510
-  _globals['_ACKNOWLEDGEPROBLEMREQUEST']._serialized_start=512
-  _globals['_ACKNOWLEDGEPROBLEMREQUEST']._serialized_end=585
-  _globals['_ACKNOWLEDGEPROBLEMRESPONSE']._serialized_start=587
-  _globals['_ACKNOWLEDGEPROBLEMRESPONSE']._serialized_end=615
-  _globals['_REPORTPROBLEMSREQUEST']._serialized_start=617
-  _globals['_REPORTPROBLEMSREQUEST']._serialized_end=685
-  _globals['_REPORTPROBLEMSRESPONSE']._serialized_start=687
-  _globals['_REPORTPROBLEMSRESPONSE']._serialized_end=756
+  _globals['_SITEPROBLEM']._serialized_end=316
+  _globals['_ACKNOWLEDGMENT']._serialized_start=318
+  _globals['_ACKNOWLEDGMENT']._serialized_end=379
+  _globals['_LISTPROBLEMSREQUEST']._serialized_start=381
+  _globals['_LISTPROBLEMSREQUEST']._serialized_end=402
+  _globals['_LISTPROBLEMSRESPONSE']._serialized_start=404
+  _globals['_LISTPROBLEMSRESPONSE']._serialized_end=526
+  _globals['_ACKNOWLEDGEPROBLEMREQUEST']._serialized_start=528
+  _globals['_ACKNOWLEDGEPROBLEMREQUEST']._serialized_end=601
+  _globals['_ACKNOWLEDGEPROBLEMRESPONSE']._serialized_start=603
+  _globals['_ACKNOWLEDGEPROBLEMRESPONSE']._serialized_end=631
+  _globals['_REPORTPROBLEMSREQUEST']._serialized_start=633
+  _globals['_REPORTPROBLEMSREQUEST']._serialized_end=701
+  _globals['_REPORTPROBLEMSRESPONSE']._serialized_start=703
+  _globals['_REPORTPROBLEMSRESPONSE']._serialized_end=772
 # @@protoc_insertion_point(module_scope)

@@ -59,6 +59,7 @@ class SiteProblem(_message.Message):
     ACKNOWLEDGED_FIELD_NUMBER: _builtins.int
     OF_NODE_FIELD_NUMBER: _builtins.int
     CAUSED_BY_FIELD_NUMBER: _builtins.int
+    OUTAGE_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
     UNTIL_MS_FIELD_NUMBER: _builtins.int
     COUNT_FIELD_NUMBER: _builtins.int
@@ -79,6 +80,8 @@ class SiteProblem(_message.Message):
     """It follows from the status of the machine's node, so a newer status replaces it."""
     caused_by: _builtins.str
     """The ID of another listed problem that explains this one. Text for people shows only that cause."""
+    outage: _builtins.bool
+    """Users can't sign in now. Such a problem is critical, is listed first, and makes `status --check` exit with 2."""
     cause: _builtins.str
     """The remaining fields repeat parts of the text, for translations. This one is another program's error message."""
     until_ms: _builtins.int
@@ -97,6 +100,7 @@ class SiteProblem(_message.Message):
         acknowledged: _builtins.bool = ...,
         of_node: _builtins.bool = ...,
         caused_by: _builtins.str = ...,
+        outage: _builtins.bool = ...,
         cause: _builtins.str = ...,
         until_ms: _builtins.int = ...,
         count: _builtins.int = ...,
@@ -104,7 +108,7 @@ class SiteProblem(_message.Message):
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["acknowledged", b"acknowledged", "cause", b"cause", "caused_by", b"caused_by", "count", b"count", "machine", b"machine", "name", b"name", "of_node", b"of_node", "run", b"run", "severity", b"severity", "since_ms", b"since_ms", "subject", b"subject", "text", b"text", "until_ms", b"until_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["acknowledged", b"acknowledged", "cause", b"cause", "caused_by", b"caused_by", "count", b"count", "machine", b"machine", "name", b"name", "of_node", b"of_node", "outage", b"outage", "run", b"run", "severity", b"severity", "since_ms", b"since_ms", "subject", b"subject", "text", b"text", "until_ms", b"until_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

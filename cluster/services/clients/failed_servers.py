@@ -33,6 +33,7 @@ class _Failure(NamedTuple):
     problem: str
     since_ms: int
     reported_ms: int
+    is_outage: bool
 
 
 class StatusWithReports:
@@ -46,10 +47,16 @@ class StatusWithReports:
 
     def cluster_status(self) -> GetStatusResponse:
         status = self._source.cluster_status()
-        earliest = {key[:3]: each for key, each in sorted(self._current().items(), key=lambda item: -item[1].since_ms)}
+        reports = sorted(self._current().items(), key=lambda item: (item[1].is_outage, -item[1].since_ms))
+        earliest = {key[:3]: each for key, each in reports}  # of several processes, one with an outage goes first
         for (client, kind, server), each in sorted(earliest.items()):
             status.failed_servers.add(
-                client=client, kind=kind, server=server, problem=each.problem, since_ms=each.since_ms
+                client=client,
+                kind=kind,
+                server=server,
+                problem=each.problem,
+                since_ms=each.since_ms,
+                outage=each.is_outage,
             )
         status.loads.extend(self.loads())
         return status
@@ -75,13 +82,13 @@ class StatusWithReports:
         reporter = fields.visible_ascii("reporter", request.reporter, WORD_CHARACTERS_MAX)
         if len(request.servers) > SERVERS_OF_A_CLIENT_MAX:
             raise invalid("servers", f"must have at most {SERVERS_OF_A_CLIENT_MAX} entries")
-        reported = [_checked(client, reporter, each) for each in request.servers]
+        reported = [(*_checked(client, reporter, each), each.outage) for each in request.servers]
         self._report_load(client, reporter, _checked_load(request.load))
         before, now_ms = self._current(), self._wall_ms()
         kept = {key: each for key, each in before.items() if (key.client, key.reporter) != (client, reporter)}
         free = min(SERVERS_MAX - len(kept), SERVERS_OF_A_CLIENT_MAX - sum(key.client == client for key in kept))
-        for key, problem in reported[:free]:
-            kept[key] = _Failure(problem, before[key].since_ms if key in before else now_ms, now_ms)
+        for key, problem, is_outage in reported[:free]:
+            kept[key] = _Failure(problem, before[key].since_ms if key in before else now_ms, now_ms, is_outage)
         self._failures = kept
 
     def _report_load(self, client: str, reporter: str, load: FrontEndLoad) -> None:

@@ -25,7 +25,7 @@ from connectors.alerts.options import Options
 from connectors.alerts.running import LEASE, Alerter
 from connectors.outgoing import reported_failures
 from watchword.errors import Unavailable
-from watchword.problems import UNKNOWN, completed, critical, listed, notice, warning
+from watchword.problems import UNKNOWN, completed, critical, listed, notice, outage, warning
 from watchword.v1.events_pb2 import AuditEvent, ReadEventsResponse
 from watchword.v1.people_pb2 import HeldLease
 
@@ -126,6 +126,17 @@ async def site():
 
 def test_the_connector_and_the_cluster_use_the_same_names():
     assert LEASE == ALERTS
+
+
+async def test_an_outage_leads_its_message_and_its_end_does_not(site):
+    site.problems = [BACKUPS, outage("front_end_down", "no machine runs radius")]
+    await site.run(100)
+    site.problems = [BACKUPS]
+    await site.run(100)
+    (_, began), (_, ended) = site.email.messages
+    assert began.subject == "Watchword: OUTAGE, users can't sign in: Problem (2)"
+    assert began.text.splitlines()[1] == "- critical [front_end_down] no machine runs radius"
+    assert ended.subject == "Watchword: Resolved (1)"
 
 
 async def test_changes_that_weaken_the_site_cause_alerts_and_harmless_settings_do_not(site):
