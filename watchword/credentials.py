@@ -87,7 +87,8 @@ def _check(certificates: list[x509.Certificate], path: Path, now: datetime) -> N
     if all(certificate.not_valid_before_utc > now for certificate in certificates):
         first = min(certificate.not_valid_before_utc for certificate in certificates)
         raise CredentialsError(
-            f"the certificate {path} is valid from {_day(first)} on", advice="check this machine's clock"
+            f"the certificate {path} is valid from {_day(first)} on",
+            advice=f"check this machine's clock, which says {_day(now)}",
         )
 
 

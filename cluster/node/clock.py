@@ -116,5 +116,6 @@ def log_ahead_text(ahead_ms: int) -> str | None:
         return None
     return (
         f"the log's time is {ahead_ms // 1000} s ahead of this clock, and users cannot sign in through this node until"
-        f" the clock reaches it: correct the clock, or see {BEHIND_MANUAL}"
+        f" the clock reaches it: if the clock is slow, correct it; if it is right, wait that long, or see"
+        f" {BEHIND_MANUAL}"
     )

@@ -23,7 +23,7 @@ from cluster.node.backup.on_demand_backups import backups_of, free_bytes
 from cluster.node.bootstrap_port import BootstrapPort
 from cluster.node.certificates.authority import IssuingAuthority
 from cluster.node.certificates.client_port import ClientPort
-from cluster.node.certificates.listening import listen, wait_for_names
+from cluster.node.certificates.listening import NAME_RETRY_S, listen, wait_for_names
 from cluster.node.certificates.renewal import DAYS_LOW
 from cluster.node.certificates.tls_files import peer_contexts
 from cluster.node.certificates.x509 import days_left
@@ -106,7 +106,7 @@ class Ended(NamedTuple):
     errno: int = 0
 
 
-def run(prepared: Prepared, log: FilteringBoundLogger, threshold: Threshold) -> Ended:
+def run(prepared: Prepared, manager: ServiceManager, log: FilteringBoundLogger, threshold: Threshold) -> Ended:
     """Serve until SIGTERM, SIGINT or a failure. `threshold` is the log's level, which the configuration can change.
 
     Raises:
@@ -118,16 +118,15 @@ def run(prepared: Prepared, log: FilteringBoundLogger, threshold: Threshold) -> 
         log.warning("last_known_good_used", file=str(prepared.repaired_from))
     interpreter.prepare()
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-        return runner.run(_run(prepared, log, threshold))
+        return runner.run(_run(prepared, manager, log, threshold))
 
 
-async def _run(prepared: Prepared, log: FilteringBoundLogger, threshold: Threshold) -> Ended:
+async def _run(prepared: Prepared, manager: ServiceManager, log: FilteringBoundLogger, threshold: Threshold) -> Ended:
     loop = asyncio.get_running_loop()
     loop.set_exception_handler(lambda _, context: _unhandled(log, context))
-    if not await _names_resolve(prepared, log):
+    if not await _names_resolve(prepared, manager, log):
         prepared.lock.release()
         return Ended(EXIT_STOPPED)
-    manager = ServiceManager.of(os.environ, os.getpid())
     ended, fence = Ended(EXIT_STOPPED), read_fence(prepared.configuration.directory)
     if fence is None:
         node = Node(prepared, log, threshold)
@@ -135,7 +134,7 @@ async def _run(prepared: Prepared, log: FilteringBoundLogger, threshold: Thresho
             ended = await _serve(node, manager)
         fence = None if node.is_terminated else node.fence
     if fence is not None and ended.code == EXIT_STOPPED:
-        manager.tell("READY=1")
+        manager.ready()
         feeding = asyncio.create_task(manager.feed())
         await fencing.stand_by(prepared, fence, log)
         feeding.cancel()
@@ -144,20 +143,27 @@ async def _run(prepared: Prepared, log: FilteringBoundLogger, threshold: Thresho
     return ended
 
 
-async def _names_resolve(prepared: Prepared, log: FilteringBoundLogger) -> bool:
+async def _names_resolve(prepared: Prepared, manager: ServiceManager, log: FilteringBoundLogger) -> bool:
     """Wait until the host names that the node listens on resolve. Returns False if the node was stopped first."""
     hosts = [address.host for address in prepared.configuration.ports.values()]
-    waiting = asyncio.ensure_future(
-        wait_for_names(hosts, lambda host, reason: log.warning("waiting_for_name", host=host, reason=reason))
-    )
+    why = ""
+
+    def on_wait(host: str, reason: str) -> None:
+        nonlocal why
+        why = f"{host}: {reason}; correct DNS, and the node starts by itself"
+        log.warning("waiting_for_name", host=host, reason=reason)
+
+    waiting = asyncio.ensure_future(wait_for_names(hosts, on_wait))
     with handling_signals(waiting.cancel, log):
-        await asyncio.wait({waiting})
+        while not (await asyncio.wait({waiting}, timeout=NAME_RETRY_S))[0]:
+            if why:
+                manager.wait(why)
     return not waiting.cancelled()
 
 
 async def _serve(node: Node, manager: ServiceManager) -> Ended:
     await node.start()
-    manager.tell("READY=1")
+    manager.ready()
     feeding = asyncio.create_task(manager.feed())
     code = await node.until_stopped()
     if node.fence is None:

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from typing import Final
 
 SIGNALS_PER_WATCHDOG: Final = 3
+WAITING: Final = "waiting: "  # begins the STATUS of a node that waits to start; the agent reports the rest
 
 
 class ServiceManager:
@@ -19,6 +20,8 @@ class ServiceManager:
     def __init__(self, path: str = "", watchdog_s: float = 0.0) -> None:
         self._path = f"\0{path[1:]}" if path.startswith("@") else path
         self.watchdog_s = watchdog_s
+        self.is_present = bool(path)
+        self._is_waiting = False
 
     @classmethod
     def of(cls, environment: Mapping[str, str], pid: int) -> ServiceManager:
@@ -38,6 +41,19 @@ class ServiceManager:
             except OSError:
                 return False
         return True
+
+    def wait(self, reason: str) -> None:
+        """Say why the node can't start yet, and repeat this every few seconds.
+
+        The service counts as started, since the boot and `systemctl start` would otherwise wait just as long.
+        """
+        self._is_waiting = True
+        self.tell("READY=1", f"STATUS={WAITING}{reason}", "WATCHDOG=1")
+
+    def ready(self) -> None:
+        """Say that the node has started."""
+        self.tell("READY=1", *(["STATUS="] if self._is_waiting else []))
+        self._is_waiting = False
 
     async def feed(self) -> None:
         """Keep the watchdog satisfied until cancelled; returns at once if there is none."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -35,8 +36,16 @@ class Prepared:
     repaired_from: Path | None = None  # the copy that has replaced a damaged data file
 
 
-def prepare(configuration: LoadedConfiguration, *, accept_clock: bool, repair: bool = False) -> Prepared:
+def prepare(
+    configuration: LoadedConfiguration,
+    *,
+    accept_clock: bool,
+    repair: bool = False,
+    wait: Callable[[OpenedNode, TlsFiles], None] = lambda _opened, _tls: None,
+) -> Prepared:
     """Open and verify a node's files. With `repair`, a damaged data file is replaced if nothing is lost by that.
+
+    `wait` is called before the checks that depend on the clock.
 
     Raises:
         NodeError, DatastoreError: says in one line what is wrong and what to do. Nothing else was changed.
@@ -62,6 +71,8 @@ def prepare(configuration: LoadedConfiguration, *, accept_clock: bool, repair: b
         error.args = (explained(error, files, configuration.directory, keys, configuration.path),)
         raise
     tls = load_tls_files(*configuration.tls_files, (kek, *others))
+    wait(opened, tls)
+    clock.accept()  # a correction before the start is no jump
     if (advice := expired_certificate(configuration, clock.wall_ms())) is not None:
         raise CertificateError(advice)
     check_tls_files(tls, opened.identity.cluster_id, opened.member_id, clock.wall_ms(), configuration.certificate_file)

@@ -476,8 +476,11 @@ FOR_ANY_CERTIFICATE: Final = frozenset(
 # The only method for the certificate in a join token.
 FOR_INVITED: Final = frozenset({"/watchword.v1.Cluster/Join"})
 
-# The only methods for a node's certificate: the agent and root on its machine get certificates of their own with it.
-FOR_NODES: Final = frozenset({"/watchword.v1.Site/AddMachine", "/watchword.v1.Cluster/AddNodeOperator"})
+# The only methods for a node's certificate: the agent and root on its machine get certificates of their own with it,
+# and a node that starts compares its clock with the status of the others.
+FOR_NODES: Final = frozenset(
+    {"/watchword.v1.Site/AddMachine", "/watchword.v1.Cluster/AddNodeOperator", "/watchword.v1.Cluster/GetStatus"}
+)
 
 
 def is_allowed(method: str, roles: frozenset[Role]) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 import shutil
@@ -23,8 +24,6 @@ pytestmark = pytest.mark.timeout(240)
 @pytest.fixture(scope="module")
 def stopped(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The directory of a cluster that had one user and was stopped."""
-    import asyncio
-
     cluster = Cluster.start(tmp_path_factory.mktemp("module") / "cluster")
 
     async def use() -> None:
@@ -54,9 +53,13 @@ def contents(directory: Path) -> dict[str, bytes]:
     return {str(path): path.read_bytes() for path in files}
 
 
+def serve(node: Path, environment: dict[str, str] | None) -> Process:
+    return Process("serve", "--config", str(node / "watchword.toml"), environment=environment)
+
+
 def refused(node: Path, words: str, exit_code: int, environment: dict[str, str] | None = None) -> str:
     before = contents(node)
-    process = Process("serve", "--config", str(node / "watchword.toml"), environment=environment)
+    process = serve(node, environment)
     try:
         assert process.wait() == exit_code, process.output
         assert words in process.output
@@ -280,18 +283,32 @@ def test_an_expired_certificate(node: Path) -> None:
     refused(node, "node.pem: expired", 2, environment=faketime("+500d"))
 
 
-@pytest.mark.long
-def test_a_certificate_that_is_not_valid_yet(node: Path) -> None:
-    refused(node, "check this machine's clock", 2, environment=faketime("-10d"))
+def test_a_node_waits_for_its_certificate_to_begin_and_changes_nothing(node: Path) -> None:
+    before = contents(node)
+    with contextlib.closing(serve(node, faketime("-10d"))) as process:
+        process.says("certificate is not valid before")
+        assert (process.end(), contents(node)) == (0, before)
 
 
 @pytest.mark.long
-def test_a_lone_node_with_a_clock_behind_its_data_does_not_pretend_to_serve(tmp_path: Path) -> None:
+def test_a_lone_node_with_a_clock_behind_its_data_serves_once_that_is_corrected(tmp_path: Path) -> None:
     cluster = Cluster.start(tmp_path / "lone", "--nodes", "1")
     try:
         assert cluster.stop() == 0
-        node = cluster.node(1)
-        refused(node, "All clocks were wrong", 2, environment=faketime("-200s"))
+        (offset := tmp_path / "offset").write_text("-200s")
+        environment = faketime("") | {"FAKETIME_TIMESTAMP_FILE": str(offset), "FAKETIME_NO_CACHE": "1"}
+        del environment["FAKETIME"]
+        with contextlib.closing(serve(cluster.node(1), environment)) as process:
+            process.says("All clocks were wrong")
+            offset.write_text("+0")
+
+            async def use() -> None:
+                await cluster.until_serving(1)
+                async with cluster.client() as client:
+                    await enrol(client, "alice")
+                    assert (await client.verify("alice", code(0))).accepted
+
+            asyncio.run(use())
     finally:
         cluster.close()
 

@@ -27,6 +27,7 @@ CONNECTIONS = {
     "cluster/node/fencing.py": "only after a failover, which a trial refuses",
     "cluster/node/line_server.py": LIVE_ONLY,
     "cluster/node/service_manager.py": "a Unix socket",
+    "cluster/node/time_service.py": "only to other members, and a trial has none",
     "cluster/raft/links.py": "only to other members, and a trial has none",
     "frontends/entra/checks.py": LIVE_ONLY,
     "frontends/entra/graph.py": "confined",

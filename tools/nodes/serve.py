@@ -5,11 +5,13 @@ from __future__ import annotations
 import contextlib
 import os
 import sys
+from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
 from agent.machine.ownership import handing_over
 from agent.machine.service import check_key_source
+from cluster.node.clock_wait import wait_for_clock
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
 from cluster.node.errors import (
     EXIT_CONFIGURATION,
@@ -54,10 +56,12 @@ def serve_command(
             threshold = Threshold(configuration.options.log.level)
             log = make_logger(log_file or sys.stderr, threshold, node=configuration.options.name)
             take_standard_logs(log)
-            prepared = prepare(configuration, accept_clock=accept_clock, repair=repair)
+            manager = ServiceManager.of(os.environ, os.getpid())
+            wait = partial(wait_for_clock, manager=manager, log=log, say=_say if log_file else lambda _: None)
+            prepared = prepare(configuration, accept_clock=accept_clock, repair=repair, wait=wait)
             if is_alone:
                 _say_that_it_runs(configuration)
-            code, storage_error, number = run(prepared, log, threshold)
+            code, storage_error, number = run(prepared, manager, log, threshold)
             if code == EXIT_DATA_REFUSED:
                 mark_older_copy(RealFiles(), configuration.directory)
     except (NodeError, DatastoreError) as error:
@@ -81,6 +85,12 @@ def serve_command(
 def _tell_systemd(why: str, number: int) -> None:
     """systemd keeps the cause after the process has ended, and the agent reports it."""
     ServiceManager.of(os.environ, os.getpid()).tell(f"STATUS={one_line(why)}", f"ERRNO={number}")
+
+
+def _say(why: str) -> None:
+    """Print why a node waits that logs to a file."""
+    with contextlib.suppress(OSError):
+        print(f"watchword: the node waits: {why}", file=sys.stderr, flush=True)
 
 
 def _say_that_it_runs(configuration: LoadedConfiguration) -> None:
