@@ -2,7 +2,8 @@
 
 A change is checked before a running program is stopped. Machines restart programs in turns, under a lease. If a change
 fails here, this machine returns to its last good revision and reports the cause, and the others don't take the change.
-The cause may pass, so the machine tries again, and the others follow once it succeeds.
+The cause may pass, so the machine tries again, and the others follow once it succeeds. A program that is slow to start
+holds back the others in the same way, but is left to start.
 """
 
 import asyncio
@@ -40,6 +41,7 @@ from frontends.site.reading import SiteError
 from frontends.site.services import HAPROXY
 from watchword.client import Client
 from watchword.errors import WatchwordError
+from watchword.machines import STILL_STARTING
 from watchword.profile import Profile
 from watchword.v1.site_pb2 import Delivery, MachineReport, SiteProgress
 from watchword.version import __version__
@@ -225,7 +227,12 @@ class Agent:
         )
         if self._problem:
             self._log.error("change_failed", revision=delivery.revision, why=self._problem)
-        if not is_held and not (self._problem and has_good):
+        starting = [name for name, each in self._running.items() if each.problem == STILL_STARTING]
+        if starting and has_good and delivery.revision != self._good.revision and not (is_held or self._problem):
+            # The program goes on starting, and the other machines wait until a later attempt finds that it works.
+            self._problem = f"{starting[0][:64]}: {STILL_STARTING}"
+            self._keep(fallback(self._good, delivery))
+        elif not is_held and not (self._problem and has_good):
             self._keep(delivery if not self._problem else Delivery())
         elif not await self._try(earlier := fallback(self._good, delivery)):
             self._keep(earlier)
@@ -250,7 +257,9 @@ class Agent:
     def _changed(self, plans: Sequence[Plan]) -> list[Plan]:
         """Those that don't run as planned."""
         return [
-            each for each in plans if (now := self._running.get(each.name)) is None or now.plan != each or now.problem
+            each
+            for each in plans
+            if (now := self._running.get(each.name)) is None or now.plan != each or now.has_failed
         ]
 
     async def _switch(self, plans: Sequence[Plan]) -> str:
@@ -261,7 +270,7 @@ class Agent:
         try:
             for plan in self._changed(plans):
                 new.append(Supervised(plan, self._launcher, self._log))
-            replacing = [each for each in new if (now := self._running.get(each.plan.name)) and not now.problem]
+            replacing = [each for each in new if (now := self._running.get(each.plan.name)) and not now.has_failed]
             checks = await asyncio.gather(*(each.check() for each in replacing))
             causes = dict(zip(replacing, checks, strict=True))
             if not any(checks):

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from agent.plans import Plan
-from agent.processes import OUTPUT_BYTES_MAX, START_S, TOO_SLOW, cause_in
+from agent.processes import OUTPUT_BYTES_MAX, TOO_SLOW, cause_in
 from agent.program_files import CAUSE, OPTIONS_FILE, SOCKETS, write_files
 from datastore.private_files import replace_file
 from frontends.site.services import PROFILE
@@ -61,9 +61,7 @@ class Child:
             listening = asyncio.create_task(self._listen(notifications, has_spoken))
             ready = asyncio.create_task(has_spoken.wait())
             try:
-                await asyncio.wait({ended, ready}, timeout=START_S, return_when=asyncio.FIRST_COMPLETED)
-                if not (ended.done() or ready.done()):
-                    return TOO_SLOW
+                await asyncio.wait({ended, ready}, return_when=asyncio.FIRST_COMPLETED)
                 if not ended.done():
                     on_ready(process.pid)
                 return await asyncio.shield(ended)
@@ -99,7 +97,7 @@ class Child:
                     lines.append(line)
                 code = await process.wait()
         except TimeoutError:
-            return lines, f"it took longer than {timeout_s:.0f} s"
+            return lines, f"{TOO_SLOW} {timeout_s:.0f} s"
         finally:
             with suppress(ProcessLookupError):
                 process.kill()

@@ -11,13 +11,15 @@ import time
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import Final, NoReturn
 
 from structlog.typing import FilteringBoundLogger
 
 from agent import systemd
 from agent.machine.host import DRILL_TIMER, NODE
 from agent.processes import Supervised
+from cluster.node.errors import ERRNO_COPY, CopiedNodeError
+from cluster.node.service_manager import WAITING
 from connectors.alerts import own_node
 from watchword.client import Client
 from watchword.problems import Answers, current_statuses, warning
@@ -32,7 +34,9 @@ _NO_ROOM: Final = frozenset(map(str, (errno.ENOSPC, errno.EDQUOT)))
 
 
 def why_stopped(unit: Mapping[str, str], name: str, directory: Path) -> SiteProblem | None:
-    """The problem in the properties of a node's unit; None unless that is enabled and has ended. It is pure."""
+    """The problem in the properties of a node's unit; None unless it waits, or is enabled and has ended. It is pure."""
+    if unit.get("ActiveState") == "active" and (status := unit.get("StatusText", "")).startswith(WAITING):
+        return warning("node_waiting", f"the node of {name} waits: {status.removeprefix(WAITING)}", machine=name)
     if unit.get("UnitFileState") != "enabled" or unit.get("ActiveState") not in {"failed", "inactive"}:
         return None
     if unit["ActiveState"] == "inactive":
@@ -47,6 +51,20 @@ def why_stopped(unit: Mapping[str, str], name: str, directory: Path) -> SiteProb
         return warning(DISK_FULL, text, machine=name)
     unknown = f"systemd reports {unit.get('Result')}; for the cause, run `journalctl -e -u watchword` there"
     return warning("node_stopped", f"the node of {name} has stopped: {unit.get('StatusText') or unknown}", machine=name)
+
+
+async def refuse_copy() -> NoReturn:
+    """Raise CopiedNodeError when this machine's node has stopped as a copy, whose services must not run either."""
+    while True:
+        unit = await systemd.properties(NODE)
+        if (unit.get("ActiveState"), unit.get("StatusErrno")) == ("failed", str(ERRNO_COPY)):
+            raise CopiedNodeError(
+                "this machine is a copy of one that is running, so its agent has stopped with its node; delete this"
+                " copy, or stop the other machine and run: systemctl start watchword watchword-agent"
+            )
+        if pid := int(unit.get("MainPID", 0)):
+            await systemd.ended(pid)
+        await asyncio.sleep(CHECK_S)
 
 
 def should_drill(answers: Answers, name: str) -> bool | None:
@@ -92,7 +110,7 @@ class NodeUnits:
             if unit.get("ActiveState") != "activating":  # a start that fails again is no new problem
                 self._problem = why_stopped(unit, self._name, self._directory)
             is_full = self._problem is not None and self._problem.name == DISK_FULL
-            if unit.get("ActiveState") == "active" and (pid := int(unit.get("MainPID", 0))):
+            if unit.get("ActiveState") == "active" and self._problem is None and (pid := int(unit.get("MainPID", 0))):
                 await systemd.ended(pid)
             elif is_full and time.monotonic() > started_s + START_AGAIN_S and await self._start_if_room():
                 started_s = time.monotonic()

@@ -16,13 +16,16 @@ from agent.plans import Plan
 from agent.program_files import CAUSE, OPTIONS_FILE
 from cluster.state.site.records import PROBLEM_BYTES_MAX
 from frontends.site.services import PROFILE
+from watchword.machines import STILL_STARTING
 from watchword.toml_files import MANAGED
 
-START_S: Final = 45.0
+# Slowness says nothing about a configuration. After these times the agent only stops waiting.
+START_S: Final = 120.0
+CHECK_S: Final = 45.0
 PROBE_S: Final = 60.0
 PAUSE_S_MAX: Final = 30.0  # between two starts of a program that keeps ending
 OUTPUT_BYTES_MAX: Final = 1 << 20
-TOO_SLOW: Final = f"it did not start listening within {START_S:.0f} s"
+TOO_SLOW: Final = "it took longer than"  # begins the problem of a job that was ended after its time
 
 
 class Launch(Protocol):
@@ -93,9 +96,21 @@ class Supervised:
         self._tried = asyncio.Event()
         self._pid = 0
 
+    @property
+    def has_failed(self) -> bool:
+        return self.problem not in {"", STILL_STARTING}
+
     async def check(self) -> str:
-        """What is wrong with the configuration, or ""; a running version of the program is not disturbed."""
-        return (await self.run_job("check", START_S))[1]
+        """What is wrong with the configuration, or ""; a running version of the program is not disturbed.
+
+        A check that takes too long has found nothing, and the start decides. Otherwise a slow machine could never
+        replace a secret.
+        """
+        _, problem = await self.run_job("check", CHECK_S)
+        if problem.startswith(TOO_SLOW):
+            self._log.warning("check_skipped", service=self.plan.name, why=problem)
+            return ""
+        return problem
 
     async def probe(self) -> tuple[list[bytes], bool]:
         """Try the program's outside connections. Returns the lines that `probes` wrote, and whether it finished."""
@@ -131,10 +146,17 @@ class Supervised:
                 self.plan = replace(self.plan, files=self.plan.files | {PROFILE: contents})
 
     async def start(self) -> str:
-        """Returns when the program listens, or else with the cause. It is restarted until `stop` in either case."""
+        """Returns when the program listens, or else with the cause. It is restarted until `stop` in either case.
+
+        After START_S it returns "" all the same. The program goes on starting, and its `problem` says so.
+        """
         self._task = asyncio.create_task(self._supervise())
-        await self._tried.wait()
-        return self.problem
+        with suppress(TimeoutError):
+            await asyncio.wait_for(self._tried.wait(), START_S)
+        if not self._tried.is_set():
+            self.problem = STILL_STARTING
+            self._log.warning("service_slow", service=self.plan.name)
+        return self.problem if self.has_failed else ""
 
     async def stop(self) -> None:
         """End the program, and remove its files."""

@@ -14,6 +14,7 @@ from agent.agent import Agent
 from agent.certificates import enroll_by_node
 from agent.children import Children
 from agent.directory import load_options, make_runtime, profile_path
+from agent.node_units import refuse_copy
 from agent.processes import Launcher
 from agent.program_files import HAPROXY_PATH
 from agent.units import Units
@@ -72,10 +73,19 @@ async def _until_stopped(
         await running.run(lambda: manager.tell("READY=1", f"STATUS=Release {__version__}"))  # for `watchword restart`
 
     working, feeding = asyncio.ensure_future(work()), asyncio.ensure_future(manager.feed())
-    with handling_signals(lambda: working.cancelling() or working.cancel(), log):
+    guarding = asyncio.ensure_future(refuse_copy() if launcher.has_units and options.node else asyncio.Event().wait())
+
+    def stop(*_: object) -> None:
+        if not working.cancelling():
+            working.cancel()
+
+    guarding.add_done_callback(stop)
+    with handling_signals(stop, log):
         log.info("started")
         await asyncio.wait({working})
     feeding.cancel()
+    if not guarding.cancel():
+        guarding.result()
     if not working.cancelled():
         working.result()
     log.info("stopped")

@@ -106,7 +106,7 @@ class Unit:
                 refusal = await asyncio.wait_for(systemd.systemctl("start", unit), timeout_s)
                 problem = refusal and await _cause(unit, instance, refusal)
             except TimeoutError:
-                problem = f"it took longer than {timeout_s:.0f} s"
+                problem = f"{TOO_SLOW} {timeout_s:.0f} s"
             return _output(instance), problem
         finally:
             await _remove(unit, instance)
@@ -141,8 +141,6 @@ def _output(instance: str) -> list[bytes]:
 async def _cause(unit: str, instance: str, refusal: str) -> str:
     found = await systemd.properties(unit)
     status = int(found.get("ExecMainStatus", 0))
-    if found.get("Result") == "timeout":
-        return TOO_SLOW
     if refusal and not status:
         return short(refusal)
     code = status if found.get("ExecMainCode") == str(os.CLD_EXITED) else -status

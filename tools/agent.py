@@ -35,7 +35,8 @@ def agent(
     --node. A machine without a node needs a directory from `watchword machine invite`. With --systemd, which
     watchword-agent.service uses, the packaged node is the default. docs/architecture.md has more.
 
-    Exit codes: 0 after SIGTERM; 2 if the directory, the node's files or agent.toml cannot be used.
+    Exit codes: 0 after SIGTERM; 2 if the directory, the node's files or agent.toml cannot be used; 7 if
+    this machine is a copy of one that is running.
 
     For example: watchword agent --dir agent --node node/watchword.toml
     """

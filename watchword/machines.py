@@ -5,6 +5,8 @@ from typing import Final
 from watchword.v1.site_pb2 import CertificateReport, ListMachinesResponse, Machine
 
 SILENT_MS: Final = 15_000
+# The problem of a program that takes long to start. It also ends that of a machine whose change waits for the program.
+STILL_STARTING: Final = "it is still starting"
 
 
 def is_silent(machine: Machine) -> bool:
@@ -19,6 +21,11 @@ def machine_in(identity: str) -> str:
 def is_pending(machine: Machine, found: ListMachinesResponse) -> bool:
     """Whether the machine has not dealt with the latest change yet."""
     return machine.report.changed_ms < found.changed_ms
+
+
+def is_slow(machine: Machine) -> bool:
+    """Whether the latest change has not failed on the machine, but waits there for a program that is still starting."""
+    return machine.report.problem.endswith(STILL_STARTING)
 
 
 def holders_of(found: ListMachinesResponse, address: str) -> list[str]:

@@ -25,7 +25,7 @@ WEB_PROXY: Final = "watchword-haproxy.service"
 DRILL: Final = "watchword-drill.service"
 DRILL_TIMER: Final = "watchword-drill.timer"
 USER: Final = "watchword"
-SYSTEMCTL_S: Final = 420.0  # a node may take 90 s to stop and 300 s to start
+SYSTEMCTL_S: Final = 420.0  # a node may take 90 s to stop, and minutes to start
 
 
 @dataclass(frozen=True)
@@ -206,7 +206,11 @@ class Host:
 @interruptible()
 def _systemctl(*words: str) -> "subprocess.CompletedProcess[bytes]":
     command = ["/usr/bin/systemctl", *words]
-    return subprocess.run(command, capture_output=True, check=False, timeout=SYSTEMCTL_S)  # noqa: S603 - our units
+    try:
+        return subprocess.run(command, capture_output=True, check=False, timeout=SYSTEMCTL_S)  # noqa: S603 - our units
+    except subprocess.TimeoutExpired:
+        problem = f"`systemctl {' '.join(words)}` has not finished within {SYSTEMCTL_S:.0f} s, and goes on"
+        raise FailedPrecondition(problem, reason="UNIT_FAILED", advice="wait, and repeat the command") from None
 
 
 def this_host() -> Host:

@@ -12,6 +12,8 @@
 
 from __future__ import annotations
 
+import errno
+
 from cluster.raft.errors import AnotherProcess, RemovedFromCluster, RolledBack
 from datastore.errors import AdvisedError, DatastoreError, StorageFailed
 
@@ -21,6 +23,7 @@ EXIT_UNEXPECTED = 4
 EXIT_DATA_REFUSED = 5
 EXIT_STORAGE_FAILED = 6
 EXIT_REMOVED = 7
+ERRNO_COPY = errno.ENOTUNIQ  # tells the agent, through systemd, that the node has stopped as a copy of a running one
 
 
 def exit_code_of_failure(error: Exception) -> int:
@@ -39,7 +42,9 @@ def exit_code_of_failure(error: Exception) -> int:
 
 
 def errno_of(error: BaseException) -> int:
-    """The number of the operating system's error behind `error`, or 0."""
+    """The number of the operating system's error behind `error`, ERRNO_COPY, or 0."""
+    if isinstance(error, AnotherProcess):
+        return ERRNO_COPY
     if isinstance(error, OSError | StorageFailed) and error.errno:
         return error.errno
     return errno_of(error.__cause__) if error.__cause__ else 0
@@ -69,6 +74,12 @@ class CertificateError(NodeError):
 
 class ClockError(NodeError):
     """The machine's clock contradicts the data; see `--accept-clock`."""
+
+
+class CopiedNodeError(NodeError):
+    """The machine's node has stopped because it is a copy of a running one, so its agent stops too."""
+
+    exit_code = EXIT_REMOVED
 
 
 class DataRefusedError(NodeError):

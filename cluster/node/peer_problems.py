@@ -11,6 +11,8 @@ from cluster.state.members import reads as member_reads
 
 OLDER_COPY: Final = "older_copy"
 ADDRESS_UNREACHABLE: Final = "address_unreachable"
+NODE_COPIED: Final = "node_copied"
+COPY_REPORTED_S: Final = 86_400.0  # a copy stops within seconds, but would come back with its next boot
 # While a peer starts or stops, one of the two connections to it exists a little longer than the other.
 ONE_WAY_MS: Final = 5_000
 
@@ -40,6 +42,13 @@ class PeerProblems:
                     " its IP address has changed, stop it and run on its machine: watchword node recover"
                     f" --although-good --dir NODE_DIR ({ADDRESS_CASE}); otherwise check DNS and the firewall"
                 )
+            copied = None
+            if (host := consensus.links.copy_of(member_id, COPY_REPORTED_S)) is not None:
+                copied = (
+                    f"a copy of this node, such as a cloned VM, has started at {host} and was refused; delete that"
+                    " copy, and don't run `watchword leave` on it, which would remove the original from the cluster"
+                )
+            problems.set(NODE_COPIED, copied)
             problems.set(OLDER_COPY, older)
             problems.set(ADDRESS_UNREACHABLE, unreachable)
 

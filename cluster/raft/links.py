@@ -69,6 +69,14 @@ class _Refused(NamedTuple):
     reason: str
 
 
+class _Second(NamedTuple):
+    """A process that was refused at `at`, because its member had the connection `first`."""
+
+    host: str
+    at: float
+    first: Accepted
+
+
 class Links:
     """All connections of one node, in one event loop."""
 
@@ -127,6 +135,7 @@ class Links:
         self._known_hosts = KnownHosts(settings.unauthenticated_max, settings.unknown_hosts_a_second)
         self._logged: dict[tuple[str, str], float] = {}
         self._refused: dict[str, _Refused] = {}
+        self._second: dict[str, _Second] = {}
         self._closed = False
 
     # Called by the node
@@ -223,6 +232,16 @@ class Links:
         incoming = self._incoming.get(member_id)
         return incoming.host if incoming is not None and member_id not in self._outgoing else None
 
+    def copy_of(self, member_id: str, within_s: float) -> str | None:
+        """The host on which a second process of a peer has lately run.
+
+        It counts only if the first one went on sending afterward. Otherwise the peer has merely restarted.
+        """
+        second = self._second.get(member_id)
+        if second is None or second.first.received_at < second.at + self.settings.alive_s:
+            return None
+        return second.host if asyncio.get_running_loop().time() - second.at < within_s else None
+
     async def close(self) -> None:
         """End all connections and tasks, without waiting for what is queued."""
         self._closed = True
@@ -255,12 +274,15 @@ class Links:
         self._met(member_id)
         return True
 
-    def is_elsewhere(self, introduction: Introduction) -> bool:
-        """Whether another live process of that member is connected."""
+    def is_elsewhere(self, introduction: Introduction, host: str) -> bool:
+        """Whether another live process of that member is connected than the one that introduces itself from `host`."""
         other = self._incoming.get(introduction.member_id)
         if other is None or other.session == introduction.session:
             return False
-        return asyncio.get_running_loop().time() - other.received_at < self.settings.alive_s
+        now = asyncio.get_running_loop().time()
+        if is_alive := now - other.received_at < self.settings.alive_s:
+            self._second[introduction.member_id] = _Second(host, now, other)
+        return is_alive
 
     def told_of_another(self, by: str) -> None:
         """A peer reports that another process of this member is connected to it."""

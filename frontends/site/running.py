@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 from frontends.saml.names import urls_of
 from frontends.saml.options import AttributeNames
-from watchword.machines import is_pending, is_silent
+from watchword.machines import STILL_STARTING, is_pending, is_silent
 from watchword.v1.site_pb2 import ListMachinesResponse, SamlCertificate
 
 
@@ -21,7 +21,7 @@ def services_of(found: ListMachinesResponse) -> list[dict[str, Any]]:
             if service in {"backups", "offsite"} and not programs:  # only an agent with a node reports them
                 continue
             if programs:
-                state = "failed" if problem else "running"
+                state = "starting" if problem == STILL_STARTING else "failed" if problem else "running"
             else:
                 state = "starting" if is_pending(machine, found) else "failed"
             rows.append(

@@ -79,9 +79,16 @@ def test_a_node_may_read_what_its_own_metrics_need() -> None:
     assert not re.search(r"^ProcSubset=", (UNITS / NODE).read_text(), re.MULTILINE)
 
 
-def test_services_wait_for_the_time_and_the_manual_says_what_makes_them() -> None:
+def test_services_start_after_the_time_service() -> None:
     assert [name for name in SERVICES if "time-sync.target" not in (UNITS / name).read_text()] == []
-    assert "systemctl enable systemd-time-wait-sync.service" in (ROOT / "docs" / "setup.md").read_text()
+
+
+def test_no_service_is_killed_for_a_slow_start_or_a_short_freeze() -> None:
+    units = [text for each in UNITS.glob("*.service") if "Type=notify" in (text := each.read_text())]
+    assert len(units) > 5
+    for text in units:
+        assert "\nTimeoutStartSec=infinity\n" in text, text
+        assert all(int(each) >= 120 for each in re.findall(r"^WatchdogSec=(\d+)", text, re.MULTILINE)), text
 
 
 def test_the_voice_connector_may_ask_for_addresses() -> None:

@@ -69,6 +69,11 @@ def test_the_agent_says_why_its_node_has_stopped(unit, name, text):
         assert why_stopped(unit | other, "vpn-3", Path("/data")) is None
 
 
+def test_the_agent_says_why_its_node_waits():
+    found = why_stopped({"ActiveState": "active", "StatusText": "waiting: for the clock"}, "vpn-3", Path("/data"))
+    assert (id_of(found), found.text) == ("node_waiting@vpn-3", "the node of vpn-3 waits: for the clock")
+
+
 @pytest.mark.parametrize(
     ("folders", "drilling"),
     [

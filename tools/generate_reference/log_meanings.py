@@ -100,6 +100,7 @@ OF_NODES: Final = {
     "stopped_on_failure": "The node stopped because of an error.",
     "stopping": "The node completes its requests and stops.",
     "unhandled": "A bug; report it with this line.",
+    "waiting_for_clock": "The node starts by itself when its clock is correct. `reason` says what it waits for.",
     "waiting_for_name": "The node starts when this host name resolves to this machine.",
 }
 OF_CONNECTORS: Final = {
@@ -122,6 +123,8 @@ OF_CONNECTORS: Final = {
     "node_started_again": "Agent: the node's disk has free space again, so it starts the node.",
     "shutdown_inhibited": "Agent: sign-ins would stop without this node, so it holds a shutdown inhibitor.",
     "shutdown_not_inhibited": "Agent: it can't hold a shutdown inhibitor, which needs systemd-logind and D-Bus.",
+    "service_slow": "Agent: a service has been starting for two minutes. It is left to finish.",
+    "check_skipped": "Agent: the check of a new configuration was too slow, so the service's start decides.",
     "service_ended": "Agent: a service has ended or could not be started. It will be started again.",
     "service_started": "Agent: a service has started.",
     "events_missing": "The queried node's audit trail has a gap: run `watchword events` against another node.",

@@ -24,11 +24,12 @@ from tools.output import Output
 from tools.site.rules import GROUPS_S
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, InvalidArgument
+from watchword.machines import is_slow
 from watchword.v1.settings_pb2 import Settings
 from watchword.v1.site_pb2 import KeptWithRevision, ListMachinesResponse
 
 POLL_S: Final = 0.2
-WAIT_S: Final = 120.0  # for each machine: longer than it may take to check, stop and start a program
+WAIT_S: Final = 240.0  # for each machine: longer than even a slow one usually takes to check, stop and start a program
 
 
 def new_value(name: str) -> bytes:
@@ -182,25 +183,32 @@ async def taken(client: Client, output: Output) -> ListMachinesResponse:
     """
     found = await client.list_machines()
     deadline = time.monotonic() + WAIT_S * len(found.machines)
-    while waiting := [each.name for each in found.machines if is_pending(each, found) and not is_silent(each)]:
+    while waiting := [e.name for e in found.machines if (is_pending(e, found) or is_slow(e)) and not is_silent(e)]:
         if time.monotonic() > deadline:
             raise FailedPrecondition(
                 f"the change is stored, but {waiting[0]} has not taken it yet",
                 reason="SITE_NOT_TAKEN",
-                advice="read the log of its agent",
+                advice="it keeps trying; see `watchword status`, or the log of its agent",
             )
         await asyncio.sleep(POLL_S)
         found = await client.list_machines()
     for each in found.machines:
-        if each.report.problem and not is_pending(each, found):
+        if each.report.problem and not (is_pending(each, found) or is_slow(each)):
             raise FailedPrecondition(
-                f"the change is stored, but has failed on {each.name}, so no machine runs it: {each.report.problem}",
+                f"the change is stored, but has failed on {each.name}: {each.report.problem}{_elsewhere(found)}",
                 reason="SITE_NOT_TAKEN",
                 advice="correct it, or go back with `watchword site revert`",
             )
     for line in problems_of(found):
         output.note(f"warning: {line}")
     return found
+
+
+def _elsewhere(found: ListMachinesResponse) -> str:
+    """Names the machines that run the latest revision, such as those whose turn came before a failure."""
+    reports = {each.name: each.report for each in found.machines if not is_pending(each, found)}
+    names = [name for name, each in reports.items() if each.revision == found.revision and not each.problem]
+    return f"; it is in effect on {', '.join(names)}" if names else ""
 
 
 def single_servers(found: ListMachinesResponse) -> Iterator[str]:

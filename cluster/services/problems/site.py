@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from cluster.state.site.declarations import has_pages_without_console
-from watchword.machines import is_pending, is_silent, offsite_url, web_certificates
+from watchword.machines import STILL_STARTING, is_pending, is_silent, is_slow, offsite_url, web_certificates
 from watchword.problems import notice, warning
 from watchword.v1.problems_pb2 import SiteProblem
 from watchword.v1.site_pb2 import ListMachinesResponse, Machine
@@ -41,11 +41,14 @@ def _of_machine(machine: Machine) -> Iterator[SiteProblem]:
         text = f"the agent of {name} is offline: start that machine, or its agent"
         yield (warning if machine.services else notice)("machine_silent", text, machine=name)
         return
-    if report.problem:
+    if report.problem and not is_slow(machine):
         text = f"{name} could not take the latest change of the site: {report.problem}"
         yield warning("change_failed", text, machine=name, since_ms=report.changed_ms)
     for each in report.programs:
-        if each.problem and each.problem not in report.problem:
+        if each.problem == STILL_STARTING:
+            text = f"{each.name} is slow to start on {name}: wait, or check that machine's load and the service's log"
+            yield warning("service_slow", text, machine=name, subject=each.name)
+        elif each.problem and each.problem not in report.problem:
             state = "is failing" if each.name == "offsite" else "is not running"
             text = f"{each.name} {state} on {name}: {each.problem}"
             yield warning("service_failed", text, machine=name, subject=each.name)
