@@ -53,12 +53,10 @@ def test_every_machine_shows_the_same_problems(new_host, tmp_path):
     hosts = first, second, third = [new_host(f"vpn-{number}") for number in (1, 2, 3)]
     share = tmp_path / "share"
     made = first.set_up(f'[backups]\nfolder = "{share}"').document
-    assert until_failing(first, "kit_unverified", "backups_not_shared@vpn-1") == 1
+    wait_for(lambda: any(share.glob(".watchword-node-*")) and any(share.glob("*.backup")), "the node to use the folder")
+    assert until_failing(first, "kit_unverified") == 1  # whether the folder is shared shows when the others join
     assert first.run("kit", "verify", shutil.copy(first.kit, tmp_path / "kit"), stdin=made["passphrase"]).code == 0
-    assert first.run("acknowledge", "backups_not_shared@vpn-2").code == 1
-    assert first.run("acknowledge", "backups_not_shared@vpn-1").code == 0
     assert until_failing(first) == 0
-    assert first.run("acknowledge", "backups_not_shared@vpn-1", "--days", "0").code == 0
     for each in (second, third):
         assert each.run(*made["join"].split()[1:]).code == 0
     assert [until_failing(each) for each in hosts] == [0] * 3
@@ -69,6 +67,10 @@ def test_every_machine_shows_the_same_problems(new_host, tmp_path):
     assert [until_failing(each, "backups_not_shared@vpn-3") for each in hosts] == [1] * 3
     series = 'watchword_site_problems{machine="vpn-3",name="backups_not_shared",severity="warning"} 1'
     wait_for(lambda: series in httpx.get(f"http://127.0.0.1:{first.port + 2}/metrics").text, "another node's metric")
+    assert first.run("acknowledge", "backups_not_shared@vpn-2").code == 1
+    assert first.run("acknowledge", "backups_not_shared@vpn-3").code == 0
+    assert until_failing(first) == 0
+    assert first.run("acknowledge", "backups_not_shared@vpn-3", "--days", "0").code == 0
     third.config.write_text(options)
 
     newest = max(share.glob("*.backup"))

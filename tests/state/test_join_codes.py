@@ -2,6 +2,7 @@
 
 import pytest
 
+from cluster.node.backup.sharing import NEW_CLUSTER_MS, is_being_set_up
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.commands import AddClient, RevokeClient
 from cluster.state.core.records import Role
@@ -79,6 +80,17 @@ def test_only_an_operator_creates_codes_and_only_a_node_redeems_them() -> None:
     assert driver.run(RedeemJoinCode(CODE, "a", "a"), client=FRONTEND).code is Code.PERMISSION_DENIED
     assert driver.run(AddNodeOperator(*CERTIFICATE), client=FRONTEND).code is Code.PERMISSION_DENIED
     assert outcome(driver.run(CreateJoinCode(CODE, 9, True))) == "secret_digest", "a code cannot be refilled"
+
+
+def test_a_new_cluster_is_being_set_up_only_while_a_code_waits_for_nodes() -> None:
+    driver = with_code(1)
+    assert [is_being_set_up(driver.state, driver.now_ms + each) for each in (0, JOIN_CODE_MS)] == [True, False]
+    assert not is_being_set_up(with_code(1, with_node=False).state, driver.now_ms)
+    assert redeem(driver, 1) == "accepted"
+    assert not is_being_set_up(driver.state, driver.now_ms)
+    driver.now_ms += NEW_CLUSTER_MS
+    assert outcome(driver.run(CreateJoinCode(OTHER_CODE, 1, True))) == "accepted"
+    assert not is_being_set_up(driver.state, driver.now_ms), "a later code ends the warning about a local folder"
 
 
 def test_the_number_of_codes_is_limited() -> None:

@@ -2,6 +2,7 @@
 
 Each node of a cluster keeps the time in a small file in its folder, and renews this mark every minute. A recent mark of
 another member proves that both write to the same folder. The only node of a cluster relies on the type of the mount.
+While a new cluster waits for its other machines, a folder without such proof is not called local yet.
 """
 
 from __future__ import annotations
@@ -19,14 +20,17 @@ from typing import TYPE_CHECKING, Final
 from cluster.node.backup.mounts import Mounts, mounts_for
 from cluster.node.offload import Offload, run_in
 from cluster.state.members import reads as member_reads
+from cluster.state.members.records import JOIN_CODES
 
 if TYPE_CHECKING:
     from cluster.node.consensus.consensus import Consensus
+    from cluster.state.apply import State
 
 RENEW_MS: Final = 60_000
 RECENT_MS: Final = 180_000  # an NFS client may show a file as it was a minute ago
 CHECK_S: Final = 3.0
 ANSWER_S: Final = 30.0
+NEW_CLUSTER_MS: Final = 86_400_000
 
 
 class Folder(StrEnum):
@@ -86,6 +90,14 @@ def check_folder(
     return Folder.SHARED if mounts.is_on_network(folder) else Folder.LOCAL
 
 
+def is_being_set_up(state: State, now_ms: int) -> bool:
+    """Whether the cluster is new, and a join code still waits for nodes whose marks may prove the folder shared."""
+    codes = filter(None, (state.read(JOIN_CODES, key) for key in state.keys(JOIN_CODES)))
+    return now_ms < state.identity.created_ms + NEW_CLUSTER_MS and any(
+        each.with_node and now_ms < each.expires_ms and len(each.admitted) < each.machines for each in codes
+    )
+
+
 class Sharing:
     """Keeps `folder` up to date."""
 
@@ -103,5 +115,7 @@ class Sharing:
             checking = run_in(self._worker, check)
             if not (await asyncio.wait({checking}, timeout=ANSWER_S))[0]:
                 self.folder = Folder.UNWRITABLE
-            self.folder = await checking
+            folder = await checking
+            is_open = folder is Folder.LOCAL and is_being_set_up(consensus.state, consensus.clock.wall_ms())
+            self.folder = Folder.UNKNOWN if is_open else folder
             await asyncio.sleep(CHECK_S)
