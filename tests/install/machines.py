@@ -142,8 +142,11 @@ class Machine:
         self.home.mkdir(parents=True)
         call("mount", "-t", "tmpfs", "-o", f"size={size}", "none", self.home)
 
-    def start(self, *, wait: bool = True) -> None:
-        """Boots the machine. Waits until systemd has started all units, or with `wait=False` until it answers."""
+    def start(self, *, wait: bool = True, has_own_uptime: bool = False) -> None:
+        """Boots the machine. Waits until systemd has started all units, or with `wait=False` until it answers.
+
+        With `has_own_uptime`, a time namespace makes its uptime begin now, and not with the host's boot.
+        """
         assert self._supervisor() is None, f"{self.name} runs already"
         hosts = [] if (self.home / "changes/etc/resolv.conf").exists() else [f"{self.lab.folder}/hosts:/etc/hosts"]
         nspawn = [
@@ -154,6 +157,9 @@ class Machine:
             *(f"--bind-ro={each}" for each in hosts),
             "--capability=CAP_NET_ADMIN",  # over its own network namespace, for the floating address
         ]
+        if has_own_uptime:
+            since_s = f"-{int(time.monotonic())}"
+            nspawn = ["unshare", "--time", f"--monotonic={since_s}", f"--boottime={since_s}", *nspawn]
         supervisor = ["unshare", "--mount", "sh", "-euc", SUPERVISOR, "sh", self.home, self._cgroup(), *nspawn]
         detached = 'setsid "$@" >>"$0/console.log" 2>&1 & echo $! >"$0/pid"'
         call("sh", "-c", detached, self.home, *supervisor)

@@ -1,22 +1,30 @@
 """Mutants for the list of problems, and for what counts as a backup."""
 
+from agent.processes import Supervised
 from cluster.node import repair_at_start
 from cluster.node.backup.idle_entries import IdleEntries
 from cluster.node.backup.mounts import Mounts
 from cluster.node.backup.sharing import has_mark
+from cluster.node.clock_wait import for_time_service
+from cluster.node.time_service import confirms
 from cluster.node.view import surviving_point_ms
 from cluster.services.problems import calls
+from cluster.services.problems.front_ends import FrontEnds
 from cluster.state import apply
 from cluster.state.site.acknowledgments import in_effect
+from connectors.outgoing import Failover
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tools.restore.drill_stored import recovered_from, stored_in
 from watchword.causes import mark_consequences
-from watchword.problems import listed
+from watchword.problems import listed, outage_of_nodes
 
 _LIST, _SHARING, _DRILL = "services/test_problems", "node/test_sharing", "tools/test_drill_stored"
 _EXPIRES = "an_acknowledgment_expires_and_covers_no_later_failure"
 _IDLE = "an_idle_site_writes_few_files_and_a_change_is_archived_at_once"
+_CLOCK, _OUTAGES = "node/test_clock_wait", "services/test_outages"
+_BOOT = "a_node_waits_for_a_running_time_service_only_after_a_boot"
+_SERVES = "no_node_serves_only_if_every_running_one_says_so"
 _RAISES = "DID NOT RAISE"
 
 # The name, the function with the text to replace, and the test's file, name and complaint.
@@ -60,6 +68,26 @@ _ROWS = (
     (
         ("drill_a_local_copy", stored_in, "not is_shared", "False"),
         (_DRILL, "a_local_folder_does_not_stand_in_for_the_share", _RAISES),
+    ),
+    (("wait_for_good", for_time_service, " or uptime_s >= BOOT_S", ""), (_CLOCK, _BOOT, "the wrong node waits")),
+    (("never_wait", for_time_service, "if is_confirmed()", "if True"), (_CLOCK, _BOOT, "the wrong node waits")),
+    (
+        ("any_node_confirms", confirms, "serves(status.node) and ", ""),
+        (_CLOCK, "only_a_serving_node_with_the_same_time_confirms_a_clock", "just as wrong confirms"),
+    ),
+    (
+        ("fail_a_slow_check", Supervised.check, "problem.startswith(TOO_SLOW)", "False"),
+        ("site/test_slow_machine", "slowness_is_no_failure_of_a_check_or_a_start", "slowness is a failure"),
+    ),
+    (("trust_the_quorum", outage_of_nodes, "if any(serves", "if True or any(serves"), (_OUTAGES, _SERVES, "is missed")),
+    (("judge_unasked_nodes", outage_of_nodes, "each.id not in idle", "False"), (_OUTAGES, _SERVES, "a false alarm")),
+    (
+        ("restart_is_an_outage", FrontEnds.problems, ">= GRACE_MS", "> 0"),
+        (_OUTAGES, "a_front_end_is_down_when_no_machine_has_run_it_for_longer_than_a_restart", "a restart is an"),
+    ),
+    (
+        ("slow_answer_is_an_outage", Failover.are_down, ">= DOWN_S", ">= 0"),
+        (_OUTAGES, "servers_are_down_only_while_all_keep_failing", "a slow answer is an outage"),
     ),
 )
 
