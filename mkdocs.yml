@@ -118,6 +118,7 @@ nav:
           - backups.md
           - offsite.md
           - restore.md
+          - rehearsal.md
           - emergency-access.md
           - disaster-recovery.md
           - recovery-by-hand.md

@@ -1,5 +1,6 @@
 """An employee's browser and authenticator app."""
 
+import shlex
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -95,9 +96,13 @@ class Browser:
 
 
 @contextmanager
-def browser_at(machine: Machine) -> Iterator[Browser]:
-    """The host's Chromium, with the network and the name server of a machine."""
+def browser_at(machine: Machine, hosts: str = "") -> Iterator[Browser]:
+    """The host's Chromium, with the network and the name server of a machine. `hosts`: a line of its hosts file."""
     resolver = str(machine.home / "changes/etc/resolv.conf")
     within = ("nsenter", f"--net=/run/netns/{machine.namespace}", "unshare", "--mount")
-    with chromium(within=(*within, "sh", "-ec", 'mount --bind "$0" /etc/resolv.conf; exec "$@"', resolver)) as browser:
+    mounts = 'mount --bind "$0" /etc/resolv.conf'
+    if hosts:
+        (file := machine.home / "browser-hosts").write_text(f"{hosts}\n")
+        mounts += f"; mount --bind {shlex.quote(str(file))} /etc/hosts"
+    with chromium(within=(*within, "sh", "-ec", f'{mounts}; exec "$@"', resolver)) as browser:
         yield Browser(browser)
