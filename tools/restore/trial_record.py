@@ -113,7 +113,7 @@ def next_steps(observed: Observed, document: dict[str, Any], address: str | None
     if document["hotp_tokens"]:
         yield f"Counter-based tokens have skipped {document['counter_jump']} codes at the trial."
     if address is None:
-        yield "It answers only on this machine. To test from another computer, start over with --allow ADDRESS."
+        yield "It answers only on this machine. To test from another computer, end it and repeat with --allow."
     if names := sorted({each.host for each in web_certificates(observed.machines)}):
         yield "To test in a browser, add this line to the hosts file of the test computer, and remove it afterward:"
         yield f"  {address or '127.0.0.1'} {' '.join(names)}"
