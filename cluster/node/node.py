@@ -87,6 +87,7 @@ from cluster.services.users.user_details import PeopleService
 from cluster.state.challenges.commands import ReturnLease
 from cluster.state.clients.reads import is_revoked
 from cluster.state.core.records import Role
+from cluster.state.members.trials import trial_of
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 
@@ -311,7 +312,7 @@ class Node:
             self._tasks.remove(self._backups_task)
             self._automatic_backups.close()
         backups = None
-        if options.directory:
+        if options.directory and trial_of(self._consensus.state) is None:
             path = str(self._configuration.path.parent / options.directory)
             backups = AutomaticBackups(self._consensus, options, path, self._log)
             self._backups_task = self._loop.create_task(backups.watch())

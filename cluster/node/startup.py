@@ -13,12 +13,15 @@ from cluster.node.certificates.x509 import validity
 from cluster.node.clock import AHEAD_MAX_MS, NodeClock, check_lone_start
 from cluster.node.configuration.options import LoadedConfiguration
 from cluster.node.directory import DirectoryLock, check_writable
-from cluster.node.errors import CertificateError, DataRefusedError, NewerDataError
+from cluster.node.errors import CertificateError, ConfigurationError, DataRefusedError, NewerDataError
 from cluster.node.key_ring import load_keks
 from cluster.node.recovery_advice import expired_certificate, older_copy
 from cluster.node.repair_at_start import open_repairing
 from cluster.node.storage.last_known_good import explained
 from cluster.node.storage.opened_node import OpenedNode, last_stamp_ms, open_node
+from cluster.state.apply import State
+from cluster.state.core.names import is_loopback
+from cluster.state.members.trials import trial_of
 from datastore.errors import Damaged, ForeignFile, NotFound
 from datastore.files import RealFiles
 from datastore.keys import KeyRing, new_data_key
@@ -70,6 +73,7 @@ def prepare(
     except (Damaged, NotFound, ForeignFile, DataRefusedError) as error:
         error.args = (explained(error, files, configuration.directory, keys, configuration.path),)
         raise
+    check_trial(opened.state, configuration)
     tls = load_tls_files(*configuration.tls_files, (kek, *others))
     wait(opened, tls)
     clock.accept()  # a correction before the start is no jump
@@ -81,3 +85,14 @@ def prepare(
         is_confirmed = clock.wall_ms() - validity(tls.chain_pem).from_ms <= AHEAD_MAX_MS
         check_lone_start(last_stamp_ms(opened), clock.wall_ms(), accepted=accept_clock or is_confirmed)
     return Prepared(configuration, lock, opened, tls, clock, repaired_from)
+
+
+def check_trial(state: State, configuration: LoadedConfiguration) -> None:
+    """A client that reached a trial would learn its incarnation, and then refuse the live site."""
+    if trial_of(state) is None:
+        return
+    if not all(is_loopback(each.host) for each in configuration.ports.values()):
+        raise ConfigurationError(
+            f"{configuration.path}: a trial's node listens only on loopback; correct its addresses and `listen`, or"
+            " end the trial with `watchword leave`"
+        )

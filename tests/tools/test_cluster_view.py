@@ -63,6 +63,7 @@ def test_a_healthy_cluster() -> None:
         "failed_servers",
         "locations",
         "preferred_location",
+        "trial",
     ]
     assert {
         "id",

@@ -401,6 +401,7 @@ def test_status(watchword: Run, node: FakeNode) -> None:
             "failed_servers",
             "locations",
             "preferred_location",
+            "trial",
             "certificates",
             "services",
             "offsite",

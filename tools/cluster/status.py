@@ -110,7 +110,7 @@ async def status(
         of_site["floating_addresses"] = services_view.holders_in(site)
         session.output.answer(view.document() | of_site | {"problems": [*map(document_of, problems)]})
     else:
-        session.output.answer({}, first_line(view, problems))
+        session.output.answer({}, *trial_lines(view), first_line(view, problems))
         print_tables(session, view, services, is_brief=is_brief)
         for line in (
             *drain_lines(view),
@@ -124,6 +124,15 @@ async def status(
         session.output.note(line)
     update_root_profile(session, view)
     return ExitCode.OK if view.quorum else ExitCode.NO_ANSWER
+
+
+def trial_lines(view: "ClusterView") -> Iterator[str]:
+    if view.trial is not None:
+        answered = ", ".join(("loopback", *view.trial["networks"]))
+        yield (
+            f"TRIAL since {moment(view.trial['began'])}: this is not the live site, and it answers only {answered};"
+            " `watchword leave` ends it"
+        )
 
 
 def first_line(view: "ClusterView", problems: "Sequence[SiteProblem]") -> str:
@@ -272,6 +281,7 @@ async def print_check(session: Session) -> int:
         outages = [each.name for each in problems if each.outage]
         if NO_NODE_SERVES not in outages:  # otherwise it doesn't matter how many may fail
             said.insert(len(outages) if view.quorum else 0, view.check_line())
+        lines, said = [*lines, *trial_lines(view)], [*said, *trial_lines(view)]
         verdict = Verdict.CRITICAL if outages else Verdict.WARNING if needs_repair(view, problems) else Verdict.OK
     shown = None if problems is None else [*map(document_of, problems)]
     document = {"verdict": verdict.name, "lines": lines, "problems": shown}

@@ -54,6 +54,7 @@ class ClusterView:
     failed_servers: tuple[dict[str, Any], ...] = ()  # external servers, as front ends and connectors report them
     locations: tuple[dict[str, Any], ...] = ()  # those with a voter, in the order of their names
     preferred_location: str | None = None
+    trial: dict[str, Any] | None = None  # None at a live site
 
     def document(self) -> dict[str, Any]:
         return {
@@ -70,6 +71,7 @@ class ClusterView:
             "failed_servers": list(self.failed_servers),
             "locations": list(self.locations),
             "preferred_location": self.preferred_location,
+            "trial": self.trial,
         }
 
     def may_elect(self) -> bool:
@@ -132,10 +134,15 @@ def view_of(answers: Mapping[str, Answer]) -> ClusterView:
         locations=_locations(best or _best(believed)),
         preferred_location=(best or _best(believed)).preferred_location or None,
         leader_answered=leads,
+        trial=_trial(_best(believed)),
         failed_servers=_failed_servers(believed),
         waiting_changes=_best(believed).waiting_changes,
         unsafe_settings=tuple({"name": each.name, "text": each.text} for each in _best(believed).unsafe_settings),
     )
+
+
+def _trial(status: cluster.GetStatusResponse) -> dict[str, Any] | None:
+    return {"began": status.trial.began_ms, "networks": [*status.trial.networks]} if status.HasField("trial") else None
 
 
 def _tolerance(best: cluster.GetStatusResponse, believed: list[cluster.GetStatusResponse], silent: list[str]) -> int:

@@ -10,6 +10,7 @@ from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from watchword.v1 import keys_pb2 as _keys_pb2
 from watchword.v1 import leases_pb2 as _leases_pb2
+from watchword.v1 import members_pb2 as _members_pb2
 import builtins as _builtins
 import sys
 import typing as _typing
@@ -431,6 +432,7 @@ class GetStatusResponse(_message.Message):
     PINS_REQUIRED_FIELD_NUMBER: _builtins.int
     LOADS_FIELD_NUMBER: _builtins.int
     DRAINED_MACHINE_FIELD_NUMBER: _builtins.int
+    TRIAL_FIELD_NUMBER: _builtins.int
     cluster_id: _builtins.str
     quorum: _builtins.bool
     """Whether the responding node is, or follows, a leader that a majority supports."""
@@ -493,6 +495,10 @@ class GetStatusResponse(_message.Message):
     def loads(self) -> _containers.RepeatedCompositeFieldContainer[Global___FrontEndLoad]:
         """What front ends have reported to this node in the last 90 seconds, for each client. Only for operators and auditors."""
 
+    @_builtins.property
+    def trial(self) -> _members_pb2.Trial:
+        """Absent at a live site."""
+
     def __init__(
         self,
         *,
@@ -518,10 +524,11 @@ class GetStatusResponse(_message.Message):
         pins_required: _builtins.bool | None = ...,
         loads: _abc.Iterable[Global___FrontEndLoad] | None = ...,
         drained_machine: _builtins.str = ...,
+        trial: _members_pb2.Trial | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "_pins_required", b"_pins_required", "failure_tolerance", b"failure_tolerance", "incarnation", b"incarnation", "keys", b"keys", "last_backup", b"last_backup", "node", b"node", "pins_required", b"pins_required"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "_pins_required", b"_pins_required", "failure_tolerance", b"failure_tolerance", "incarnation", b"incarnation", "keys", b"keys", "last_backup", b"last_backup", "node", b"node", "pins_required", b"pins_required", "trial", b"trial"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "_pins_required", b"_pins_required", "cluster_id", b"cluster_id", "command_version", b"command_version", "drained_machine", b"drained_machine", "failed_servers", b"failed_servers", "failure_tolerance", b"failure_tolerance", "has_sign_ins", b"has_sign_ins", "incarnation", b"incarnation", "keys", b"keys", "last_backup", b"last_backup", "leader", b"leader", "leader_member_id", b"leader_member_id", "leases", b"leases", "loads", b"loads", "locations", b"locations", "node", b"node", "peers", b"peers", "pins_required", b"pins_required", "preferred_location", b"preferred_location", "quorum", b"quorum", "unsafe_settings", b"unsafe_settings", "waiting_changes", b"waiting_changes", "wall_ms", b"wall_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "_pins_required", b"_pins_required", "cluster_id", b"cluster_id", "command_version", b"command_version", "drained_machine", b"drained_machine", "failed_servers", b"failed_servers", "failure_tolerance", b"failure_tolerance", "has_sign_ins", b"has_sign_ins", "incarnation", b"incarnation", "keys", b"keys", "last_backup", b"last_backup", "leader", b"leader", "leader_member_id", b"leader_member_id", "leases", b"leases", "loads", b"loads", "locations", b"locations", "node", b"node", "peers", b"peers", "pins_required", b"pins_required", "preferred_location", b"preferred_location", "quorum", b"quorum", "trial", b"trial", "unsafe_settings", b"unsafe_settings", "waiting_changes", b"waiting_changes", "wall_ms", b"wall_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__failure_tolerance: _TypeAlias = _typing.Literal["failure_tolerance"]  # noqa: Y015
     _WhichOneofArgType__failure_tolerance: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance"]  # noqa: Y015

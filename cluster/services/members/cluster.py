@@ -12,6 +12,7 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.members.keys import KeyAdministration
 from cluster.services.members.membership import Hosting, MemberAdministration
+from cluster.services.members.trials import trial_message
 from cluster.services.roles import LEASES, READERS
 from cluster.state.core.records import Role
 from cluster.state.site.records import MAINTENANCE
@@ -39,6 +40,7 @@ class ClusterService(MemberAdministration, LeaseAdministration, KeyAdministratio
         status.pins_required = bool(self._gateway.state.settings.oath_pin)
         holders = (each.holder for each in status.leases if each.name == MAINTENANCE and each.held)
         status.drained_machine = machine_in(next(holders, ""))
+        status.MergeFrom(cluster_pb2.GetStatusResponse(trial=trial_message(self._gateway.state)))
         return shown_to(roles, status)
 
     async def ReportFailedServers(  # noqa: N802 - named as in the contract
