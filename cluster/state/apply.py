@@ -273,6 +273,10 @@ class State:
         """All records, sorted by table and key."""
         return self.snapshot().records()
 
+    def draft(self) -> Transaction:
+        """A transaction on this state that is never committed. A restore builds another state from its writes."""
+        return Transaction(self._store)
+
     def group(self, commands: Sequence[bytes]) -> bytes:
         """The payload of a group with these packed commands, dated with the log's time as this node knows it."""
         return codec.pack_group(commands, self._position.stamp_ms)

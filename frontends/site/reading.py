@@ -12,6 +12,7 @@ import msgspec
 from msgspec import Struct, inspect
 
 from cluster.state.site import permitted_option
+from cluster.state.site.declarations import drop_unconfirmed
 from cluster.state.site.records import APPLICATIONS_MAX, CONTENT_BYTES_MAX, GENERATED, SECRET_NAME
 from frontends.site import schema
 from watchword.errors import InvalidArgument
@@ -72,7 +73,7 @@ def parsed(data: bytes) -> Tables:
 
 
 def tables_in(data: bytes) -> Tables:
-    """The checked tables, with a Reference for each secret and the proxy filled in. Raises SiteError."""
+    """The checked and confirmed tables, with a Reference for each secret and the proxy filled in. Raises SiteError."""
     found = parsed(data)
     permitted_in(found)
     proxy = _checked(found["proxy"], schema.TABLES["proxy"], "proxy", "")["address"] if "proxy" in found else ""
@@ -88,7 +89,7 @@ def tables_in(data: bytes) -> Tables:
             raise SiteError(f"{name[:64]}: there is no such table", advice=advice)
     _check_owners(tables)
     _check_folders(tables)
-    return tables
+    return drop_unconfirmed(tables)
 
 
 def permitted_in(written: Tables) -> permitted_option.Groups:

@@ -71,6 +71,12 @@ class AcmeOptions(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
             raise ValueError("eab_key_id and eab_key need each other")
 
 
+class SiteOffsiteOptions(OffsiteOptions, frozen=True, kw_only=True):
+    """Like `_CONFIRMED`, this option never reaches the program."""
+
+    confirmed: bool = True
+
+
 def _of(
     options: type[Struct], *, only: Collection[str] = (), but: Collection[str] = (), optional: Collection[str] = ()
 ) -> list[Field]:
@@ -99,13 +105,15 @@ def options_of(service: Service) -> type[Struct]:
 
 
 def _service_table(name: str) -> type[Struct]:
-    return _table(name, *_of(options_of(SERVICES[name]), but=SERVICES[name].supplied))
+    own = [_CONFIRMED] if name in declarations.CONFIRMABLE else []
+    return _table(name, *_of(options_of(SERVICES[name]), but=SERVICES[name].supplied), *own)
 
 
 _ADDRESS: Final[Field] = ("address", *_of(WebOptions, only={"base"})[0][1:])
 _CONSOLE_URL: Final[Field] = ("console_url", _ADDRESS[1] | None, None)
 _TLS: Final[list[Field]] = [*_of(WebOptions, only={"certificate_file", "key"}), ("acme", AcmeOptions | None, None)]
 _NETWORKS: Final[Field] = ("networks", Annotated[tuple[str, ...], Meta(min_length=1, max_length=256)], PRIVATE)
+_CONFIRMED: Final[Field] = (declarations.CONFIRMED, bool, True)  # `reading.tables_in` acts on it, and removes it
 _ASKS_PASSWORD: Final[Field] = ("ask_password", bool, True)
 _PERMITTED: Final[Field] = ("permitted_groups", tuple[str, ...], ())  # the cluster checks them, so no program gets them
 
@@ -146,7 +154,7 @@ TABLES: Final[dict[str, type[Struct]]] = {
     "saml": _table("saml", *_of(SamlOptions, but={"clients", "ldap"})),
     "plugins": _table("plugins", *_of(PluginsOptions, but={"clients", "ldap"})),
     **{name: _service_table(name) for name in CONNECTORS if name != "directory"},
-    "backups": _table("backups", *_of(BackupOptions), ("offsite", OffsiteOptions | None, None)),
+    "backups": _table("backups", *_of(BackupOptions), ("offsite", SiteOffsiteOptions | None, None)),
 }
 
 # `[applications.NAME]`, by its option `kind`.

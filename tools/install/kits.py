@@ -73,7 +73,8 @@ async def create(client: Client, host: Host, former: Kit | None, reader: kit_off
         raise FailedPrecondition("the key in /etc/watchword is not the cluster's present key", advice=advice)
     replaced = (await client.get_authority()).replaced_roots
     if former is not None and former.files[kit_file.CA] not in ((host.node / kit_file.CA).read_bytes(), *replaced):
-        raise InvalidArgument("the former kit belongs to another cluster", advice="name this cluster's kit")
+        problem = "the former kit belongs to another cluster, or is from before a break-in"
+        raise InvalidArgument(problem, advice="name this cluster's present kit")
     files[RECOVERY_KEY] = former.files[RECOVERY_KEY] if former else recovery_text(new_recovery_key(os.urandom)).encode()
     # The key of a root that `watchword authority replace` has made is never stored.
     if not replaced and former is not None and ROOT_KEY in former.files:

@@ -37,6 +37,7 @@ class RestoreArguments:
     operator: str | None
     incarnation: int
     location: str = ""
+    after_break_in: bool = False
     trial: bool = False
     allowed: tuple[str, ...] = ()  # the networks that a trial answers, besides loopback
     stored_before_ms: int | None = None

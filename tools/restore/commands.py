@@ -47,6 +47,13 @@ KitOption = Annotated[
         show_default=False,
     ),
 ]
+BreakInOption = Annotated[
+    bool,
+    typer.Option(
+        "--after-break-in",
+        help="With --kit: replace the keys that an intruder may have, before any service starts, and write a new kit.",
+    ),
+]
 TrialOption = Annotated[
     bool,
     typer.Option(
@@ -196,6 +203,7 @@ def restore(
     source: SourceArgument = None,
     directory: DirectoryOption = None,
     kit: KitOption = None,
+    after_break_in: BreakInOption = False,
     trial: TrialOption = False,
     allow: AllowOption = None,
     at: AtOption = None,
@@ -223,6 +231,9 @@ def restore(
     With --kit, on a machine that has the package, it also starts the node and all services, and prints the command for
     the other machines. With --dir, start the node yourself, and add the others with `watchword node invite`. Clients
     keep their certificates. The former nodes are refused, since the restored cluster is a new incarnation.
+
+    With --after-break-in, the former machines, certificates, API keys and backup recipients lose their access, and the
+    command lists what remains to be done. docs/ransomware.md has the steps.
 
     With --trial, it rehearses this on a spare machine, and prints a record for an auditor. The live site is not
     affected. `watchword leave` ends the trial. docs/rehearsal.md has the steps.
@@ -261,6 +272,7 @@ def restore(
         operator=operator,
         incarnation=incarnation or 0,
         location=location or "",
+        after_break_in=after_break_in,
         trial=trial,
         allowed=tuple(allow or ()),
         stored_before_ms=None if stored_before is None else moment_ms("stored-before", stored_before, zone=True),

@@ -65,7 +65,7 @@ def _undone(recovered: Recovered, made: Restoration, now_ms: int) -> dict[str, A
     later = recovered.later.state
     if later is None or progress_of(later) <= progress_of(recovered.state):
         return {"undone": None, "compared_until": None}
-    found = differences(later, made.state, now_ms)
+    found = differences(later, made.with_former_keys or made.state, now_ms)
     rows = [{"kind": each.kind, "subject": each.subject, "text": each.text} for each in found]
     return {"undone": rows, "compared_until": later.position.stamp_ms}
 

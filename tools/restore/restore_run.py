@@ -35,6 +35,7 @@ from tools.nodes import development_layout
 from tools.nodes.errors import print_node_error
 from tools.nodes.joining import check_kek_place, checked_hosts, checked_location, options_of
 from tools.progress import Progress
+from tools.restore import addresses
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.report import document_of, lines_of
 from tools.restore.trails import carry_over
@@ -68,7 +69,8 @@ def restore_exit_code_of(error: NodeError | DatastoreError) -> RestoreExit:
 
 def restore_command(session: Session, asked: RestoreArguments, kit: Path | None = None) -> int:
     """Restore, and return the exit code."""
-    if conflict := _conflict_in(asked, has_kit=kit is not None):
+    has_kit = kit is not None
+    if conflict := _conflict_after_break_in(asked, has_kit=has_kit) or _conflict_in(asked, has_kit=has_kit):
         return session.output.wrong_use(*conflict)
     checked_location(asked.location)
     try:
@@ -104,6 +106,16 @@ def _conflict_in(asked: RestoreArguments, *, has_kit: bool) -> tuple[str, str] |
     if has_kit and (asked.directory or asked.keks or asked.recovery_key or asked.write_kek or asked.operator):
         advice = "leave out --dir, --kek, --recovery-key, --write-kek and --operator"
         return "--kit has the keys, and uses the package's directories", advice
+    return None
+
+
+def _conflict_after_break_in(asked: RestoreArguments, *, has_kit: bool) -> tuple[str, str] | None:
+    if asked.after_break_in and not has_kit:
+        return "--after-break-in needs the recovery kit", "add --kit FILE"
+    if asked.after_break_in and asked.trial:
+        return "a trial replaces no keys", "leave out --trial or --after-break-in"
+    if asked.after_break_in and asked.keep_one_time_codes:
+        return "the intruder may have issued recovery codes and bypasses", "leave out --unsafe-keep-one-time-codes"
     return None
 
 
@@ -148,7 +160,8 @@ def _restore(session: Session, asked: RestoreArguments) -> int:
     hand_over(directory, directory.parent)
     document = document_of(recovered, plan, made, now_ms)
     lines = lines_of(document, recovered, plan, with_recovery_key=asked.recovery_key is not None)
-    session.output.answer(document, *lines, *trails)
+    moved = addresses.changes_for(addresses.site_file_of(made.state), str(node.client))
+    session.output.answer(document | {"address_changes": moved}, *lines, *trails, "", *addresses.lines_of(moved))
     if plan.writes_kek:
         session.output.note(
             f"{document['kek']} is a new key-encryption key. It decrypts all data, and is on the same disk: move it to"

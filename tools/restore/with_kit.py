@@ -4,7 +4,7 @@ import asyncio
 import os
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 from agent.machine import host as hosts
 from agent.machine import sealing
@@ -30,28 +30,31 @@ from tools.install.kit_file import CA, KEK, RECOVERY_KEY, Kit
 from tools.nodes.joining import options_of
 from tools.output import Output
 from tools.progress import Progress
-from tools.restore import from_offsite
+from tools.restore import addresses, break_in, from_offsite
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.fetching import Wanted, trusted_keys
 from tools.restore.report import LISTED_MAX, NOT_FENCED, document_of, summary_of
 from tools.restore.trails import carry_over
 from tools.session import Session
 
-COMMAND: Final = "restore"
-
 
 def restore_with_kit(session: Session, asked: RestoreArguments, kit_file: Path) -> int:
     """Raises NodeError and DatastoreError as `restore` does."""
     host, output = hosts.this_host(), session.output
     with host.changing():
-        host.check_free_for(COMMAND)
+        host.check_free_for(_command(asked))
         document = {} if host.is_member else _restore(host, asked, kits.read(kit_file, output), output)
         output.note("Starting the node and the services.")
-        running, join = asyncio.run(_start(host, output))
+        started, lines = asyncio.run(_start(host, asked, output))
+        output.answer(document | started, *lines)  # it may have the only copy of a new passphrase
         host.finish()
-    lines = [f"This machine runs a node{''.join(f', {each}' for each in running)}.", "", *starting.join_lines(join)]
-    output.answer(document | {"services": running, "join": join}, *lines)
+        break_in.forget(host)
     return RestoreExit.OK
+
+
+def _command(asked: RestoreArguments) -> str:
+    """An interrupted restore is continued only with the same promise about the keys."""
+    return "restore --after-break-in" if asked.after_break_in else "restore"
 
 
 def _restore(host: Host, asked: RestoreArguments, kit: Kit, output: Output) -> dict[str, Any]:
@@ -63,15 +66,18 @@ def _restore(host: Host, asked: RestoreArguments, kit: Kit, output: Output) -> d
         node = nodes.planned(host, name, host.address())
     node = replace(node, location=asked.location)
     recovered, kek = read_source(host, asked, kit, output)
-    if member_reads.key_status(recovered.state, kek.id).kek_id != kek.id:
-        kek = new_kek(os.urandom)  # the kit's key was retired, perhaps because it was stolen
+    if asked.after_break_in or member_reads.key_status(recovered.state, kek.id).kek_id != kek.id:
+        kek = new_kek(os.urandom)  # the kit's key was stolen, or it was retired, perhaps for that reason
     options = Options(asked.counter_jump, asked.accept_earlier_clock, asked.keep_one_time_codes)
     plan = Plan(host.node, node, kek, sealing.SOURCE, incarnation=asked.incarnation, options=options)
     now_ms = system_wall_ms()
-    host.begin(COMMAND)
+    host.begin(_command(asked))
+    if asked.after_break_in:
+        plan = replace(plan, new_keys=break_in.new_keys(recovered.identity.cluster_id, now_ms))
+        break_in.keep_report(host, recovered.state, now_ms)
     sealing.store(host, key_text(kek).encode())
     made = restore(RealFiles(), recovered, plan, os.urandom, now_ms)
-    trails = carry_over(host.node, asked.source, made.state)
+    trails = [break_in.NO_TRAIL] if asked.after_break_in else carry_over(host.node, asked.source, made.state)
     document = document_of(recovered, plan, made, now_ms)
     if not output.as_json:
         output.answer({}, *summary_of(document, recovered), NOT_FENCED, *trails, "")
@@ -111,10 +117,16 @@ def _recover(host: Host, asked: RestoreArguments, kit: Kit, keys: OpeningKeys, o
     )
 
 
-async def _start(host: Host, output: Output) -> tuple[list[str], str]:
+async def _start(host: Host, asked: RestoreArguments, output: Output) -> tuple[dict[str, Any], list[str]]:
+    """Returns the rest of the result, for --json and as lines."""
     hand_over(host.node, host.node.parent)
     node = load_configuration(host.config)
     await starting.start_node(host, node.options.name)
-    running = await starting.start_services(host, node.options.name, node.client.host, output)
     async with starting.client_of(host) as client:
-        return running, await starting.join_command(host, client)
+        document, lines = await break_in.renew_kit(host, client) if asked.after_break_in else ({}, [])
+        running = await starting.start_services(host, node.options.name, node.client.host, output)
+        moved = addresses.changes_for((await client.get_site()).file, str(node.client), host.is_in_subnet)
+        join = await starting.join_command(host, client)
+    runs = f"This machine runs a node{''.join(f', {each}' for each in running)}."
+    document |= {"address_changes": moved, "services": running, "join": join}
+    return document, [runs, "", *addresses.lines_of(moved), "", *lines, *starting.join_lines(join)]

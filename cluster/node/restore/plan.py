@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from cluster.node import bootstrap
+from cluster.state.rekeyed_state import NewKeys
 from cluster.state.restored_state import Options
 from datastore.keys import KeyEncryptionKey
 
@@ -20,6 +21,7 @@ class Plan:
     - `operator` is the client that gets a new certificate and a profile in the directory.
     - `incarnation` is the lowest number that the new incarnation may have.
     - `tables` are further options of the configuration.
+    - `new_keys` replace the keys that an intruder has.
     """
 
     directory: Path
@@ -31,3 +33,4 @@ class Plan:
     incarnation: int = 0
     options: Options = field(default_factory=Options)
     tables: Mapping[str, Mapping[str, str | int]] | None = None
+    new_keys: NewKeys | None = None

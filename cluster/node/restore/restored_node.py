@@ -14,7 +14,7 @@ from __future__ import annotations
 import contextlib
 import shutil
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from cluster.node import bootstrap
@@ -30,6 +30,7 @@ from cluster.state.clients.reads import get_client, operators
 from cluster.state.clients.records import SERIAL_BYTES, IssuedCertificate, IssuingKey
 from cluster.state.core.names import parse_identity
 from cluster.state.members.records import Member
+from cluster.state.rekeyed_state import rekey
 from cluster.state.restored_state import ClockIsEarlier, Closed, Options, Successor, reincarnate
 from datastore.datafile import Identity
 from datastore.errors import DatastoreError
@@ -43,24 +44,30 @@ PROFILE_FILE = "client.toml"
 
 @dataclass(frozen=True, slots=True)
 class Restoration:
-    """The created node, and what `reincarnate` closed in its state."""
+    """The created node, and what `reincarnate` closed in its state.
+
+    `with_former_keys` is the state before its keys were replaced, if they were.
+    """
 
     identity: Identity
     member_id: str
     state: State
     closed: Closed
+    with_former_keys: State | None = None
 
 
 def restore(files: Files, recovered: Recovered, plan: Plan, random: Random, now_ms: int) -> Restoration:
     """Creates the node. If NodeError or DatastoreError is raised, the directory holds no node."""
     check_restore(files, recovered, plan, now_ms)
-    issuing = client_reads.issuing_key(recovered.state)
     member = Member(plan.node.name, str(plan.node.peer), str(plan.node.client))
     operator = None
     if plan.operator is not None:
         certificate = IssuedCertificate(random(SERIAL_BYTES), now_ms, now_ms + FIRST_LIFETIME_MS)
         operator = operators(recovered.state)[plan.operator], certificate
     made = begin_incarnation(recovered, member, plan.incarnation, plan.options, random, now_ms, operator)
+    if plan.new_keys is not None:
+        made = replace(made, state=rekey(made.state, plan.new_keys), with_former_keys=made.state)
+    issuing = client_reads.issuing_key(made.state)
     _write(files, plan, made, issuing, KeyRing.generate(plan.kek, random), random, now_ms)
     return made
 

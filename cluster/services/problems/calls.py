@@ -10,7 +10,7 @@ from cluster.services.core.ports import StatusSource
 from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
-from cluster.services.problems import floating, host_name
+from cluster.services.problems import destinations, floating, host_name
 from cluster.services.problems.applications import without_password
 from cluster.services.problems.listing import Listing, all_problems
 from cluster.services.site.file_facts import WebFacts, web_facts_in
@@ -50,7 +50,9 @@ class SiteWithProblems(SiteService):
         parts = present.parts if present and upgrades.takes_options_of_0_4(state) else ()  # until then, there is no fix
         if parts != self._file:
             file = content_of(state, parts)
-            self._of_file, self._web = await asyncio.to_thread(lambda: (without_password(file), web_facts_in(file)))
+            self._of_file, self._web = await asyncio.to_thread(
+                lambda: ([*without_password(file), *destinations.unconfirmed(file)], web_facts_in(file))
+            )
             self._file = parts
 
     def _of_holders(self, found: ListMachinesResponse) -> list[messages.SiteProblem]:

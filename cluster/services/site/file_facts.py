@@ -12,7 +12,15 @@ from typing import Any, Final, NamedTuple
 from cluster.services.site.new_options import new_options
 from cluster.state.core.names import GROUP
 from cluster.state.rules.sourced_groups import SourcedGroup
-from cluster.state.site.declarations import DESTINATIONS, ENTRA_NAME, ROUTES, SERVICE_OF
+from cluster.state.site.declarations import (
+    CONFIRMABLE,
+    CONFIRMED,
+    DESTINATIONS,
+    ENTRA_NAME,
+    ROUTES,
+    SERVICE_OF,
+    confirmable_tables,
+)
 from cluster.state.site.records import FLOATING_ADDRESSES_MAX, SECRET_NAME, FileFacts, PluginOrigins, display_option
 from watchword.text_files import UnusableFile
 from watchword.toml_files import bounded_toml_of
@@ -36,6 +44,17 @@ def facts_of(before: bytes, after: bytes) -> FileFacts:
 def adds_new_options(before: bytes, after: bytes, release: str) -> bool:
     """Whether `after` adds something that this earlier release doesn't know."""
     return not set(new_options(tables_in(after), release)) <= set(new_options(tables_in(before), release))
+
+
+def unconfirmed_in(file: bytes) -> dict[str, str]:
+    """The destinations that are not confirmed, by their table."""
+    found = {}
+    for _, service, table in confirmable_tables(tables_in(file)):
+        if table.get(CONFIRMED) is False:
+            found[CONFIRMABLE[service]] = " ".join(_shown(*each).partition("=")[2] for each in _destinations(table))[
+                :LENGTH_MAX
+            ]
+    return found
 
 
 def portal_url_in(file: bytes) -> str:
@@ -116,9 +135,10 @@ def tables_in(file: bytes) -> dict[str, Any]:
 
 
 def _destinations(value: object, path: tuple[str, ...] = ()) -> Iterator[tuple[str, str]]:
-    """Yield the option and the value of each destination."""
+    """Yield the option and the value of each destination. One that is not confirmed receives nothing."""
     if isinstance(value, dict):
-        for key, each in value.items():
+        is_off = ".".join(path) in CONFIRMABLE.values() and value.get(CONFIRMED) is False
+        for key, each in () if is_off else value.items():
             yield from _destinations(each, (*path, key))
     elif isinstance(value, list):
         for each in value:

@@ -5,8 +5,8 @@ docs/site-reference.md follow from these. Code is given by name, so that this mo
 loads only what it runs.
 """
 
-from collections.abc import Collection, Mapping
-from typing import Final, NamedTuple
+from collections.abc import Collection, Iterator, Mapping
+from typing import Any, Final, NamedTuple
 
 
 class Service(NamedTuple):
@@ -55,6 +55,9 @@ LOOK: Final = ("contact", "logo", "logo_has_name", "accent_color", "help_url")
 ENTRA_NAME: Final = "Microsoft"  # the default of the option `application`, which for other kinds is the table's name
 # The options that name outside servers, in the table of any service.
 DESTINATIONS: Final = ("servers", "server", "host", "url")
+# The services that stay off while their table has `confirmed = false`, and where that table is in the site file.
+CONFIRMED: Final = "confirmed"
+CONFIRMABLE: Final = {"offsite": "backups.offsite", "syslog": "syslog"}
 
 # Of the services with a `path`, the first one that a machine runs also gets the requests for all other paths.
 SERVICES: Final[Mapping[str, Service]] = {
@@ -109,6 +112,23 @@ WITH_SIGN_IN_PAGE: Final = frozenset(each.service for each in KINDS.values() if 
 def services_at(command_version: int) -> tuple[str, ...]:
     """The names of the services that a cluster of this command version has, in alphabetical order."""
     return tuple(sorted(name for name, each in SERVICES.items() if each.since <= command_version))
+
+
+def confirmable_tables(tables: dict[str, Any]) -> Iterator[tuple[dict[str, Any], str, dict[str, Any]]]:
+    """Yield each table of CONFIRMABLE in a site file, which may be invalid: its parent, its service, and itself."""
+    for service, path in CONFIRMABLE.items():
+        above = path.rpartition(".")[0]
+        parent = tables.get(above) if above else tables
+        if isinstance(parent, dict) and isinstance(table := parent.get(service), dict):
+            yield parent, service, table
+
+
+def drop_unconfirmed(tables: dict[str, Any]) -> dict[str, Any]:
+    """Remove the unconfirmed tables, and the option from the others, since no program knows it. Returns `tables`."""
+    for parent, service, table in confirmable_tables(tables):
+        if table.pop(CONFIRMED, True) is False:
+            del parent[service]
+    return tables
 
 
 def has_pages_without_console(services: Collection[str]) -> bool:

@@ -31,6 +31,11 @@ def value_of(reads: Reads, application: str) -> bytes:
     return contents.content_of(reads, secret.parts) if secret else b""
 
 
+def files_in(value: bytes) -> list[bytes]:
+    """The file of the key that signs, and then that of a prepared key, if there is one."""
+    return [each for each in _END_OF_FILE.split(value) if each]
+
+
 @handles(ChangeSamlKey)
 def change_saml_key(transaction: Transaction, command: ChangeSamlKey, context: Context) -> Result:
     """A prepared key is never replaced, since a gateway may already have its certificate.
@@ -41,7 +46,7 @@ def change_saml_key(transaction: Transaction, command: ChangeSamlKey, context: C
     before = transaction.read(SECRETS, name.encode())
     if before is None or command.name not in applications(transaction):
         raise Refused(Code.FAILED_PRECONDITION, "no_saml_application")
-    present, *prepared = filter(None, _END_OF_FILE.split(value_of(transaction, command.name)))
+    present, *prepared = files_in(value_of(transaction, command.name))
     if command.activate and not prepared:
         raise Refused(Code.FAILED_PRECONDITION, "no_next_key")
     if prepared and not command.activate:

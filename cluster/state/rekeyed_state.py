@@ -1,0 +1,163 @@
+"""Takes from a restored state everything with which an intruder could get back in, as far as no one else depends on it.
+
+The intruder had root on every machine, so they know every record, and may have changed any of them before the backup.
+Keys that applications, gateways or users' devices depend on stay, and the operator must replace them.
+`tests/state/test_rekeyed_state.py` says for each table and each generated secret which of the two it is.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from hashlib import sha256
+from itertools import chain
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from cluster.state.api_keys.records import API_KEYS
+from cluster.state.app.records import APP_DEVICES, AppDevice
+from cluster.state.apply import State
+from cluster.state.challenges.records import LEASE_OF
+from cluster.state.clients.records import CONNECTORS, HOLDERS, ISSUING_KEY, REPLACEMENT, ROLES, IssuingKey
+from cluster.state.core.records import RequestKey
+from cluster.state.core.requests import CLIENTS, REQUESTS
+from cluster.state.core.store import REQUEST_KEY, SINGLE, Table, Transaction
+from cluster.state.members.records import MEMBERS
+from cluster.state.site import contents, revisions, saml_keys
+from cluster.state.site.acknowledgments import ACKNOWLEDGMENTS
+from cluster.state.site.declarations import CONFIRMABLE
+from cluster.state.site.records import (
+    APPLICATION_INDEX,
+    BARRED,
+    GENERATED,
+    KEPT_SECRETS,
+    KIT,
+    MACHINES,
+    NEEDS,
+    PART_BYTES_MAX,
+    PARTS,
+    REVISIONS,
+    SAML_KEY,
+    SECRETS,
+    SIGNING_KEYS,
+    UPLOADS,
+    Parts,
+)
+from cluster.state.users import deleted_users, identities
+from cluster.state.users.fields import Method
+from cluster.state.users.records import DELETED_USERS, PERMANENT_IDS, USERS
+
+EMPTIED: Final[tuple[Table[Any], ...]] = (
+    MACHINES,
+    BARRED,
+    REPLACEMENT,  # nodes would trust the root of an unfinished one, and `kit create --from` accepts the replaced roots
+    HOLDERS,
+    KIT,  # its recipient would be added to the backups again
+    KEPT_SECRETS,  # `site revert` would bring them back
+    UPLOADS,
+    APPLICATION_INDEX,  # it has positions in the site file; the next revision brings a new one
+    ACKNOWLEDGMENTS,  # they may hide warnings about the intruder's changes
+)
+
+
+@dataclass(frozen=True, slots=True)
+class NewKeys:
+    """`value_of` generates a secret, by its name. `cleaned` returns a site file without its recipients of data."""
+
+    issuing: IssuingKey
+    request_key: bytes
+    value_of: Callable[[str], bytes]
+    cleaned: Callable[[bytes], bytes]
+
+
+def signing_keys(state: State) -> list[str]:
+    """The generated secrets that stay, since an application trusts them. Every other one is replaced."""
+    used = revisions.services_using(state)
+    return sorted(name for name in used if name in SIGNING_KEYS.values() or name.startswith(SAML_KEY))
+
+
+def rekey(state: State, new: NewKeys) -> State:
+    """Return the state with new keys. `state` comes from `reincarnate`, and is unchanged."""
+    draft, now_ms = state.draft(), state.position.stamp_ms
+    (member_id,) = state.keys(MEMBERS)
+    by = f"node/{member_id.decode()}"
+    for table in EMPTIED:
+        for key in state.keys(table):
+            draft.delete(table, key)
+    draft.write(ISSUING_KEY, SINGLE, new.issuing)
+    _revoke(state, draft, now_ms, by)
+    _replace_secrets(state, draft, new, by)
+    _clean_site(state, draft, new)
+    _end_push_subscriptions(state, draft)
+    _replace_request_key(state, draft, new.request_key)
+    # The remembered requests are digests under the former request key.
+    kept = (each for each in state.records() if each[0] not in {REQUESTS, CLIENTS} and each[:2] not in draft.writes)
+    written = ((table, key, packed) for (table, key), packed in draft.writes.items() if packed is not None)
+    return State.load(state.position, sorted(chain(kept, written)))
+
+
+def _revoke(state: State, draft: Transaction, now_ms: int, by: str) -> None:
+    """The new CA already ends the clients' certificates. A revoked name can also be added again."""
+    tables: tuple[Table[Any], ...] = (ROLES, API_KEYS)
+    for table in tables:
+        for key in state.keys(table):
+            if (record := state.read(table, key)) and not record.revoked_ms:
+                draft.write(table, key, replace(record, revoked_ms=now_ms, revoked_by=by))
+
+
+def _replace_secrets(state: State, draft: Transaction, new: NewKeys, by: str) -> None:
+    """A signing key that nothing uses is replaced too, since a later application would take it over."""
+    trusted = signing_keys(state)
+    for key in state.keys(SECRETS):
+        name, secret = key.decode(), state.read(SECRETS, key)
+        assert secret is not None, "every key has a record"
+        if name.startswith(GENERATED) and name not in trusted:
+            after = replace(secret, parts=_stored(draft, new.value_of(name)), previous=(), version=secret.version + 1)
+            draft.write(SECRETS, key, replace(after, set_ms=state.position.stamp_ms, set_by=by))
+        elif name.startswith(SAML_KEY):  # `application prepare-key` would offer a prepared key as the new one
+            signing, *_ = saml_keys.files_in(contents.content_of(state, secret.parts))
+            draft.write(SECRETS, key, replace(secret, parts=_stored(draft, signing)))
+
+
+def _clean_site(state: State, draft: Transaction, new: NewKeys) -> None:
+    """Earlier revisions stay, so that the operator can find and revert the intruder's changes."""
+    for key in state.keys(REVISIONS):
+        if revision := state.read(REVISIONS, key):
+            file = new.cleaned(contents.content_of(state, revision.parts))
+            draft.write(REVISIONS, key, replace(revision, parts=_stored(draft, file)))
+    for service in CONFIRMABLE:
+        draft.delete(NEEDS, service.encode())
+    for digest in set(state.keys(PARTS)) - contents.in_use(draft):
+        draft.delete(PARTS, digest)
+
+
+def _stored(draft: Transaction, content: bytes) -> Parts:
+    """As `contents.store`, but a table that the intruder has filled can't prevent the restore."""
+    parts = [content[start : start + PART_BYTES_MAX] for start in range(0, len(content), PART_BYTES_MAX)]
+    for part in parts:
+        draft.write(PARTS, sha256(part).digest(), part)
+    return tuple(sha256(part).digest() for part in parts)
+
+
+def _end_push_subscriptions(state: State, draft: Transaction) -> None:
+    """The connector then generates another key for push services, and each app subscribes again when it is opened."""
+    draft.delete(CONNECTORS, LEASE_OF[Method.APP].encode())
+    for key in state.keys(APP_DEVICES):
+        if device := state.read(APP_DEVICES, key):
+            draft.write(APP_DEVICES, key, _unsubscribed(device))
+
+
+def _unsubscribed(device: AppDevice) -> AppDevice:
+    return replace(device, push_address="", push_p256dh=b"", push_auth=b"")
+
+
+def _replace_request_key(state: State, draft: Transaction, request_key: bytes) -> None:
+    """Permanent IDs are derived from the key, and applications know them, so they are stored first."""
+    for key in state.keys(USERS):
+        draft.write(PERMANENT_IDS, key, identities.permanent_id(state, key.decode()))
+    for key in state.keys(DELETED_USERS):
+        if deleted := state.read(DELETED_USERS, key):
+            kept = {PERMANENT_IDS.name: PERMANENT_IDS.encode(key[deleted_users.TIME_BYTES :])}
+            devices = tuple(replace(each, app=each.app and _unsubscribed(each.app)) for each in deleted.devices)
+            records = tuple(sorted((dict(deleted.records) | kept).items()))
+            draft.write(DELETED_USERS, key, replace(deleted, records=records, devices=devices))
+    draft.write(REQUEST_KEY, SINGLE, RequestKey(request_key))

@@ -1,0 +1,82 @@
+"""Says what must change after a restore if the machines have other addresses. It is pure.
+
+A restore can't tell whether they have: gateways may know other names and addresses than the nodes do.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from ipaddress import IPv4Address
+from typing import Any, Final
+from urllib.parse import urlsplit
+
+from cluster.services.site.file_facts import applications_in, tables_in, web_facts_in
+from cluster.state.apply import State
+from cluster.state.site import revisions
+from cluster.state.site.writing import present_file
+from watchword.errors import one_line
+
+HEADING: Final = "If the machines have other names or IP addresses than before:"
+NAMES_SHOWN_MAX: Final = 10
+_ALLOW: Final = (
+    "Allow the new addresses wherever the old ones are listed: in firewalls and monitoring, and at the backup share,"
+    " the directory, the mail server and your providers. `watchword site check` tries these connections."
+)
+_SERVERS_OF: Final = {"radius": "RADIUS", "ldap": "LDAP"}
+
+
+def site_file_of(state: State) -> bytes:
+    """The present revision. It is empty if the cluster has no site file."""
+    revision = revisions.head_of(state).revision
+    return present_file(state, revision) if revision else b""
+
+
+def changes_for(file: bytes, node: str, is_in_subnet: Callable[[IPv4Address], bool] | None = None) -> list[str]:
+    """`node` is the restored node's address. `is_in_subnet` is given if this machine runs the site's services."""
+    tables, applications = tables_in(file), applications_in(file)
+    found = []
+    for kind, protocol in _SERVERS_OF.items():
+        if names := sorted(name for name, each in applications.items() if each.get("kind") == kind):
+            found.append(f"Enter the new {protocol} servers in these applications: {_some(names)}.")
+    if not file:  # its services have configuration files of their own
+        found.append("Enter the new servers in your gateways, load balancers and DNS records.")
+    found += _of_pages(file, tables, is_in_subnet)
+    return [*found, f"Add {node} to the endpoints in the profiles of clients on other machines.", _ALLOW]
+
+
+def _of_pages(file: bytes, tables: dict[str, Any], is_in_subnet: Callable[[IPv4Address], bool] | None) -> Iterator[str]:
+    web = web_facts_in(file)
+    places = (("web", "address"), ("web", "console_url"), ("app", "address"))
+    urls = (tables[name].get(option) for name, option in places if isinstance(tables.get(name), dict))
+    hosts = _some(sorted({host for each in urls if (host := _host_of(each))}))
+    if web.floating_addresses:
+        outside = [each for each in web.floating_addresses if is_in_subnet and not _is_usable(each, is_in_subnet)]
+        why = f"This machine is not in the subnet of {_some(outside)}, so" if outside else "In another subnet,"
+        yield (
+            f"{why} replace web.floating_addresses ({_some(web.floating_addresses)}) with `watchword site edit`, and"
+            f" point {hosts} to the new address in DNS."
+        )
+    elif web.has_proxies:
+        yield f"Enter the new machines in the load balancer of {hosts}. If that has moved too, change web.proxies."
+    elif hosts:
+        yield f"Point {hosts} to the new machines in DNS."
+
+
+def _host_of(url: object) -> str | None:
+    with suppress(ValueError):
+        return urlsplit(url).hostname if isinstance(url, str) else None
+    return None
+
+
+def _is_usable(address: str, is_in_subnet: Callable[[IPv4Address], bool]) -> bool:
+    with suppress(ValueError):
+        return is_in_subnet(IPv4Address(address))
+    return False
+
+
+def _some(names: Sequence[str]) -> str:
+    more = len(names) - NAMES_SHOWN_MAX
+    return one_line(", ".join(names[:NAMES_SHOWN_MAX])) + (f" and {more:,} more" if more > 0 else "")
+
+
+def lines_of(changes: Sequence[str]) -> list[str]:
+    return [HEADING, *(f"- {each}" for each in changes)]

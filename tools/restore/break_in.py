@@ -1,0 +1,107 @@
+"""`watchword restore --kit … --after-break-in`: the steps that replace the keys.
+
+| Step | If the command is interrupted, the next run |
+|---|---|
+| `new_keys` and `keep_report`; then the node's files are written, already with the new keys | starts over |
+| the node starts, and `renew_kit` makes the kit | makes another kit, since the passphrase was not shown |
+| the agent starts the services | does the same |
+"""
+
+import os
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from agent.machine.host import Host, set_aside
+from cluster.node.certificates.x509 import make_issuing, make_root
+from cluster.services.site.secret_values import generated_value
+from cluster.state.apply import State
+from cluster.state.clients.records import IssuingKey
+from cluster.state.core.records import REQUEST_KEY_BYTES
+from cluster.state.rekeyed_state import NewKeys
+from cluster.state.site.declarations import CONFIRMED, confirmable_tables
+from datastore.private_files import replace_file
+from frontends.site import reading, texts
+from tools.install import kits
+from tools.restore import break_in_report
+from tools.restore.addresses import site_file_of
+from tools.restore.break_in_report import Report
+from tools.site import changes
+from watchword.client import Client
+from watchword.errors import FailedPrecondition, InvalidArgument
+
+# Its events name users by pseudonyms under the former keys, and the intruder could rewrite them.
+NO_TRAIL: Final = "The earlier audit trail is not taken over, so searches begin at this restore."
+
+
+def new_keys(cluster_id: str, now_ms: int, random: Callable[[int], bytes] = os.urandom) -> NewKeys:
+    """As with `watchword authority replace`, the new root's key is never stored."""
+    root = make_root(cluster_id, now_ms)
+    issuing = make_issuing(root, cluster_id, now_ms)
+    return NewKeys(
+        IssuingKey(issuing.key_pem, issuing.chain_pem, root.chain_pem),
+        random(REQUEST_KEY_BYTES),
+        lambda name: generated_value(name, random, now_ms),
+        cleaned,
+    )
+
+
+def cleaned(file: bytes) -> bytes:
+    """A site file without backup recipients, whose off-site storage and syslog server are unconfirmed."""
+    try:
+        before, tables = reading.parsed(file), reading.parsed(file)
+    except reading.SiteError:
+        return file  # no machine runs it, and `site revert` refuses it
+    if isinstance(backups := tables.get("backups"), dict):
+        backups.pop("recipients", None)
+    for _, _, table in confirmable_tables(tables):
+        table[CONFIRMED] = False
+    if tables == before:
+        return file
+    with suppress(reading.SiteError, UnicodeDecodeError):  # only the text of a valid file keeps its comments
+        reading.tables_in(file)
+        return texts.with_tables(file.decode(), tables).encode()
+    return texts.dumped(tables).encode()
+
+
+def _report_file(host: Host) -> Path:
+    return host.etc / "after-break-in.json"
+
+
+def keep_report(host: Host, state: State, now_ms: int) -> None:
+    """Store what the operator must know about `state`. The new node no longer has all of it."""
+    report = break_in_report.report_of(state, cleaned(site_file_of(state)), now_ms)
+    replace_file(_report_file(host), msgspec.json.encode(report))
+
+
+async def renew_kit(host: Host, client: Client) -> tuple[dict[str, Any], list[str]]:
+    """Call this before the agent starts, so that the new kit opens the very first backup.
+
+    Returns the kit and the report, for --json and as lines. Call `forget` when they are shown.
+    """
+    present = await client.get_site()
+    try:
+        if present.revision:  # what each service may read is derived anew, since the intruder could state anything
+            await changes.activate(client, present.file.decode(errors="replace"), present.revision)
+    except (InvalidArgument, FailedPrecondition) as error:
+        raise FailedPrecondition(
+            f"the keys are replaced, but the restored site file can't be used: {error.message}",
+            reason="SITE_FILE",
+            advice="correct it with `watchword site edit` or `watchword site revert`, and run this command again",
+        ) from error
+    # The operator may have put the former kit there, and needs it for the earlier backups.
+    former = None if (await client.list_machines()).HasField("kit") else set_aside(host.kit)
+    kit, report = (
+        await kits.create(client, host, None),
+        msgspec.json.decode(_report_file(host).read_bytes(), type=Report),
+    )
+    document = {"break_in": msgspec.to_builtins(report), "kit": str(kit.file), "passphrase": kit.passphrase}
+    old = "Keep the former kit only for the earlier backups." + (f" It is now {former}." if former else "")
+    return document, [*break_in_report.lines_of(report), "", *kit.lines(), old, ""]
+
+
+def forget(host: Host) -> None:
+    _report_file(host).unlink(missing_ok=True)
