@@ -124,6 +124,7 @@ nav:
           - recovery-by-hand.md
           - keys-and-certificates.md
           - stolen-disk.md
+          - ransomware.md
           - monitoring.md
           - siem.md
           - troubleshooting.md
