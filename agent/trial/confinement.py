@@ -4,7 +4,7 @@ Python reports every use of a socket and every start of a program to an audit ho
 refuses all of them with PermissionError, except:
 
 - connections to the servers that check passwords, and the lookups of their names;
-- listening and answering, for which the kernel passes on only the packets of the permitted networks;
+- answers to the permitted networks. Connections and packets from elsewhere are dropped before the program sees them;
 - Unix sockets, and the start of HAProxy, whose fixed configuration has only those as its servers.
 
 Libraries that open sockets in C are not reported. There are two: uvloop is replaced by asyncio here, and gRPC connects
@@ -16,6 +16,7 @@ import asyncio
 import errno
 import socket
 import sys
+from collections.abc import Callable
 from contextlib import suppress
 from ipaddress import ip_address, ip_network
 from pathlib import Path
@@ -24,13 +25,14 @@ from typing import Any, Final
 import msgspec
 
 from agent.program_files import HAPROXY_PATH
-from agent.trial import source_filter
 from connectors.trial import mark_as_trial
 
 LIMITS_FILE: Final = "trial.json"
 _SENDING: Final = frozenset({"socket.connect", "socket.sendto", "socket.sendmsg"})
 _LOOKING_UP: Final = frozenset({"socket.getaddrinfo", "socket.gethostbyname", "socket.gethostbyaddr"})
 _STARTING: Final = frozenset({"subprocess.Popen", "os.exec", "os.posix_spawn", "os.spawn", "os.system"})
+# The methods of a socket whose results end with the address of the peer.
+_RECEIVING: Final = ("accept", "recvfrom", "recvfrom_into", "recvmsg", "recvmsg_into")
 
 Server = tuple[str, int]  # a host name or an IP address, and a port
 
@@ -56,13 +58,14 @@ def confine(limits: Limits) -> None:
     mark_as_trial()
     sys.modules["uvloop"] = asyncio  # it has `run` and `new_event_loop` too
     socket.getaddrinfo = guard.look_up
+    for name in _RECEIVING:
+        setattr(socket.socket, name, guard.filtering(getattr(socket.socket, name)))
     sys.addaudithook(guard.audit)
 
 
 class _Guard:
     def __init__(self, limits: Limits) -> None:
         self._networks = [*map(ip_network, limits.networks)]
-        self._filter = source_filter.program_of(self._networks)
         self._names = {host for host, _ in limits.tcp}
         self._named = frozenset(limits.tcp)
         self._servers = {socket.SOCK_STREAM: {*limits.tcp}, socket.SOCK_DGRAM: {*limits.udp}}
@@ -76,6 +79,20 @@ class _Guard:
             self._servers[socket.SOCK_STREAM].update((str(address[0]), port) for *_, address in found)
         return found
 
+    def filtering(self, receive: Callable[..., Any]) -> Callable[..., Any]:
+        """Make a socket's method skip what others have sent. Only privileged programs can let the kernel do that."""
+
+        def from_permitted(via: socket.socket, *arguments: Any) -> Any:
+            while True:
+                first, *_, peer = received = receive(via, *arguments)
+                is_reply = via.type == socket.SOCK_DGRAM and peer and peer[:2] in self._servers[socket.SOCK_DGRAM]
+                if via.family == socket.AF_UNIX or peer is None or is_reply or self._is_answered(peer[0]):
+                    return received
+                if isinstance(first, socket.socket):
+                    first.close()
+
+        return from_permitted
+
     def audit(self, event: str, arguments: tuple[Any, ...]) -> None:
         if event in _SENDING:
             is_permitted = self._may_send(*arguments, is_answer=event != "socket.connect")
@@ -85,7 +102,6 @@ class _Guard:
             is_permitted = arguments[0] == HAPROXY_PATH
         else:
             if event == "socket.bind" and arguments[0].family != socket.AF_UNIX:
-                source_filter.attach(arguments[0], self._filter)
                 self._listening.add(arguments[1][:2])
             return
         if not is_permitted:

@@ -12,8 +12,8 @@ import sys
 from agent.trial.confinement import Limits, confine
 
 PASSWORDS, OTHER = map(int, sys.argv[1:])
-NAMED, STRANGER = "127.0.0.2", "127.0.0.3"
-confine(Limits(("127.0.0.1/32", f"{NAMED}/32"), tcp=(("localhost", PASSWORDS),), udp=(("127.0.0.1", PASSWORDS),)))
+NAMED, STRANGER, UPSTREAM = "127.0.0.2", "127.0.0.3", "127.0.0.4"
+confine(Limits(("127.0.0.1/32", f"{NAMED}/32"), tcp=(("localhost", PASSWORDS),), udp=((UPSTREAM, PASSWORDS),)))
 
 
 def by_tcp(host, port):
@@ -38,12 +38,29 @@ def by_udp(host, port, *, is_listening=False):
         own.sendmsg([b"packet"], [], 0, (host, port))
 
 
-def first_sender():
-    """The test sends a packet from STRANGER, and then one from NAMED."""
-    with socket.socket(type=socket.SOCK_DGRAM) as listener:
-        listener.bind(("127.0.0.1", OTHER + 2))
-        print(flush=True)  # noqa: T201 - the test sends now
-        return listener.recvfrom(10)[1][0]
+def first_sender(kind, receive):
+    """The test sends from STRANGER, and then from NAMED."""
+    with socket.socket(type=kind) as listener:
+        listener.bind(("127.0.0.1", 0))
+        if kind == socket.SOCK_STREAM:
+            listener.listen()
+        print(int(kind), listener.getsockname()[1], flush=True)  # noqa: T201 - the test sends now
+        return receive(listener)[-1][0]
+
+
+async def accepted(listener):
+    listener.setblocking(False)
+    connection, peer = await asyncio.get_running_loop().sock_accept(listener)
+    connection.close()
+    return (peer,)
+
+
+async def from_upstream():
+    """The test answers. The server is not among the networks that are answered."""
+    from frontends.addresses import parse_address
+    from frontends.radius.upstream_servers import exchange
+
+    await exchange(parse_address(f"{UPSTREAM}:{PASSWORDS}", ""), bytes([1, 0, 0, 20, *[0] * 16]), bool, 60)
 
 
 def outcome(attempt):
@@ -59,12 +76,13 @@ ATTEMPTS = {
     "another host at the directory's port": lambda: by_tcp(NAMED, PASSWORDS),
     "another name": lambda: socket.getaddrinfo("LOCALHOST", PASSWORDS),
     "another port with uvloop": lambda: by_uvloop(OTHER),
-    "the upstream server": lambda: by_udp("127.0.0.1", PASSWORDS),
-    "the upstream server's host at another port": lambda: by_udp("127.0.0.1", OTHER),
+    "the upstream server's host at another port": lambda: by_udp(UPSTREAM, OTHER),
     "an answer to a named address": lambda: by_udp(NAMED, OTHER, is_listening=True),
     "an answer to another address": lambda: by_udp(STRANGER, OTHER, is_listening=True),
     "a request to a named address": lambda: by_udp(NAMED, OTHER),
     "another program": lambda: subprocess.run([sys.executable, "-c", ""], check=True),
-    "the first packet that arrives": first_sender,
+    "the first packet that arrives": lambda: first_sender(socket.SOCK_DGRAM, lambda each: each.recvmsg(10)),
+    "the first connection that arrives": lambda: first_sender(socket.SOCK_STREAM, lambda e: asyncio.run(accepted(e))),
+    "the upstream server": lambda: asyncio.run(from_upstream()),
 }
 print(json.dumps({name: outcome(each) for name, each in ATTEMPTS.items()}))  # noqa: T201

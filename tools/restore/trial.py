@@ -38,7 +38,7 @@ from tools.site.check import checked
 from watchword.errors import InvalidArgument
 
 COMMAND: Final = "restore --trial"
-NETWORKS_MAX: Final = 16  # a socket's filter has a limited size
+NETWORKS_MAX: Final = 16  # they become one line of HAProxy's configuration
 
 
 def rehearse(session: Session, asked: RestoreArguments, kit_file: Path) -> int:

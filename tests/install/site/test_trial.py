@@ -25,7 +25,7 @@ from tests.support.debian_packages import program
 TESTER = domain.ADDRESS  # the test computer
 NOTICE = "This is a recovery trial."
 SKIPPED_CODES = 20
-DNS, LDAPS, HTTPS, RADIUS = 53, 636, 443, 1812
+DNS, LDAP, LDAPS, HTTPS, RADIUS = 53, 389, 636, 443, 1812
 
 
 @dataclass
@@ -93,7 +93,7 @@ def packets_of(machine: Machine) -> Iterator[set[str]]:
 
 def purpose_of(line: str) -> str:
     match = re.match(r"IP [\d.]+\.(\d+) > (\d+\.\d+\.\d+\.\d+)\.(\d+): ", line)
-    if match and match[2] == domain.ADDRESS and int(match[3]) in {DNS, LDAPS}:
+    if match and match[2] == domain.ADDRESS and int(match[3]) in {DNS, LDAP}:
         return f"request to {match[3]}"
     if match and match[2] == TESTER and int(match[1]) in {HTTPS, RADIUS}:
         return f"answer from {match[1]}"
@@ -108,7 +108,7 @@ def start(company: Company, trial: Trial) -> None:
     screen = typed(trial.machine, f"stty columns 80; {of_manual('trial')}", {"": company.site.passphrase})
     (company.site.lab.folder / "trial.screen").write_text(screen)
     assert "Record of a trial restore: passed" in screen
-    assert f"directory ldaps://dc1.{DOMAIN}" in screen.partition("Not checked:")[0]
+    assert f"directory ldap://dc1.{DOMAIN}" in screen.partition("Not checked:")[0]
     trial.hosts_line = re.search(rf"^  ({trial.machine.address} {domain.WEB_NAME})$", screen, re.MULTILINE)[1]
     trial.secret = json.loads(trial.machine.run(f"{of_manual('gateway')} --json"))["secret"]
     for _ in range(SKIPPED_CODES):
@@ -148,7 +148,7 @@ def test_a_trial_runs_beside_the_live_site_and_leaves_no_trace(company: Company,
         trial.check_browser(company)
         company.until_healthy()  # a live site's services would have sent their heartbeats by now
 
-    assert packets == {f"request to {DNS}", f"request to {LDAPS}", f"answer from {HTTPS}", f"answer from {RADIUS}"}
+    assert packets == {f"request to {DNS}", f"request to {LDAP}", f"answer from {HTTPS}", f"answer from {RADIUS}"}
     assert (seen.gateway.failures, seen.browser.failures, seen.checks.failures, seen.alerts) == ([], [], [], [])
     assert min(seen.gateway.count, seen.browser.count, seen.checks.count) > 3
     assert (len(domain.emails(site.dc, "dave")), domain.emails(site.dc, "carol")) == (1, carols_emails)
