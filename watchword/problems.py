@@ -191,9 +191,13 @@ def of_node(node: NodeStatus) -> Iterator[SiteProblem]:
         yield own("share_unmounted", "the backup share is in /etc/fstab, but is not mounted: run `mount -a` there")
     elif archive.folder == "unwritable":
         yield own("share_unwritable", "the backup folder can't be written: check its mount, owner and free space")
-    elif archive.folder == "local" and not archive.HasField("surviving_recovery_point_ms"):
-        yield own(
+    elif archive.folder in {"local", "unproven"} and not archive.HasField("surviving_recovery_point_ms"):
+        problem = own(
             "backups_not_shared",
             "no other machine sees the backup folder, so the backups may be lost with this machine's own disk: mount"
             " the same share on all machines and run `watchword setup backups`, or copy the backups off site",
         )
+        if archive.folder == "unproven":
+            problem.severity = SEVERITY_NOTICE
+            problem.text = f"{node.id}: until another machine sees the backup folder, it counts as this one's own disk"
+        yield problem

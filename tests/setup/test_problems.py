@@ -53,7 +53,7 @@ def test_every_machine_shows_the_same_problems(new_host, tmp_path):
     hosts = first, second, third = [new_host(f"vpn-{number}") for number in (1, 2, 3)]
     share = tmp_path / "share"
     made = first.set_up(f'[backups]\nfolder = "{share}"').document
-    wait_for(lambda: any(share.glob(".watchword-node-*")) and any(share.glob("*.backup")), "the node to use the folder")
+    wait_for(lambda: "notice [backups_not_shared@vpn-1]" in first.run("status").stderr, "the notice")
     assert until_failing(first, "kit_unverified") == 1  # whether the folder is shared shows when the others join
     assert first.run("kit", "verify", shutil.copy(first.kit, tmp_path / "kit"), stdin=made["passphrase"]).code == 0
     assert until_failing(first) == 0

@@ -310,7 +310,8 @@ class ArchiveStatus(_message.Message):
     """The same, counting only copies that would survive this node's machine. Absent if there is none."""
     folder: _builtins.str
     """"shared" if another node writes to the same directory, or if the only node has it on a network share. Otherwise
-    "local", "unmounted" or "unwritable". Empty until it is known.
+    "local", "unmounted" or "unwritable". Empty until it is known. "unproven" stands for "local" while a new cluster
+    waits for its other machines.
     """
     idle: _builtins.bool
     """Whether the entries after archived_index change no data. Such entries, like lease renewals, are archived later, and

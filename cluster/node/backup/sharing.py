@@ -39,6 +39,7 @@ class Folder(StrEnum):
     UNKNOWN = ""
     SHARED = "shared"
     LOCAL = "local"
+    UNPROVEN = "unproven"
     UNMOUNTED = "unmounted"
     UNWRITABLE = "unwritable"
 
@@ -117,5 +118,5 @@ class Sharing:
                 self.folder = Folder.UNWRITABLE
             folder = await checking
             is_open = folder is Folder.LOCAL and is_being_set_up(consensus.state, consensus.clock.wall_ms())
-            self.folder = Folder.UNKNOWN if is_open else folder
+            self.folder = Folder.UNPROVEN if is_open else folder
             await asyncio.sleep(CHECK_S)
