@@ -1,14 +1,20 @@
 """The three states in which users can't sign in, and what is none of them."""
 
+import asyncio
+
 from cluster.services.clients.failed_servers import StatusWithReports
+from cluster.services.problems import front_ends
 from cluster.services.problems.front_ends import GRACE_MS, FrontEnds
 from connectors.outgoing import DOWN_FRESH_S, DOWN_S, Failover
+from tests.support.rules.fixtures import org
 from watchword.errors import NoConnection
 from watchword.machines import SILENT_MS, STILL_STARTING
 from watchword.problems import completed, critical, id_of, listed, of_cluster, outage
 from watchword.v1 import cluster_pb2 as cluster
 from watchword.v1.problems_pb2 import Acknowledgment
-from watchword.v1.site_pb2 import ListMachinesResponse
+from watchword.v1.site_pb2 import ListMachinesResponse, MachineReport
+
+__all__ = ["org"]  # the fixture
 
 
 def status(name, gone="", **own):
@@ -58,6 +64,20 @@ def test_a_front_end_is_down_when_no_machine_has_run_it_for_longer_than_a_restar
     assert after(machines({"radius": "it failed"}, {}), GRACE_MS) == []
     assert after(machines({"haproxy": "it failed"}, {"silent_ms": SILENT_MS}), GRACE_MS) == ["saml"]
     assert after(machines(), GRACE_MS) == ["radius", "saml"]
+
+
+async def test_a_node_lists_a_front_end_that_no_agent_runs(org, monkeypatch):
+    async def after(problem):
+        program = {"name": "radius", "services": ["radius"], "problem": problem}
+        await agent.follow_site()
+        await agent.report_machine(MachineReport(programs=[program]))
+        await asyncio.sleep(0.002)  # the grace period
+        return outages(await org.operator.list_problems())
+
+    monkeypatch.setattr(front_ends, "GRACE_MS", 1)
+    await org.manage(radius=[])
+    agent = org.client(await org.machine("vpn", "radius"))
+    assert [await after(each) for each in ("", "it failed", "")] == [[], ["front_end_down:radius"], []]
 
 
 def test_a_front_end_that_was_just_added_has_time_to_start():

@@ -10,7 +10,7 @@ from cluster.services.core.ports import StatusSource
 from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
-from cluster.services.problems import destinations, floating, host_name
+from cluster.services.problems import destinations, floating, front_ends, host_name
 from cluster.services.problems.applications import without_password
 from cluster.services.problems.listing import Listing, all_problems
 from cluster.services.site.file_facts import WebFacts, web_facts_in
@@ -42,6 +42,7 @@ class SiteWithProblems(SiteService):
         self._file: Parts = ()
         self._of_file: list[messages.SiteProblem] = []
         self._web, self._holders = WebFacts(), floating.Holders()
+        self._front_ends = front_ends.FrontEnds()
 
     async def _read_file(self) -> None:
         """Parse each revision once, in a thread. Agents' reports keep this current for the console and the metrics."""
@@ -55,8 +56,11 @@ class SiteWithProblems(SiteService):
             )
             self._file = parts
 
-    def _of_holders(self, found: ListMachinesResponse) -> list[messages.SiteProblem]:
-        return self._holders.problems(self._web.floating_addresses, found, self._presence.running_ms())
+    def _lasting(self, found: ListMachinesResponse) -> list[messages.SiteProblem]:
+        """The problems that count only after some time."""
+        now_ms = self._presence.running_ms()
+        of_holders = self._holders.problems(self._web.floating_addresses, found, now_ms)
+        return [*of_holders, *self._front_ends.problems(found, now_ms)]
 
     def problems(self) -> Listing:
         found = self.machine_list()
@@ -66,8 +70,8 @@ class SiteWithProblems(SiteService):
         reported = [each for report in self._reported.values() for each in report]
         status, state, of_file = self._source.cluster_status(), self._gateway.state, [*self._of_file]
         of_file += host_name.problems(self._web.address, state.settings, found)
-        if status.quorum:  # otherwise this node may be the one that is cut off from the holder
-            of_file += self._of_holders(found)
+        if status.quorum:  # otherwise this node may be the one that is cut off from the machines
+            of_file += self._lasting(found)
         if upgrades.takes_options_of_0_5(state):  # until then, there is no fix
             of_file += floating.without_failover(self._web, found)
         return all_problems(status, found, reported, state, self._wall_ms(), of_file)
@@ -96,8 +100,7 @@ class SiteWithProblems(SiteService):
         # While UNKNOWN is listed, alerts take no problem for resolved, and so miss its return.
         self._reported[name] = [_checked(each, name) for each in request.problems if each.name != UNKNOWN]
         await self._read_file()
-        if self._web.floating_addresses:
-            self._of_holders(self.machine_list())  # notes when a problem begins, and when it ends
+        self._lasting(self.machine_list())  # notes when a problem begins, and when it ends
         node = self._source.cluster_status().node
         return messages.ReportProblemsResponse(problems=of_node(node) if node.id == name else ())
 
