@@ -36,8 +36,6 @@ PRINTED = {
     "secrets": "secret list",
     "api-keys": "api-key list",
 }
-# The audit trail of these archives names their folder, and its chain of hashes covers the original path.
-RECORDED_IN = {("0.5.0", "cluster-oidc"): "/tmp/tmp.LSaMfOXicD"}
 PORT = 17900  # the stored cluster's first port; `running.free_ports` gives it to no other test
 
 
@@ -71,8 +69,6 @@ class StoredCluster:
             text = path.read_text()
             if "@DIR@" in text:
                 path.write_text(text.replace("@DIR@", str(directory)))
-        for path in directory.rglob("events-*.jsonl") if (version, archive) in RECORDED_IN else ():
-            path.write_text(path.read_text().replace("@DIR@", RECORDED_IN[version, archive]))
         stopped_s = max(each.stat().st_mtime for each in directory.rglob("*.journal"))
         offset_s = int(stopped_s + 30 - time.time())
         profile = {"WATCHWORD_PROFILE": str(directory / "cluster" / "client.toml")}
