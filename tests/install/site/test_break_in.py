@@ -120,7 +120,8 @@ def test_the_restore_locks_the_intruder_out(company: Company, loot: Loot) -> Non
     wait_for(lambda: backups(company) - earlier, "the first backup")
     site.passphrase = re.search(r"Passphrase: +(\S+)", screen)[1]
     site.verify_kit()
-    site.join(screen)
+    first.run("watchword acknowledge destination_unconfirmed:syslog")  # the machines join a healthy site
+    site.join(re.sub(r"\\\n +", "", screen))  # the command is continued on a second line
 
     said = " ".join(screen.split())
     for expected in ("CAN SIGN IN AS ANY USER", "backdoor: operator", f"anna@{DOMAIN}: operator", "prepare-key wiki"):
