@@ -167,8 +167,17 @@ def test_a_trial_signs_users_in_and_leads_nowhere(live, new_host, tmp_path):
     spare.stop()
     for words in (
         ("failover", "--dir", spare.node, "--yes"),
-        ("restore", spare.node, "--dir", tmp_path / "copy", "--kek", spare.etc / "kek.key"),
-        ("restore", spare.node / "mfa.data", "--dir", tmp_path / "copy", "--kek", spare.etc / "kek.key"),
+        ("restore", spare.node, "--dir", tmp_path / "spare-2", "--name", "spare", "--kek", spare.etc / "kek.key"),
+        (
+            "restore",
+            spare.node / "mfa.data",
+            "--dir",
+            tmp_path / "spare-2",
+            "--name",
+            "spare",
+            "--kek",
+            spare.etc / "kek.key",
+        ),
     ):
         assert "this is the data of a trial" in spare.run(*words).stderr, words
     spare.config.write_text(spare.config.read_text() + 'listen = "0.0.0.0"\n')

@@ -15,14 +15,14 @@ import pytest
 
 from tests.install import domain, packages
 from tests.install.browser import browser_at
-from tests.install.gateway import ACCEPTED, REJECTED, Gateway, Token
+from tests.install.gateway import ACCEPTED, REJECTED, Token
 from tests.install.installation import KIT
 from tests.install.machines import DOMAIN, NETWORK, Machine, wait_for
 from tests.install.site.company import FLOATING, Company
 from tests.install.terminal import from_manual, typed
 from tests.support.debian_packages import program
 
-TESTER = domain.ADDRESS  # the test computer
+GATEWAY, TESTER = domain.ADDRESS, f"{NETWORK}.20"  # the browser is at the gateway; the manual has the other address
 NOTICE = "This is a recovery trial."
 SKIPPED_CODES = 20
 DNS, LDAP, LDAPS, HTTPS, RADIUS = 53, 389, 636, 443, 1812
@@ -35,11 +35,10 @@ class Trial:
     machine: Machine
     carol: Token
     hosts_line: str = ""
-    secret: str = ""  # of the test computer
+    secret: str = ""  # of TESTER
 
     def signs_in_by_radius(self, company: Company) -> bool:
-        gateway = Gateway(company.site.dc, self.secret, [self.machine.address])
-        return gateway.sign_in("carol", self.carol.code) == ACCEPTED
+        return company.site.gateway.sign_in("carol", self.carol.code, [self.machine.address]) == ACCEPTED
 
     def check_browser(self, company: Company) -> None:
         with browser_at(company.site.dc, hosts=self.hosts_line) as browser:
@@ -71,7 +70,7 @@ def until_archived(machine: Machine) -> None:
 
 
 def of_manual(name: str) -> str:
-    return from_manual("rehearsal.md", name).replace("192.0.2.20", TESTER).replace(KIT, f"/share/{KIT}")
+    return from_manual("rehearsal.md", name).replace(KIT, f"/share/{KIT}")
 
 
 @contextmanager
@@ -95,7 +94,7 @@ def purpose_of(line: str) -> str:
     match = re.match(r"IP [\d.]+\.(\d+) > (\d+\.\d+\.\d+\.\d+)\.(\d+): ", line)
     if match and match[2] == domain.ADDRESS and int(match[3]) in {DNS, LDAP}:
         return f"request to {match[3]}"
-    if match and match[2] == TESTER and int(match[1]) in {HTTPS, RADIUS}:
+    if match and match[2] in {GATEWAY, TESTER} and int(match[1]) in {HTTPS, RADIUS}:
         return f"answer from {match[1]}"
     return line
 
@@ -105,7 +104,9 @@ def wrong_passwords(company: Company) -> int:
 
 
 def start(company: Company, trial: Trial) -> None:
-    screen = typed(trial.machine, f"stty columns 80; {of_manual('trial')}", {"": company.site.passphrase})
+    company.site.dc.run(f"ip address replace {TESTER}/24 dev eth0")
+    command = f"stty columns 80; {of_manual('trial')} --allow {GATEWAY}"
+    screen = typed(trial.machine, command, {"": company.site.passphrase})
     (company.site.lab.folder / "trial.screen").write_text(screen)
     assert "Record of a trial restore: passed" in screen
     assert f"directory ldap://dc1.{DOMAIN}" in screen.partition("Not checked:")[0]
@@ -135,7 +136,7 @@ def test_a_trial_runs_beside_the_live_site_and_leaves_no_trace(company: Company,
         start(company, trial)
         assert trial.signs_in_by_radius(company)
         trial.check_browser(company)
-        wrong = 'User-Name="carol",User-Password="wrong",Message-Authenticator=0x00'
+        wrong = f'User-Name="carol",User-Password="wrong",Message-Authenticator=0x00,Packet-Src-IP-Address={TESTER}'
         answer = site.dc.attempt(f"radclient -x {spare.address} auth {shlex.quote(trial.secret)}", wrong)
         assert (f"Received {REJECTED}" in answer.stdout, wrong_passwords(company)) == (True, 1)
         provoke(company, trial)
@@ -163,7 +164,7 @@ def test_a_trial_runs_beside_the_live_site_and_leaves_no_trace(company: Company,
 
 def test_the_trial_answers_only_the_named_addresses(company: Company, trial: Trial) -> None:
     dc, spare, stranger = company.site.dc, trial.machine, f"{NETWORK}.44"
-    dc.run(f"ip address add {stranger}/24 dev eth0")
+    dc.run(f"ip address replace {stranger}/24 dev eth0")
     spare.run("watchword application remove trial-test")
     added = spare.run(f"watchword application add both --radius {TESTER} --radius {stranger} --json")
     spare.run(f"watchword application add git --ldap {TESTER} --ldap {stranger}")
