@@ -151,6 +151,7 @@ nav:
           - console-reference.md
           - machines-reference.md
           - backup-reference.md
+          - trial-reference.md
           - keys-reference.md
       - Monitoring:
           - metrics.md

@@ -122,8 +122,8 @@ def provoke(company: Company, trial: Trial) -> None:
     site.dc.run(f"samba-tool user create dave {domain.PASSWORD} --mail-address=dave@{DOMAIN}")
     site.dc.run(f"samba-tool group addmembers '{domain.GROUP}' dave")
     site.machines[0].run("watchword directory sync")
-    spare.run(f"watchword user enroll carol@{DOMAIN}; watchword site check")
-    spare.run("watchword user add tester; watchword user role tester operator")
+    spare.run(f"watchword user add tester --mail tester@{DOMAIN}; watchword user enroll tester")
+    spare.run("watchword user role tester operator; watchword site check")
     for refused in ("alerts test", "backup create /mnt/backups", "machine code", "kit create", "failover --yes"):
         assert "trial" in spare.attempt(f"watchword {refused}").stderr, refused
 
@@ -153,6 +153,7 @@ def test_a_trial_runs_beside_the_live_site_and_leaves_no_trace(company: Company,
     assert (seen.gateway.failures, seen.browser.failures, seen.checks.failures, seen.alerts) == ([], [], [], [])
     assert min(seen.gateway.count, seen.browser.count, seen.checks.count) > 3
     assert (len(domain.emails(site.dc, "dave")), domain.emails(site.dc, "carol")) == (1, carols_emails)
+    assert domain.emails(site.dc, "tester") == []
     assert "dave" not in spare.run("watchword user list")
     assert (company.holders(), FLOATING in spare.run("ip address")) == (holders, False)
     assert not re.search("spare|TRIAL", site.machines[0].run("watchword status; watchword machine list 2>&1"))
