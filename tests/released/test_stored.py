@@ -113,6 +113,7 @@ def test_a_released_backup_is_restored(stored: StoredCluster, tmp_path: Path) ->
         *("--kek", str(stored.directory / "cluster" / "kek.key"), "--address", f"127.0.0.1:{PORT}"),
     )
     assert answer["incarnation"]
+    assert any(f"127.0.0.1:{PORT}" in each for each in answer["address_changes"])
     process = Process("serve", "--config", str(node / "watchword.toml"), environment=stored.environment)
     stored.nodes[1] = process
     process.says('"event": "started"')

@@ -44,7 +44,8 @@ def test_an_interrupted_setup_continues_and_its_kit_restores_the_cluster(new_hos
 
     host.stop()  # a node that stops archives its last entries
     new = new_host("vpn-9")
-    assert new.run("restore", "--kit", copy, tmp_path / "share", "--json", stdin=passphrase).document["users"] == 2
+    restored = new.run("restore", "--kit", copy, tmp_path / "share", "--json", stdin=passphrase).document
+    assert (restored["users"], "RADIUS servers" in restored["address_changes"][0]) == (2, True)
     assert [is_accepted(new, made["gateway"]["secret"], CODES[each]) for each in (0, 22)] == [False, True]
     assert new.run("kit", "open", copy, "--out", tmp_path / "open", stdin=passphrase).code == 0
     assert (tmp_path / "open/kek.key").read_bytes() == key
