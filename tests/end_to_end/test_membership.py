@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import shutil
+import socket
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
+from cluster.node.errors import ERRNO_COPY
 from tests.end_to_end.machines import EXIT_REMOVED, Machines
 from tests.end_to_end.sign_ins import signing_in
-from tests.support.end_to_end.running import Process, code, enrol
+from tests.support.end_to_end.running import Process, code, enrol, wait_for
 
 
 @pytest.fixture(scope="module")
@@ -158,12 +161,16 @@ def run_copy(machines: Machines, number: int) -> None:
     shutil.copytree(machines.node(number), copy)
     text = (copy / "watchword.toml").read_text()
     (copy / "watchword.toml").write_text(text.replace(f"127.0.0.{number}:", f"127.0.0.{there}:"))
-    process = Process("serve", "--config", str(copy / "watchword.toml"))
-    try:
-        assert process.wait() in (2, 4)  # as a copy, or as older data
-        assert "a second process runs as this node" in process.output or "older copy" in process.output
-    finally:
-        process.close()
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
+        systemd.bind(address := str(copy.with_name(f"notify-{there}")))
+        process = Process("serve", "--config", str(copy / "watchword.toml"), environment={"NOTIFY_SOCKET": address})
+        with closing(process):
+            assert process.wait() == 2
+            assert "a second process runs as this node" in process.output
+        while not (told := systemd.recv(4096, socket.MSG_DONTWAIT)).startswith(b"STATUS="):
+            pass
+    assert told.endswith(b"ERRNO=%d" % ERRNO_COPY), "the agent can't tell that the node is a copy"
+    wait_for(lambda: f"[node_copied@machine-{number}]" in machines.run("status")[2], "the warning about the copy")
 
 
 @pytest.mark.long

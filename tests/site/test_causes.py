@@ -6,7 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from agent import node_units
 from agent.node_units import should_drill, why_stopped
+from cluster.node.errors import ERRNO_COPY, CopiedNodeError
 from frontends.console.problems import PROBLEMS
 from watchword.causes import CONSEQUENCES
 from watchword.problems import UNKNOWN, critical, id_of, listed, needs_attention, notice, severity_of, warning
@@ -67,6 +69,18 @@ def test_the_agent_says_why_its_node_has_stopped(unit, name, text):
     assert (found.name, text in found.text) == (name, True)
     for other in ({"UnitFileState": "disabled"}, {"ActiveState": "active"}):
         assert why_stopped(unit | other, "vpn-3", Path("/data")) is None
+
+
+async def test_the_agent_stops_only_with_a_node_that_has_failed_as_a_copy(monkeypatch):
+    async def properties(_unit):
+        return dict(zip(("ActiveState", "StatusErrno"), map(str, states.pop(0)), strict=True))
+
+    states = [("failed", errno.ENOSPC), ("activating", ERRNO_COPY), ("inactive", 0), ("failed", ERRNO_COPY)]
+    monkeypatch.setattr(node_units, "CHECK_S", 0)
+    monkeypatch.setattr(node_units.systemd, "properties", properties)
+    with pytest.raises(CopiedNodeError):
+        await node_units.refuse_copy()
+    assert states == []
 
 
 def test_the_agent_says_why_its_node_waits():
