@@ -134,7 +134,7 @@ def test_a_directory_that_stays_silent_is_an_outage_that_ends_without_a_sign_in(
     site, earlier = company.site, len(company.alerts())
     first = site.machines[0]
     first.run(
-        "nft -f -", "table ip outage { chain out { type filter hook output priority 0; tcp dport 636 drop; }; }\n"
+        "nft -f -", "table ip outage { chain out { type filter hook output priority 0; tcp dport 389 drop; }; }\n"
     )
     site.gateway.sign_in("anna", site.anna.code, [first.address])
     wait_for(lambda: "server_failed:radius" in check(first)[1] + site.status(), "the warning", pause_s=1)
