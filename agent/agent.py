@@ -101,7 +101,7 @@ class Agent:
                 await self._switch(await self._plans(self._good, None))
             on_started()
             while True:
-                if time.monotonic() > self._due_s or self._backups.has_recovered():
+                if time.monotonic() > self._due_s or self._backups.has_recovered() or self._offsite.needs_new_plan():
                     self._dealt_with = None
                 try:
                     await self._step()

@@ -22,7 +22,7 @@ from datastore.errors import (
 )
 from datastore.files import Files
 from datastore.generations import data_file_place
-from datastore.header import Identity
+from datastore.header import Identity, incarnation_name
 from datastore.segment import JournalEntry
 from datastore.wrapping import Opens
 
@@ -63,9 +63,12 @@ class Holding:
     archives: tuple[ArchiveFile, ...] = ()
     backups: tuple[BackupFile, ...] = ()
 
+    @property
+    def name(self) -> str:
+        return incarnation_name(self.incarnation_counter, self.prefix)
+
     def is_of(self, identity: Identity) -> bool:
-        counter, prefix = identity.incarnation_counter, identity.incarnation_id[:8]
-        return (self.incarnation_counter, self.prefix) == (counter, prefix)
+        return self.name == identity.name
 
     def reach(self, after_index: int) -> int:
         """Return the last index that the archives can restore from a state at `after_index`, up to the first gap."""

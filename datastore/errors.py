@@ -126,13 +126,14 @@ class Damaged(DatastoreError):
 class WrongKey(DatastoreError):
     """The file was encrypted under another key-encryption key.
 
-    None of the keys in `held` opens it. `needed` are the ids of the keys that do.
+    None of the keys in `held` opens it. `needed` are the ids of the keys that do. A `message` is for a whole folder.
     """
 
-    def __init__(self, path: str, needed: tuple[str, ...], held: tuple[str, ...]) -> None:
+    def __init__(self, path: str, needed: tuple[str, ...], held: tuple[str, ...], message: str = "") -> None:
         self.path, self.needed, self.held = path, needed, held
         super().__init__(
-            f"{path} was sealed under key-encryption key {' or '.join(needed)}, and this process has "
+            message
+            or f"{path} was sealed under key-encryption key {' or '.join(needed)}, and this process has "
             f"{' and '.join(held) or 'none'}; configure the key that the file was sealed under (`kek`)"
         )
 

@@ -43,6 +43,15 @@ class Identity:
     incarnation_counter: int  # from 1
     incarnation_id: str  # 32 hex characters
 
+    @property
+    def name(self) -> str:
+        return incarnation_name(self.incarnation_counter, self.incarnation_id)
+
+
+def incarnation_name(counter: int, incarnation_id: str) -> str:
+    """The name that an incarnation's archive files begin with, and that operators give to --from-incarnation."""
+    return f"{counter}-{incarnation_id[:8]}"
+
 
 @dataclass(frozen=True, slots=True)
 class Header:

@@ -19,6 +19,7 @@ __all__ = [
     "DatedBackup",
     "KeepNumbers",
     "backup_name",
+    "have_expired",
     "parse_backup_name",
     "surplus",
     "surplus_by_incarnation",
@@ -119,11 +120,16 @@ def surplus_by_incarnation(
         newest = newest_verified if newest_verified in backups else max(backups, default=None)
         if newest is None:
             continue
-        if newest_verified.created_ms - newest.created_ms > _horizon_ms(keep):
+        if have_expired([newest], keep, newest_verified):
             found += sorted(backups)
         else:
             found += surplus(backups, keep, newest.path)
     return found
+
+
+def have_expired(backups: Sequence[DatedBackup], keep: KeepNumbers, newest_verified: DatedBackup) -> bool:
+    """Whether there are backups, and all of them are older than the longest retention period."""
+    return bool(backups) and newest_verified.created_ms - max(backups).created_ms > _horizon_ms(keep)
 
 
 def _horizon_ms(keep: KeepNumbers) -> int:

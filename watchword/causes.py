@@ -31,7 +31,7 @@ CONSEQUENCES: Final[Mapping[str, tuple[str, ...]]] = {
     "archive_hanging": (*_UNUSABLE, *_here("archive_failing")),
     "archive_failing": _UNUSABLE,
     "share_unwritable": (*_FOLDER, *_here("backup_hanging")),
-    "archive_ahead": _LATE,
+    "archive_ahead": (*_LATE, "backup_overdue", "no_backup", "offsite_overdue", "drill_failed"),
     **dict.fromkeys(("backup_hanging", "backup_failing"), (*_SERVICE, *_here("backup_overdue"))),
     "archive_behind": (*_SERVICE, *_here("archive_lags")),
     **dict.fromkeys(

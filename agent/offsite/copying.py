@@ -36,6 +36,7 @@ from datastore.retention import parse_backup_name
 from frontends.site.offsite import OffsiteOptions
 
 FOLDER_FILE: Final = "folder"  # beside the options; the agent writes the path of the node's backups there
+INCARNATION_FILE: Final = "incarnation"  # likewise, what `incarnation_of` returns for the node
 BUNDLE_BYTES: Final = 8 << 20  # a bundle ends with the archive file that exceeds this
 BUNDLE_S: Final = 600.0
 CHECK_S: Final = 86_400.0  # between two attempts to delete a file
@@ -61,6 +62,10 @@ def load_access(file: Path) -> Access:
     return Access(options, secret, (file.parent / options.ca_file).read_bytes() if options.ca_file else b"")
 
 
+def incarnation_of(identity: Identity) -> str:
+    return f"{identity.cluster_id[:8]}-{identity.name}"
+
+
 def following(archives: Sequence[ArchiveFile], after: int) -> list[ArchiveFile]:
     """The sorted files that continue after this entry, up to the first gap."""
     found = []
@@ -72,10 +77,13 @@ def following(archives: Sequence[ArchiveFile], after: int) -> list[ArchiveFile]:
 
 
 class Copier:
-    """One thread may call `copy_backup` while another calls `copy_archive`. They raise what `problem_in` takes."""
+    """One thread may call `copy_backup` while another calls `copy_archive`. They raise what `problem_in` takes.
 
-    def __init__(self, folder: Path, put: Callable[[Path, str, float], None]) -> None:
-        self._folder, self._put, self._files = folder, put, BackupFiles()
+    Only the files of `incarnation` are copied, since another cluster or a copy of this one may use the same folder.
+    """
+
+    def __init__(self, folder: Path, incarnation: str, put: Callable[[Path, str, float], None]) -> None:
+        self._folder, self._incarnation, self._put, self._files = folder, incarnation, put, BackupFiles()
         self._sent: _Sent | None = None
         self._lock = threading.Lock()
 
@@ -116,21 +124,19 @@ class Copier:
         return len(packed) < len(waiting)
 
     def _newest(self) -> tuple[Path, names.Described, _Sent] | None:
-        """The newest backup of the newest incarnation. One that a wrong clock has dated ahead does not count."""
+        """The incarnation's newest backup. One that a wrong clock has dated ahead does not count."""
         until_ms = time.time() * 1000 + CLOCK_DIFFERENCE_MS_MAX
         named = ((parse_backup_name(each), each) for each in os.listdir(self._folder))
-        dated = [
-            (it.incarnation_counter, it.created_ms, each) for it, each in named if it and it.created_ms <= until_ms
-        ]
-        if not dated:
-            return None
-        _, created_ms, name = max(dated)
-        (self._folder / name).open("rb").close()  # a refusal has its own advice
-        identity, index = data_file_place(self._files, str(self._folder / name))
-        with self._lock:
-            if self._sent is None or self._sent.identity != identity:
-                self._sent = _Sent(identity, index)
-            return self._folder / name, names.of_backup(identity, index, created_ms), self._sent
+        for name, file in sorted(((it, each) for it, each in named if it), key=lambda it: -it[0].created_ms):
+            is_named = self._incarnation.startswith(f"{name.cluster_prefix}-{name.incarnation_counter}-")
+            if is_named and name.created_ms <= until_ms:
+                (self._folder / file).open("rb").close()  # a refusal has its own advice
+                identity, index = data_file_place(self._files, str(self._folder / file))
+                if incarnation_of(identity) == self._incarnation:
+                    with self._lock:
+                        self._sent = self._sent or _Sent(identity, index)
+                        return self._folder / file, names.of_backup(identity, index, name.created_ms), self._sent
+        return None
 
 
 def _pack(archives: Sequence[ArchiveFile], path: Path) -> Sequence[ArchiveFile]:
@@ -159,9 +165,11 @@ def problem_in(error: StoreFailed | DatastoreError | OSError, folder: Path) -> s
 
 
 class Service:
-    def __init__(self, store: Store, folder: Path, interval_s: float, log: FilteringBoundLogger) -> None:
+    def __init__(
+        self, store: Store, folder: Path, incarnation: str, interval_s: float, log: FilteringBoundLogger
+    ) -> None:
         self._store, self._folder, self._interval_s, self._log = store, folder, interval_s, log
-        self._copier = Copier(folder, store.put)
+        self._copier = Copier(folder, incarnation, store.put)
         self._problems = {"archive": "", "backups": ""}
         self._weakness, self._check_at_s = "", float("-inf")
 
@@ -206,7 +214,8 @@ class Service:
 def serve(access: Access, directory: Path) -> int:
     """Copy until SIGTERM. `directory` has the files that the agent has written."""
     folder = Path(os.fsdecode((directory / FOLDER_FILE).read_bytes()))
+    incarnation = (directory / INCARNATION_FILE).read_text()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     with Store(access, directory) as store:
-        service = Service(store, folder, access.options.interval_s, make_logger(sys.stderr, "info"))
+        service = Service(store, folder, incarnation, access.options.interval_s, make_logger(sys.stderr, "info"))
         return service.run(ServiceManager.of(os.environ, os.getpid()))

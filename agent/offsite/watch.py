@@ -11,13 +11,17 @@ from pathlib import Path
 import msgspec
 
 from agent.backups import ASK_S, FolderHangs, NodeBackups
-from agent.offsite.copying import FOLDER_FILE
+from agent.offsite.copying import FOLDER_FILE, INCARNATION_FILE, incarnation_of
 from agent.offsite.progress import Freshness, Progress, progress_in
 from agent.plans import Plan
 from agent.processes import Supervised, short
 from agent.program_files import OPTIONS_FILE
-from cluster.node.configuration.options import parse_configuration
+from cluster.node.configuration.options import LoadedConfiguration, parse_configuration
+from cluster.node.directory import DATA_FILE
 from cluster.node.errors import NodeError
+from datastore.backup_files import BackupFiles
+from datastore.errors import DatastoreError
+from datastore.header import header_of, incarnation_name
 from frontends.site.machine_options import MachineOptions
 from frontends.site.offsite import SERVICE
 from watchword.client import Client
@@ -31,6 +35,7 @@ class OffsiteWatch:
         self._options, self._backups, self._program = options, backups, program
         self._freshness, self._progress, self._url = Freshness(), Progress(), ""
         self._asked_s = float("-inf")
+        self._incarnation, self._is_outdated = "", False
 
     async def completed(self, plan: Plan, delivery: Delivery) -> Plan | None:
         """The service's plan gets the folder that the node will use, or is dropped without one. Raises SiteError."""
@@ -38,10 +43,27 @@ class OffsiteWatch:
             return plan
         if not self._options.node:
             return None
-        folder = await asyncio.to_thread(_own_folder, Path(self._options.node))
+        own = await asyncio.to_thread(_own_configuration, Path(self._options.node))
+        folder = own and own.backups
         with suppress(FolderHangs):
             folder = folder or (await self._backups.table_of(delivery) or {}).get("directory")
-        return replace(plan, files=plan.files | {FOLDER_FILE: os.fsencode(folder)}) if folder else None
+        if not folder:
+            return None
+        self._incarnation = await asyncio.to_thread(self._own_incarnation)
+        files = {FOLDER_FILE: os.fsencode(folder), INCARNATION_FILE: self._incarnation.encode()}
+        return replace(plan, files=plan.files | files)
+
+    def _own_incarnation(self) -> str:
+        """The node's, from the header of its data file. That file is missing for a moment while it is repaired."""
+        with suppress(DatastoreError):
+            if own := _own_configuration(Path(self._options.node)):
+                return incarnation_of(header_of(BackupFiles(), str(own.directory / DATA_FILE)).identity)
+        return self._incarnation
+
+    def needs_new_plan(self) -> bool:
+        """Says once that the node has another incarnation than the service, as after a failover."""
+        is_outdated, self._is_outdated = self._is_outdated, False
+        return is_outdated
 
     async def review(self, client: Client) -> None:
         """Ask the service and the node how far they are, if that is due."""
@@ -51,12 +73,16 @@ class OffsiteWatch:
         if program is None or time.monotonic() < self._asked_s + ASK_S:
             return
         self._asked_s, self._progress = time.monotonic(), progress_in(await program.status())
+        self._is_outdated = await asyncio.to_thread(self._own_incarnation) != self._incarnation
         status = await self._backups.status(client)
-        if status is not None and status.node.serving:  # a node without a quorum doesn't know what it lacks
+        # A node without a quorum doesn't know what it lacks. Without a recovery point, its folder has another history.
+        if status is not None and status.node.serving and status.node.archive.HasField("recovery_point_ms"):
             index = max(status.node.applied_index, status.node.commit_index)
             if status.node.archive.idle and index == status.node.applied_index:
                 index = min(index, status.node.archive.archived_index)
-            self._freshness.note(f"{status.incarnation.counter}-{status.incarnation.id[:8]}", index, self._asked_s)
+            self._freshness.note(
+                incarnation_name(status.incarnation.counter, status.incarnation.id), index, self._asked_s
+            )
         self._freshness.take(self._progress)
 
     def copy(self) -> OffsiteCopy | None:
@@ -75,8 +101,8 @@ def _url_of(program: Supervised) -> str:
     return str(msgspec.json.decode(program.plan.files[OPTIONS_FILE])["url"])
 
 
-def _own_folder(config: Path) -> Path | None:
-    """The folder in the node's own configuration, which takes precedence over the site's."""
+def _own_configuration(config: Path) -> LoadedConfiguration | None:
+    """The node's configuration without the site's table. A folder in it takes precedence over the site's."""
     with suppress(OSError, UnusableFile, NodeError):
-        return parse_configuration(settings_in(config.read_bytes()), config).backups
+        return parse_configuration(settings_in(config.read_bytes()), config)
     return None

@@ -156,6 +156,7 @@ def _archive(archiving: AutomaticBackups | None, offsite: OffsiteCopy | None) ->
     if archiving is None:
         return None
     now = archiving.status()
+    offsite = None if now.is_stopped else offsite
     return cluster_pb2.ArchiveStatus(
         archived_index=now.archived_index,
         lag_ms=_milliseconds(now.archive_lag_s),

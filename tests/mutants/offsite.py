@@ -3,6 +3,7 @@
 from agent.offsite.copying import Copier
 from agent.offsite.progress import Freshness
 from agent.offsite.store import Store
+from cluster.node.restore import histories
 from cluster.services.site.offsite import OffsiteCopies
 from frontends.site.offsite import OffsiteOptions
 from tests.mutants.credentials import editing
@@ -24,8 +25,8 @@ _ROWS = (
         ("offsite_trust_the_recovery_key", TRUST, fetching.trusted_keys, "OpeningKeys(keys.keks)", "keys"),
         ("copies", "files_that_only_the_recovery_key_opens_need_a_decision", _RAISES),
     ),
-    (("offsite_trust_a_name", TRUST, Fetching._backup, "== copy.said", ""), _RENAMED),
-    (("offsite_take_another_cluster", TRUST, Fetching._backup, "== cluster_id", ""), _RENAMED),
+    (("offsite_trust_a_name", TRUST, Fetching._downloaded_backup, "== copy.said", ""), _RENAMED),
+    (("offsite_take_another_cluster", TRUST, Fetching._downloaded_backup, "== self._cluster_id", ""), _RENAMED),
     (
         ("offsite_ignore_the_time_of_a_theft", TRUST, Fetching._list, "before_ms is None", "True"),
         ("copies", "what_was_stored_after_a_theft_of_the_key_can_be_left_out", "a later file was used"),
@@ -35,7 +36,7 @@ _ROWS = (
         ("copies", "a_file_that_is_replaced_during_the_restore_stops_it", _RAISES),
     ),
     (
-        ("offsite_prefer_a_trial_restore", TRUST, Fetching._in_use, "in rivals if each", "in ()"),
+        ("offsite_prefer_a_trial_restore", TRUST, histories._newest, "is_rival(it, newest)", "False"),
         ("copies", "a_trial_restore_does_not_replace_the_cluster_that_went_on", _RAISES),
     ),
     (

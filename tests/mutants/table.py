@@ -9,6 +9,7 @@ from tests.mutants import (
     api,
     audit_trail,
     authority,
+    backup_histories,
     browsers,
     call_stream,
     claims,
@@ -97,5 +98,6 @@ MUTANTS: tuple[Mutant, ...] = (
     *groups.MUTANTS,
     *permitted.MUTANTS,
     *comparisons.MUTANTS,
+    *backup_histories.MUTANTS,
 )
 BY_NAME = {mutant.name: mutant for mutant in MUTANTS}

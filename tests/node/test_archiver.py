@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.node.backup.archiver import AHEAD, FAILING, HANGING, TAKE_OVER_S
+from cluster.node.backup.archiver import FAILING, HANGING, TAKE_OVER_S
 from cluster.node.backup.directory_contents import DirectoryContents, seconds_behind, start_after
-from datastore.archive import archive_name, write_archive
+from datastore.archive import archive_name
 from datastore.archive_directory import find_gaps, list_archives, list_directory
-from tests.support.node.archive_stage import IDENTITY, INTERVAL_S, KEYS, PATH, Node, Stage, run_nodes
+from tests.support.node.archive_stage import IDENTITY, INTERVAL_S, PATH, Node, Stage, run_nodes
 
 
 @pytest.fixture
@@ -227,21 +227,6 @@ async def test_an_emptied_directory_is_filled_again(stage: Stage) -> None:
     leader.base_index = 200
     run_nodes(stage, [leader], 60, stage.commit)
     assert leader.logged("archive_shorter") == 1
-    assert stage.restored().position.index >= len(stage.entries) - 12
-
-
-async def test_a_file_with_entries_that_the_cluster_never_had_is_reported(stage: Stage) -> None:
-    stage.commit(10)
-    another = Stage(seed=2)
-    another.commit(4000)
-    ahead = f"{PATH}/{archive_name(IDENTITY, 5, 4000)}"
-    write_archive(stage.files, ahead, IDENTITY, KEYS, stage.chance.randbytes, 0, another.entries[4:], bytes(32))
-    leader = Node(stage, 1, leads=True)
-    run_nodes(stage, [leader], 20, stage.commit)
-    assert "up to entry 4000, which this cluster does not have" in leader.problems.found[AHEAD]
-    stage.files.remove(ahead)
-    run_nodes(stage, [leader], 40, stage.commit)
-    assert leader.problems.found == {}
     assert stage.restored().position.index >= len(stage.entries) - 12
 
 

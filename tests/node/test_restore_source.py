@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 from pathlib import Path
 
@@ -12,6 +13,7 @@ import pytest
 from cluster.node.directory import DirectoryLock, received_path
 from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError, NodeError
 from cluster.node.restore.archive_source import ARCHIVE
+from cluster.node.restore.histories import Choice
 from cluster.node.restore.source import BACKUP, NODE, recover_source
 from cluster.node.storage.replay import Until
 from cluster.state.apply import Position
@@ -301,7 +303,7 @@ def test_a_damaged_archive_file_is_named_and_earlier_entries_can_be_restored(nod
 def test_archived_entries_of_another_history_are_refused(node: Stopped, shelf: Path) -> None:
     node.backup(shelf / "1.backup", 3)
     node.archive(shelf, 4, 6, digest=bytes(32))
-    with pytest.raises(DataRefusedError, match="different histories"):
+    with pytest.raises(DataRefusedError, match="different histories; restore that one with --index 3,"):
         recover(shelf)
 
 
@@ -344,16 +346,13 @@ def test_a_wrong_incarnation_in_a_name_is_ignored(node: Stopped, shelf: Path, na
     assert any(lie.name in problem for problem in before.passed_over)
 
 
-def test_two_incarnations_of_one_number_are_refused(node: Stopped, shelf: Path) -> None:
+def test_of_two_incarnations_of_one_number_the_later_one_counts(node: Stopped, shelf: Path) -> None:
     node.backup(shelf / "1.backup", 3)
-    restored_backup(node, shelf / "2.backup", 2, NOW + 60 * SECOND)
     member = Member("node-1", "127.0.0.1:1", "127.0.0.1:2")
-    state = reincarnate(node.state_at(5), Successor(2, "fe" * 16, "cd" * 16, member, NOW + 70 * SECOND), Options())[0]
-    write_copy(shelf / "3.backup", Identity(node.identity.cluster_id, 2, "fe" * 16), state)
-    with pytest.raises(DirectoryError, match=r"3.backup and 2.backup are of two restores .* incarnation 2"):
-        recover(shelf)
-    (shelf / "2.backup").unlink()
-    assert recover(shelf).identity.incarnation_id == "fe" * 16
+    state = reincarnate(node.state_at(5), Successor(2, "01" * 16, "cd" * 16, member, NOW + 70 * SECOND), Options())[0]
+    write_copy(shelf / "3.backup", Identity(node.identity.cluster_id, 2, "01" * 16), state)
+    restored_backup(node, shelf / "2.backup", 2, NOW + 60 * SECOND)
+    assert recover(shelf).identity.incarnation_id == "01" * 16
 
 
 def test_an_archive_file_of_another_cluster_is_refused(node: Stopped, shelf: Path, tmp_path: Path) -> None:
@@ -365,16 +364,63 @@ def test_an_archive_file_of_another_cluster_is_refused(node: Stopped, shelf: Pat
         recover(shelf)
 
 
-def test_a_directory_without_backups_or_with_those_of_two_clusters_is_refused(
-    node: Stopped, shelf: Path, tmp_path: Path
-) -> None:
+def test_a_directory_without_backups_is_refused(shelf: Path) -> None:
     with pytest.raises(NodeError, match="nor one with backups"):
         recover(shelf)
+
+
+def test_the_key_or_the_kit_selects_one_of_several_clusters(
+    node: Stopped, shelf: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     node.backup(shelf / "1.backup", 3)
+    node.archive(shelf, 4, 9)
     (tmp_path / "other").mkdir()
-    stopped_node(tmp_path / "other").backup(shelf / "2.backup", 3)
-    with pytest.raises(DirectoryError, match="backups of 2 clusters"):
+    other = stopped_node(tmp_path / "other")
+    with monkeypatch.context() as other_key:
+        other_key.setattr("tests.support.node.stopped.KEK", new_kek(os.urandom))
+        restored_backup(other, shelf / "2.backup", 7, NOW + 60 * SECOND)
+        other.archive(shelf, 4, 20)
+    recovered = recover(shelf)
+    assert same(recovered.state, node.state_at(9))
+    assert (recovered.highest_incarnation, recovered.passed_over) == (1, ())
+
+    other.backup(shelf / "3.backup", 3)  # under the same key
+    with pytest.raises(DirectoryError, match=rf"backups of 2 clusters.*{node.identity.name} .*--from-incarnation"):
         recover(shelf)
+    for choice in (Choice(cluster_id=node.identity.cluster_id), Choice(node.identity.name)):
+        assert same(recover_source(BackupFiles(), shelf, KEYS, choice=choice).state, node.state_at(9))
+
+
+def test_a_key_that_opens_only_an_earlier_incarnation_needs_a_choice(
+    node: Stopped, shelf: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node.backup(shelf / "1.backup", 3)
+    with monkeypatch.context() as other_key:
+        other_key.setattr("tests.support.node.stopped.KEK", new_key := new_kek(os.urandom))
+        restored_backup(node, shelf / "2.backup", 2, NOW + 60 * SECOND)
+    with pytest.raises(WrongKey) as raised:
+        recover(shelf)
+    assert re.search(
+        rf"{node.identity.name} .* 2-02020202 \(needs another key.*--from-incarnation", advised(raised.value)
+    )
+    chosen = recover_source(BackupFiles(), shelf, KEYS, choice=Choice(node.identity.name))
+    assert (chosen.state.position.index, chosen.highest_incarnation) == (3, 2)
+    newest = recover_source(BackupFiles(), shelf, OpeningKeys((new_key,)))
+    assert (newest.identity.incarnation_counter, newest.passed_over) == (2, ()), "as after a break-in"
+    with pytest.raises(DirectoryError, match=f"no copies of 9-ffffffff.*{node.identity.name}"):
+        recover_source(BackupFiles(), shelf, KEYS, choice=Choice("9-ffffffff"))
+    with pytest.raises(DirectoryError, match="leave out --from-incarnation"):
+        recover_source(BackupFiles(), shelf / "1.backup", KEYS, choice=Choice("2-02020202"))
+
+
+def test_files_that_were_renamed_are_named(node: Stopped, shelf: Path) -> None:
+    node.backup(shelf / "1.backup", 3)
+    locked = node.archive(shelf, 4, 9)
+    locked.rename(f"{locked}.locked")
+    for name in ("1.backup.verified", "2.backup.ab-cd.tmp", ".watchword-node-ab"):
+        (shelf / name).touch()
+    (shelf / "lost+found").mkdir()
+    assert recover(shelf).unrecognized == (f"{locked.name}.locked",)
 
 
 def test_the_users_are_those_of_the_moment(node: Stopped, tmp_path: Path) -> None:

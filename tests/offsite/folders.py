@@ -4,10 +4,13 @@ import os
 import shutil
 import tempfile
 from dataclasses import replace
+from hashlib import sha256
 from pathlib import Path
 
-from agent.offsite.copying import Copier
+from agent.offsite.copying import Copier, incarnation_of
 from agent.offsite.store import Stored
+from cluster.node.restore.histories import Choice
+from cluster.raft.entries import pack_groups
 from datastore.archive import archive_name, write_archive
 from datastore.backup_files import BackupFiles
 from datastore.datafile import Position, write_data_file
@@ -28,16 +31,17 @@ PUBLIC = replace(STRANGE, recipients=(RECOVERY.recipient,))  # anyone who has se
 
 
 class Folder:
-    """A node's folder with its copier. Entry N is stamped N seconds after START_MS."""
+    """A node's folder with its copier. Entry N is stamped N seconds after `start_ms`."""
 
-    def __init__(self, parent, store, keys=RING, identity=IDENTITY):
+    def __init__(self, parent, store, keys=RING, identity=IDENTITY, start_ms=START_MS):
         self.path, self.keys, self.identity = Path(tempfile.mkdtemp(dir=parent)), keys, identity
-        self.copier = Copier(self.path, store.put)
+        self.start_ms = start_ms
+        self.copier = Copier(self.path, incarnation_of(identity), store.put)
 
     def backup(self, index, later_s=0):
-        at_ms = START_MS + 1000 * index
+        at_ms = self.start_ms + 1000 * index
         path = self.path / backup_name(self.identity, index, at_ms + 1000 * later_s)
-        place = Position(index, 1, at_ms, bytes(32))
+        place = Position(index, 1, at_ms, self._digest(index))
         write_data_file(
             BackupFiles(), str(path), self.identity, self.keys, os.urandom, 1, place, at_ms + 1000 * later_s, []
         )
@@ -45,9 +49,14 @@ class Folder:
 
     def archive(self, first, last):
         path = str(self.path / archive_name(self.identity, first, last))
-        entries = [JournalEntry(b"entry", index, 1) for index in range(first, last + 1)]
-        write_archive(BackupFiles(), path, self.identity, self.keys, os.urandom, START_MS, entries, bytes(32))
+        entries = [
+            JournalEntry(pack_groups(self.start_ms + 1000 * index, []), index, 1) for index in range(first, last + 1)
+        ]
+        write_archive(BackupFiles(), path, self.identity, self.keys, os.urandom, START_MS, entries, self._digest(last))
         return self
+
+    def _digest(self, index):
+        return sha256(b"%d" % (self.start_ms + 1000 * index)).digest()
 
     def copy(self):
         self.copier.copy_backup()
@@ -80,8 +89,10 @@ class LocalStore:
             shutil.copy2(self.path / each, folder)
 
 
-def fetch(store, parent, **wanted):
+def fetch(store, parent, incarnation="", **wanted):
     """The files that a restore would get, by name, and the result."""
     incoming, target = (Path(tempfile.mkdtemp(dir=parent)) for _ in range(2))
-    result = Fetching(store, KIT_KEYS, Wanted(**wanted), incoming, target).fetch(IDENTITY.cluster_id)
+    result = Fetching(store, KIT_KEYS, Wanted(choice=Choice(incarnation), **wanted), incoming, target).fetch(
+        IDENTITY.cluster_id
+    )
     return contents_of(target), result

@@ -1,6 +1,7 @@
 """What is uploaded, how old it counts as, and which files a restore trusts."""
 
 import os
+import re
 import stat
 import tarfile
 from dataclasses import replace
@@ -67,10 +68,14 @@ def test_a_failed_upload_is_repeated(tmp_path, store, node):
     assert uploaded(store)[-2:] == [(16, 16, False), (16, 16, True)]
 
 
-def test_the_copies_follow_a_restore_but_no_backup_from_the_future(node):
-    node.backup(15, later_s=10**10).identity = replace(IDENTITY, incarnation_counter=2, incarnation_id="b2" * 16)
-    node.backup(12).backup(50, later_s=10**10).archive(13, 13).copy()
-    assert node.copier.progress() == Progress("2-b2b2b2b2", 13)
+def test_neither_another_incarnation_nor_a_backup_from_the_future_is_copied(store, node):
+    node.backup(50, later_s=10**10)
+    for counter in (1, 2):
+        node.identity = replace(IDENTITY, incarnation_counter=counter, incarnation_id="b2" * 16)
+        node.backup(20 + counter).archive(16, 30).copy()
+    node.identity = IDENTITY
+    assert node.archive(16, 16).copy().copier.progress() == Progress("1-a1a1a1a1", 16)
+    assert uploaded(store) == [(10, 10, True), (11, 15, False), (16, 16, False)]
 
 
 def test_the_nodes_group_may_read_its_files_and_no_others(tmp_path):
@@ -115,7 +120,9 @@ def test_what_the_cluster_has_not_sealed_is_skipped(tmp_path, store, node):
             name = f"watchword-c1c1c1c1-1-a1a1a1a1-16-16-20240101T000000Z-{number:016}.{suffix}"
             (store.path / name).write_bytes(junk)
 
-    files, result = fetch(store, tmp_path)
+    with pytest.raises(DataRefusedError, match=r"not open the newest incarnation: 7-a1a1a1a1 .*--from-incarnation"):
+        fetch(store, tmp_path)
+    files, result = fetch(store, tmp_path, incarnation=IDENTITY.name)
 
     assert files == node.contents(), "an added file was used"
     assert (len(result.skipped), result.highest) == (7, 1)
@@ -173,10 +180,30 @@ def test_a_trial_restore_does_not_replace_the_cluster_that_went_on(tmp_path, sto
 
     node.backup(40).copy()
 
-    with pytest.raises(DataRefusedError, match=r"2-b2b2b2b2 .*1-a1a1a1a1 .*--from-incarnation"):
+    with pytest.raises(DataRefusedError, match=r"1-a1a1a1a1 .*2-b2b2b2b2 .*--from-incarnation"):
         fetch(store, tmp_path)
     files, result = fetch(store, tmp_path, incarnation="1-a1a1a1a1")
     assert ([each.split("-")[2:4] for each in files], result.highest) == ([["1", "40"]], 2)
+
+
+@pytest.mark.parametrize("has_backup", [False, True])
+def test_the_copies_of_reverted_machines_need_a_choice(tmp_path, store, node, has_backup):
+    """Each machine has a folder of its own, which was reverted with it, so the cluster can't notice."""
+    node.backup(15).archive(16, 17).copy()
+    reverted = Folder(tmp_path, store).backup(10).archive(11, 12)
+    reverted.start_ms += 3_600_000
+    reverted.archive(13, 14).copy()
+    if has_backup:
+        reverted.backup(14).archive(15, 15).copy()
+
+    with pytest.raises(DataRefusedError, match="incarnation 1 has 2 different histories") as raised:
+        fetch(store, tmp_path)
+
+    later, earlier = re.findall(r"(1-a1a1a1a1-\w+) \(", str(raised.value))
+    for name, folder, last_file in ((earlier, node, f"{16:016}-{17:016}"), (later, reverted, f"{14 + has_backup:016}")):
+        files = fetch(store, tmp_path, incarnation=name)[0]
+        assert files.keys() <= folder.contents().keys()
+        assert any(each.endswith(f"{last_file}.archive") for each in files)
 
 
 def test_an_earlier_incarnation_with_a_former_key_is_not_looked_at(tmp_path, store):

@@ -28,6 +28,9 @@ class Archives:
         """Raises Violation for an uncommitted entry, a lasting gap, or an acknowledged request that is missing."""
         vault = self.vault
         identity = vault.cluster.founding.identity
+        for process in filter(None, (each.process for each in vault.cluster.machines)):
+            if process.node_backups is not None and process.node_backups.archiver.is_stopped:
+                raise Violation("a node takes its own cluster's archive for another history")
         holding = list_directory(vault.mount, BACKUPS).of(identity)
         for archive in holding.archives:
             self._check_archive(archive)

@@ -13,11 +13,13 @@ from cluster.node.backup.on_demand_backups import OnDemandBackups
 from cluster.node.backup.problems import WorkProblems
 from cluster.node.backup.schedule import BackupSchedule
 from cluster.node.consensus.node_commands import NodeCommands
+from cluster.node.consensus.state_machine import StateMachineAdapter
 from cluster.node.offload import SingleTaskWorker
 from cluster.node.problems import Problems
 from cluster.node.storage.opened_node import OpenedNode
 from cluster.raft.engine import Engine
 from cluster.state.apply import State
+from cluster.state.core.results import Result
 from datastore.errors import DatastoreError
 from datastore.journal import Journal
 from datastore.retention import KeepNumbers
@@ -65,6 +67,10 @@ class _Consensus:
     @property
     def journal(self) -> Journal:
         return self._process.journal
+
+    @property
+    def replica(self) -> StateMachineAdapter[Result]:
+        return self._process.replica
 
     @property
     def state(self) -> State:
@@ -117,6 +123,7 @@ class NodeBackups:
             keep=KEEP,
             monotonic=monotonic,
             wall_ms=wall_ms,
+            is_own_since=self.archiver.is_own_since,
             done=self.archiver.backup_ended,
             log=log,
         )

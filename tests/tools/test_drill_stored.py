@@ -6,12 +6,11 @@ from pathlib import Path
 import pytest
 
 from cluster.node.backup.sharing import check_folder
-from tests.support.node.recovering import recover
 from tests.support.node.stopped import KEYS, stopped_node
 from tools.restore.drill_steps import RestoreDiffers
 from tools.restore.drill_stored import Stored, recovered_from, stored_in
 from watchword.errors import FailedPrecondition
-from watchword.v1.cluster_pb2 import ArchiveStatus, GetStatusResponse, NodeStatus
+from watchword.v1.cluster_pb2 import ArchiveStatus, GetStatusResponse, Incarnation, NodeStatus
 
 
 def test_damaged_incomplete_and_foreign_copies_fail(tmp_path: Path) -> None:
@@ -21,9 +20,9 @@ def test_damaged_incomplete_and_foreign_copies_fail(tmp_path: Path) -> None:
     node.backup(share / "1.backup", 3)
     node.backup(newest := share / "2.backup", 6)
     node.archive(share, 2, 9)
-    stored = Stored(share, recover(share).identity.incarnation_id, 9)
+    stored = Stored(share, Incarnation(counter=1, id=node.identity.incarnation_id), 9)
     assert recovered_from(stored, KEYS).state.position.index == 9
-    for wrong in (replace(stored, index=10), replace(stored, incarnation_id="other")):
+    for wrong in (replace(stored, index=10), replace(stored, incarnation=Incarnation(counter=1, id="other"))):
         with pytest.raises(RestoreDiffers):
             recovered_from(wrong, KEYS)
     newest.write_bytes(newest.read_bytes()[:-40] + bytes(40))

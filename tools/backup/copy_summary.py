@@ -17,7 +17,7 @@ def advised(error: Exception) -> str:
             return f"{error.problem}; {error.remedy}"
         case ForeignFile():
             return f"{error.problem}; name a backup, or a copy of mfa.data"
-        case WrongKey():
+        case WrongKey() if error.needed:
             return f"{error.problem}; name the right key with --kek"
         case _:
             return str(error)

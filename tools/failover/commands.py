@@ -58,9 +58,13 @@ async def failover(
     services. Codes that may have been used stay closed, as after a restore. The old nodes are fenced as soon as they
     can be reached: they stop serving until `watchword rejoin`. A failover on a fenced node undoes a mistaken one.
 
+    If all nodes were reverted to snapshots, a failover keeps their present state. It then lists the revocations that
+    only the backup folder has, and offers to repeat them; --yes repeats them without asking.
+
     Exit codes: 1 if you did not confirm; 2 if the node in NODE_DIR is running.
 
-    With --json: what `watchword restore` answers, and "kept", the directory of the old files; with --lift {"lifted"}
+    With --json: what `watchword restore` answers, and "kept", the directory of the old files; after a revert
+    also "revocations", as for `watchword rejoin`; with --lift {"lifted"}
     """
     from tools.failover import taking_over
 

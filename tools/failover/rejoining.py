@@ -15,8 +15,12 @@ from cluster.node import bootstrap, fence_files
 from cluster.node.backup.file_check import check_backup
 from cluster.node.clock import system_wall_ms
 from cluster.node.errors import NodeError
+from cluster.node.restore.archive_source import ARCHIVE
 from cluster.node.restore.state_copy import Recovered
 from cluster.state.apply import State
+from cluster.state.core.store import SINGLE
+from cluster.state.members.foreign_entries import foreign_entry
+from cluster.state.members.records import FAILOVER
 from datastore.backup_files import BackupFiles
 from datastore.errors import DatastoreError
 from datastore.keys import key_text, parse_kek
@@ -24,6 +28,7 @@ from datastore.private_files import replace_file
 from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
 from tools.backup import creation
 from tools.backup.receiving import target_of
+from tools.failover.folder_side import folder_side
 from tools.failover.place import Place
 from tools.install import starting
 from tools.nodes import joining
@@ -89,8 +94,11 @@ def _old_side(place: Place, kept: Path | None, output: Output) -> Recovered:
 
 
 def _limits(old: Recovered) -> list[str]:
+    skipped = [f"Skipped: {each}" for each in old.passed_over]
+    if old.kind == ARCHIVE:
+        return [*skipped, f"The folder's history ends at {moment(old.state.position.stamp_ms)}."]
     return [
-        *(f"Skipped: {each}" for each in old.passed_over),
+        *skipped,
         f"This node's old data ends at {moment(old.state.position.stamp_ms)}.",
         "Later changes on other old nodes are not known until those rejoin.",
     ]
@@ -151,13 +159,30 @@ async def _state_of(client: Client) -> State:
 async def _compare(
     place: Place, session: Session, recovered: Recovered, kept: Path, document: dict[str, Any], *, repeat: bool
 ) -> ExitCode:
-    output, old = session.output, recovered.state
+    compared, lines = await offer_revocations(place, session, recovered, kept, repeat=repeat)
+    session.output.answer(document | compared, *lines)
+    return ExitCode.OK
+
+
+async def offer_revocations(
+    place: Place, session: Session, recovered: Recovered, kept: Path, *, repeat: bool
+) -> tuple[dict[str, Any], list[str]]:
+    """List what only the old side has, and repeat it if that is wanted. Returns the result as JSON and as lines.
+
+    If a failover on this machine has kept the state of reverted nodes, the old side is the backup folder.
+    """
+    output, old, parted_ms = session.output, recovered.state, None
     async with starting.client_of(place.host) if place.host else _client(place, session) as client:
         await client.get_statuses(timeout_s=3)
         new = await _state_of(client)
         if new.identity.incarnation_id == old.identity.incarnation_id:
             raise FailedPrecondition("this node belongs to the cluster that answers", advice="see `watchword status`")
-        found = differences(old, new, system_wall_ms())
+        foreign, failover = foreign_entry(old), new.read(FAILOVER, SINGLE)
+        if foreign and failover and failover.first.name == place.node.options.name:
+            recovered, parted_ms = folder_side(place, recovered, foreign), foreign.parted_ms
+            old = recovered.state
+            output.note(f"The old side is the history in {place.node.backups}, which parted at {moment(parted_ms)}.")
+        found = differences(old, new, system_wall_ms(), parted_ms)
         with handing_over(kept):
             files = [_saved(each, kept) for each in found]
         lines = [f"  {each.text}{f'; see {file}' * bool(file)}" for each, file in zip(found, files, strict=True)]
@@ -178,8 +203,7 @@ async def _compare(
     lines += [
         f"{left} not repeated: review these, and change them by hand. To see the list again, run: {again}"
     ] * bool(left)
-    output.answer(document | {"revocations": rows, "compared_until": old.position.stamp_ms}, *lines)
-    return ExitCode.OK
+    return {"revocations": rows, "compared_until": old.position.stamp_ms}, lines
 
 
 def _saved(revocation: Revocation, kept: Path) -> str:

@@ -5,21 +5,27 @@ import os
 import shutil
 from collections.abc import Iterator
 from dataclasses import replace
+from pathlib import Path
 from typing import Any, Final
 
 from agent.machine.host import NODE
 from agent.machine.service import start_command
 from cluster.node import fence_files
 from cluster.node.clock import system_wall_ms
+from cluster.node.errors import NodeError
 from cluster.node.fence_rules import takeover
 from cluster.node.restore.plan import Plan
 from cluster.node.restore.restored_node import restore
 from cluster.node.restore.state_copy import Recovered
 from cluster.state.members import reads as member_reads
+from cluster.state.members.foreign_entries import foreign_entry
 from cluster.state.restored_state import Options
+from datastore.errors import DatastoreError
 from datastore.files import RealFiles
+from tools.failover import rejoining
+from tools.failover.folder_side import folder_side, with_used_codes
 from tools.failover.place import Place
-from tools.output import ExitCode, command_line
+from tools.output import ExitCode, Output, command_line
 from tools.prompt import confirmed, is_interactive
 from tools.restore.report import closed_lines, document_of
 from tools.session import Session
@@ -32,14 +38,14 @@ ASK_S: Final = 3.0
 
 
 async def fail_over(place: Place, session: Session, *, counter_jump: int, yes: bool) -> ExitCode:
-    output, document = session.output, dict[str, Any]()
+    output, document, recovered = session.output, dict[str, Any](), None
     if not place.is_interrupted:
         if place.host is not None and not is_interactive():
             confirmed("", yes)  # refuses before the node is stopped
         others = [each for each in await _statuses(place, session) if each.node.id != place.node.options.name]
         place.stop()
         try:
-            recovered = place.read()
+            recovered = _with_folder(place, place.read(), output)
             for line in _consequences(place, recovered, others):
                 output.note(line)
             is_confirmed = confirmed("Fail over?", yes)
@@ -51,12 +57,53 @@ async def fail_over(place: Place, session: Session, *, counter_jump: int, yes: b
             output.note("Nothing was changed.")
             return ExitCode.REJECTED
     with place.locked():
-        if not place.is_interrupted:
+        if recovered is not None:
             document = _write_new_files(place, recovered, others, counter_jump)
-        document["kept"] = str(place.replace_files())
+        kept = place.replace_files()
     await place.start()
-    output.answer(document | {"config": str(place.node.path)}, *_next_steps(place, document))
+    document |= {"kept": str(kept), "config": str(place.node.path)}
+    if not output.as_json:
+        output.answer({}, *_next_steps(place, document))
+    offered, lines = await _offer_revocations(place, session, recovered, kept, repeat=yes)
+    output.answer(document | offered, *lines)
     return ExitCode.OK
+
+
+def _with_folder(place: Place, own: Recovered, output: Output) -> Recovered:
+    """If the backup folder has another history, the codes that were used in it are closed too."""
+    if (foreign := foreign_entry(own.state)) is None:
+        return own
+    try:
+        folder = folder_side(place, own, foreign)
+    except (NodeError, DatastoreError) as error:
+        output.note(
+            f"warning: the other history in the backup folder of {foreign.node} can't be read here ({error.problem})."
+            " The users that it has disabled and the codes that it has used stay valid."
+        )
+        return own
+    output.note(
+        f"Lost: the changes from {moment(foreign.parted_ms)} to {moment(folder.state.position.stamp_ms)} that only the"
+        " backup folder has. You can repeat their revocations after the failover."
+    )
+    return with_used_codes(own, folder)
+
+
+async def _offer_revocations(
+    place: Place, session: Session, own: Recovered | None, kept: Path, *, repeat: bool
+) -> tuple[dict[str, Any], list[str]]:
+    """Offer those of the backup folder's history, if it has another one. The failover stands even if this fails."""
+    again = "watchword rejoin --compare" + f" --dir {place.node.directory}" * (place.host is None)
+    try:
+        if foreign_entry((own := own or place.read(kept)).state) is None:
+            return {}, []
+        if place.host is None:
+            return {}, ["When this node runs, repeat the revocations that only the backup folder has:", f"    {again}"]
+        return await rejoining.offer_revocations(place, session, own, kept, repeat=repeat)
+    except (NodeError, DatastoreError, WatchwordError) as error:
+        session.output.note(
+            f"warning: the old side's revocations can't be listed ({error}). To try again, run: {again}"
+        )
+        return {}, []
 
 
 def _resume(place: Place) -> None:

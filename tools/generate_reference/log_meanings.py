@@ -11,7 +11,9 @@ OF_NODES: Final = {
     "fenced": "A failover has replaced this node's cluster. The node no longer serves clients: run `watchword rejoin`.",
     "address_changed": "The configured address is not the one that the cluster knows. This is expected behind NAT.",
     "another_process": "Another process runs as this node: stop one of them, and never run a copy of a node.",
-    "archive_ahead": "A file in the archive directory has later entries than this cluster: move it away.",
+    "archive_ahead": "The backup folder has entries that this cluster lacks, as after a revert of all nodes: restore"
+    " from the folder, or run `watchword failover`.",
+    "second_copy": "Another running copy of this cluster writes to the backup folder: stop the one that is not in use.",
     "archive_begins": "The archive starts after this log entry.",
     "archive_behind": "Entries have waited 30 s to be archived: check the speed of the archive's disk.",
     "archive_damaged": "An archive file is damaged; the backup that was just written replaces its entries.",
@@ -246,7 +248,7 @@ MEANINGS: Final = {
 # The levels of events whose names are not in the call that logs them.
 LEVELS: Final = {
     "answered": "info, warning",
-    **dict.fromkeys(("archive_ahead", "archive_behind", "archive_damaged", "archive_doubted"), "error"),
+    **dict.fromkeys(("archive_ahead", "archive_behind", "archive_damaged", "archive_doubted", "second_copy"), "error"),
     **dict.fromkeys(("archive_failing", "archive_hanging", "pruning_failing"), "error"),
     **dict.fromkeys(("backup_failing", "backup_hanging", "backup_overdue"), "error"),
     **dict.fromkeys(("mail_failed", "mail_retry", "mail_sent", "mail_uncertain", "mail_withheld"), "info"),

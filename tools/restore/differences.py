@@ -30,8 +30,8 @@ _IRRELEVANT_BECAUSE: Final = {
     "a restore ends them all": """activations browsers challenges continuations invitations join_codes links own_access
         sessions spent user_challenges""",
     "they track email": "awaited_mails invited lockout_notices mails mails_failed notice_mails unwelcomed user_mails",
-    "each incarnation has its own nodes": """compared comparison failover former_members identity locations
-        member_reports members origins transfers""",
+    "each incarnation has its own nodes": """compared comparison failover foreign_entries former_members identity
+        locations member_reports members origins transfers""",
     "programs report them again": """authority_holders connectors directory_reports group_lists group_names last_backup
         last_drill last_offsite_drill leases lockout_policies machine_reports""",
     "they follow from users, devices and rules": """bound_names bound_users deleted_tokens passkeys rule_entries
@@ -130,9 +130,13 @@ class _Pair(NamedTuple):
         return self.old if self.new is None else self.new
 
 
-def differences(old: State, new: State, now_ms: int) -> list[Revocation]:
-    """The revocations, and then everything else that differs, unless its date shows that only `new` has written it."""
-    found, parted = revocations(old, new, now_ms), parted_ms(old, new)
+def differences(old: State, new: State, now_ms: int, parted: int | None = None) -> list[Revocation]:
+    """The revocations, and then everything else that differs, unless its date shows that only `new` has written it.
+
+    `parted` is the last moment that both sides have in common, if that was before the restore or failover.
+    """
+    parted = parted or parted_ms(old, new)
+    found = revocations(old, new, now_ms, parted)
     explained = {(each.subject, place) for each in found for place in _EXPLAINED.get(each.kind, "").split()}
     for pair in _unequal(old, new):
         if _is_expected(pair, parted) or _is_part_of_another(pair, old, new):

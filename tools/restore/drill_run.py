@@ -177,16 +177,18 @@ class Drill:
 
         async def ask() -> tuple[Path | None, list[GetStatusResponse]]:
             async with self._session.client(endpoint=asked.endpoint) as client:
+                await drill_stored.check_own_history(client)
                 return asked.source or await drill_stored.site_folder(client), await drill_stored.statuses_of(client)
 
         folder, statuses = awaited(ask())
         if asked.kit is not None:
-            fetching = from_offsite.fetched(hosts.this_host(), asked.kit, asked.keys, Wanted(), output)
+            wanted = Wanted(choice=drill_stored.running(statuses[0].incarnation))
+            fetching = from_offsite.fetched(hosts.this_host(), asked.kit, asked.keys, wanted, output)
             folder, fetched = self._downloads.enter_context(fetching)
             if fetched.skipped:
                 problem = f"the off-site file {fetched.skipped[0]} is incomplete, or was not sealed with this kit's key"
                 raise RestoreDiffers(problem, advice="check the storage, and that the kit is the latest one")
-            return drill_stored.Stored(folder, statuses[0].incarnation.id)
+            return drill_stored.Stored(folder, statuses[0].incarnation)
         if folder is None:
             return None
         stored = drill_stored.stored_in(folder, statuses)

@@ -10,15 +10,21 @@ import tarfile
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import partial
+from itertools import pairwise
 from pathlib import Path
 from typing import Final, NamedTuple, TypeVar
 
 from agent.offsite import names
 from agent.offsite.store import Store, Stored
+from cluster.node.backup.pieces import Piece, archive_piece, backup_piece
 from cluster.node.errors import DataRefusedError
+from cluster.node.restore.histories import NO_CHOICE, Choice, History, Undecided, histories_of, in_order
+from cluster.node.restore.survey import origins_in
 from cluster.node.storage.replay import EVERYTHING, Until
-from datastore.archive import archive_name, parse_archive_name, verify_archive
+from datastore.archive import archive_name, parse_archive_name
+from datastore.archive_directory import ArchiveFile
 from datastore.backup_files import BackupFiles
 from datastore.datafile import verify_data_file
 from datastore.errors import Damaged, ForeignFile, NewerFormat, WrongKey
@@ -39,16 +45,20 @@ class Wanted:
 
     until: Until = EVERYTHING
     stored_before_ms: int | None = None
-    incarnation: str = ""
+    choice: Choice = NO_CHOICE
     recovery_key_files: str = ""
 
 
 @dataclass(slots=True)
 class Fetched:
-    """`skipped` names the files that were not authentic. `highest` is the number of the latest incarnation."""
+    """`skipped` names the files that were not authentic. `highest` is the number of the latest incarnation.
+
+    `incarnation` names the one whose history was chosen.
+    """
 
     skipped: list[str] = field(default_factory=list)
     highest: int = 0
+    incarnation: str = ""
 
 
 class _Copy(NamedTuple):
@@ -59,10 +69,9 @@ class _Copy(NamedTuple):
 class _Backup(NamedTuple):
     """An authentic backup that was downloaded."""
 
-    path: Path
+    piece: Piece
     identity: Identity
     said: names.Described
-    stamp_ms: int
 
 
 def trusted_keys(keys: OpeningKeys, wanted: Wanted) -> OpeningKeys:
@@ -76,114 +85,163 @@ class Fetching:
     def __init__(self, store: Store, keys: OpeningKeys, wanted: Wanted, incoming: Path, target: Path) -> None:
         self._store, self._keys, self._wanted = store, keys, wanted
         self._incoming, self._target, self._files = incoming, target, BackupFiles()
-        self._checked: dict[str, _Backup | None] = {}
+        self._unpacked = target / "unpacked"  # two histories may have archive files of the same name
+        self._trusted, self._cluster_id = trusted_keys(keys, wanted), ""
+        self._backups: dict[str, _Backup | None] = {}  # by the stored name, like the next two
+        self._bundles: dict[str, list[Piece]] = {}
+        self._with_other_key: set[str] = set()
         self._result = Fetched()
 
     def fetch(self, cluster_id: str) -> Fetched:
         """Raises DataRefusedError, StoreFailed, DatastoreError and OSError."""
-        copies, until = self._list(cluster_id[:8]), self._wanted.until
-        for backup in self._in_use(copies, cluster_id):
-            own = copies[backup.said.incarnation]
-            start = backup if until.admits(backup.said.last, backup.stamp_ms) else self._newest(own, cluster_id, until)
-            for each in {backup, start or backup}:
-                each.path.rename(self._target / backup_name(each.identity, each.said.last, each.said.created_s * 1000))
-            after = (start or backup).said.last
-            self._fetch_archives([each for each in own if not each.said.is_backup and each.said.last > after], backup)
-            if start is not None:
-                return self._result
+        self._cluster_id, wanted = cluster_id, self._wanted
+        self._unpacked.mkdir()
+        copies = self._list()
+        histories = self._histories(copies)
+        self._result.highest = max((each.counter for each in histories if each.pieces), default=0)
+        try:
+            for chosen in in_order(histories, wanted.choice, wanted.until) if self._result.highest else ():
+                if self._take(chosen, copies[chosen.incarnation], wanted.until):
+                    for each in histories if wanted.until != EVERYTHING else ():  # they show the codes used later
+                        if each.counter > chosen.counter:
+                            self._take(each, copies[each.incarnation], EVERYTHING)
+                    shutil.rmtree(self._unpacked)
+                    return replace(self._result, incarnation=chosen.incarnation)
+        except Undecided as error:
+            raise DataRefusedError(str(error)) from error
+        target, others = " for this target" * (wanted.until != EVERYTHING), ""
+        if wanted.until == EVERYTHING and (opened := ", ".join(each.name for each in histories if each.pieces)):
+            target, others = " in the newest incarnation", f", or choose one of {opened} with --from-incarnation"
         raise DataRefusedError(
-            f"the off-site storage has no authentic backup of this cluster{' for this target' * (until != EVERYTHING)}"
-            f" ({len(self._result.skipped)} files were skipped); check the kit and the command's options"
+            f"the off-site storage has no authentic backup of this cluster{target}"
+            f" ({len(self._result.skipped)} files were skipped); check the kit and the command's options{others}"
         )
 
-    def _list(self, cluster: str) -> dict[str, list[_Copy]]:
+    def _list(self) -> dict[str, list[_Copy]]:
         """The candidates, by incarnation."""
-        found, before_ms = defaultdict(list), self._wanted.stored_before_ms
+        found, before_ms, cluster = defaultdict(list), self._wanted.stored_before_ms, self._cluster_id[:8]
         for stored in self._store.versions():
             said = names.described_by(stored.name)
             if said and said.cluster == cluster and (before_ms is None or (stored.stored_s + 1) * 1000 <= before_ms):
                 found[said.incarnation].append(_Copy(stored, said))
         return found
 
-    def _in_use(self, copies: dict[str, list[_Copy]], cluster_id: str) -> Iterator[_Backup]:
-        """The newest backup of the incarnation to restore, and then those of earlier ones, each fetched when needed.
+    def _histories(self, copies: dict[str, list[_Copy]]) -> list[History]:
+        """The histories to choose from. An incarnation that had ended before a usable one began is not downloaded."""
+        choice, until = self._wanted.choice, self._wanted.until
+        found: list[History] = []
+        usable: list[History] = []
+        for own in sorted(copies.values(), key=_last_named_ms, reverse=True):
+            said = own[0].said
+            is_named = choice.incarnation.startswith(said.incarnation)
+            has_ended = any(said.counter < it.counter and _last_named_ms(own) <= (it.began_ms or 0) for it in usable)
+            if is_named or not (has_ended or choice.is_running):
+                found += (surveyed := self._survey(own))
+                if is_named or not choice.incarnation:
+                    usable += (each for each in surveyed if self._newest(own, until, each.admits))
+        return found
 
-        A trial restore also uploads copies, with a higher number than the cluster that went on serving.
-        """
-        ordered = sorted(copies.values(), key=lambda own: max((it.said.counter, it.said.created_s) for it in own))
-        newest = filter(None, (self._newest(own, cluster_id, EVERYTHING) for own in reversed(ordered)))
-        for first in newest:
-            self._result.highest = max(self._result.highest, first.said.counter)
-            if self._wanted.incarnation in {"", first.said.incarnation}:
-                break
-        else:
-            return
-        others = (own for own in ordered if own[0].said.incarnation != first.said.incarnation)
-        later = ([each for each in own if each.said.created_s > first.said.created_s] for own in others)
-        rivals = [] if self._wanted.incarnation else [self._newest(own, cluster_id, EVERYTHING) for own in later]
-        if rivals := [each for each in rivals if each]:
-            found = (each.said for each in (first, *rivals) if each)
-            listed = ", ".join(f"{each.incarnation} (last backup {moment(each.created_s * 1000)})" for each in found)
-            raise DataRefusedError(f"it is not clear which incarnation was in use: {listed}; add --from-incarnation ID")
-        yield first
-        yield from (each for each in newest if each.said.counter < first.said.counter)
+    def _survey(self, own: Sequence[_Copy]) -> list[History]:
+        """The histories of one incarnation, from its newest backup and what was stored since."""
+        said, times_ms = own[0].said, [each.said.created_s * 1000 for each in own]
+        incarnation = History(self._cluster_id, said.counter, said.prefix)
+        if (newest := self._newest(own)) is None:
+            needs_key = any(each.stored.name in self._with_other_key for each in own)
+            return [replace(incarnation, began_ms=min(times_ms), written_ms=max(times_ms), needs_key=needs_key)]
+        backups = [it.piece for it in (newest, *map(self._backup, _out_of_order(own))) if it is not None]
+        if said.counter > 1:
+            incarnation = replace(incarnation, origins=origins_in(self._files, backups, self._trusted))
+        incarnation = replace(incarnation, began_ms=min(times_ms))
+        since = [it for it in own if it.said.last > newest.said.last or it.said.created_s > newest.said.created_s]
+        found = histories_of(incarnation, [*{*backups, *self._archives(since, newest.identity)}])
+        if len(found) == 1:
+            return found
+        since += (each for each in own if each.said.last > min(it.end.index for it in backups))
+        return histories_of(incarnation, [*{*backups, *self._archives(since, newest.identity)}])
 
-    def _newest(self, copies: Iterable[_Copy], cluster_id: str, until: Until) -> _Backup | None:
+    def _take(self, history: History, own: Sequence[_Copy], until: Until) -> bool:
+        """Put the files of a history into the target folder. Returns False if none of its backups is old enough."""
+        start, last = (self._newest(own, each, history.admits) for each in (until, EVERYTHING))
+        if start is None or last is None:
+            return False
+        for each in (start, last):
+            self._keep(each.piece, backup_name(each.identity, each.said.last, each.said.created_s * 1000))
+        for piece in self._archives([each for each in own if each.said.last > start.said.last], start.identity):
+            if history.admits(piece):
+                self._keep(piece, archive_name(start.identity, piece.points[0].index, piece.end.index))
+        return True
+
+    def _keep(self, piece: Piece, name: str) -> None:
+        if Path(piece.path).exists() and not (self._target / name).exists():
+            Path(piece.path).rename(self._target / name)
+
+    def _newest(
+        self, copies: Iterable[_Copy], until: Until = EVERYTHING, admits: Callable[[Piece], bool] = lambda _piece: True
+    ) -> _Backup | None:
         backups = [it for it in copies if it.said.is_backup and until.admits(it.said.last, it.said.created_s * 1000)]
         for copy in sorted(backups, key=lambda each: (-each.said.last, -each.said.created_s, each.stored.stored_s)):
-            if copy.stored.name not in self._checked:
-                self._checked[copy.stored.name] = self._backup(copy, cluster_id)
-            if (found := self._checked[copy.stored.name]) and until.admits(found.said.last, found.stamp_ms):
+            found = self._backup(copy)
+            if found and until.admits(found.said.last, found.piece.end.stamp_ms or 0) and admits(found.piece):
                 return found
         return None
 
-    def _backup(self, copy: _Copy, cluster_id: str) -> _Backup | None:
+    def _backup(self, copy: _Copy) -> _Backup | None:
+        if copy.stored.name not in self._backups:
+            self._backups[copy.stored.name] = self._downloaded_backup(copy)
+        return self._backups[copy.stored.name]
+
+    def _downloaded_backup(self, copy: _Copy) -> _Backup | None:
         (path,) = self._download([copy.stored])
         it = self._authentic(copy.stored, lambda keys: verify_data_file(self._files, str(path), keys, None))
-        is_own = it is not None and it.identity.cluster_id == cluster_id
+        is_own = it is not None and it.identity.cluster_id == self._cluster_id
         if it and is_own and names.of_backup(it.identity, it.position.index, it.created_ms) == copy.said:
-            return _Backup(path, it.identity, copy.said, it.position.stamp_ms)
+            return _Backup(backup_piece(self._files, str(path), self._trusted, it.identity), it.identity, copy.said)
         path.unlink()
         self._result.skipped.append(copy.stored.name)
         return None
 
-    def _fetch_archives(self, bundles: Sequence[_Copy], backup: _Backup) -> None:
-        for batch in _batches(each.stored for each in bundles):
+    def _archives(self, copies: Iterable[_Copy], identity: Identity) -> list[Piece]:
+        """The authentic archive files in the bundles among these copies."""
+        bundles = {each.stored.name: each.stored for each in copies if not each.said.is_backup}
+        for batch in _batches(each for name, each in bundles.items() if name not in self._bundles):
             for stored, path in zip(batch, self._download(batch), strict=True):
-                if not self._unpack(stored, path, backup.identity):
+                if not self._unpack(stored, path, identity, self._bundles.setdefault(stored.name, [])):
                     self._result.skipped.append(stored.name)
                 path.unlink()
+        return [piece for name in bundles for piece in self._bundles[name]]
 
-    def _unpack(self, stored: Stored, path: Path, identity: Identity) -> bool:
-        """Keep the authentic archive files of a bundle. Returns whether it had nothing else."""
-        unpacked, room = self._target / "unpacked.tmp", stored.size
+    def _unpack(self, stored: Stored, path: Path, identity: Identity, pieces: list[Piece]) -> bool:
+        """Add the authentic archive files of a bundle to `pieces`. Returns whether it had nothing else."""
+        unpacked, room = self._unpacked / "member", stored.size
         with suppress(tarfile.TarError, ValueError, RecursionError), tarfile.open(path, "r:") as bundle:
             for member in bundle:
                 room -= member.size
-                if member.type != tarfile.REGTYPE or room < 0 or not parse_archive_name(member.name):
+                if member.type != tarfile.REGTYPE or room < 0 or not (name := parse_archive_name(member.name)):
                     return False
-                if (self._target / member.name).exists():  # another machine has uploaded it too
-                    continue
                 contents = bundle.extractfile(member)
                 assert contents is not None, "it is a regular file"
                 with unpacked.open("wb") as file:
                     shutil.copyfileobj(contents, file)
-                it = self._authentic(stored, lambda keys: verify_archive(self._files, str(unpacked), keys, identity))
-                if it is None:
+                archive = ArchiveFile(name.first_index, name.last_index, str(unpacked))
+                piece = self._authentic(stored, partial(archive_piece, self._files, archive, identity=identity))
+                if piece is None:
                     return False
-                unpacked.rename(self._target / archive_name(identity, it.first_index, it.last_index))
+                # A file that another machine has uploaded too takes no further room.
+                kept = unpacked.replace(self._unpacked / f"{(piece.end.digest or b'').hex()}-{member.name}")
+                pieces.append(replace(piece, path=str(kept)))
             return True
         return False
 
     def _authentic(self, stored: Stored, verify: Callable[[OpeningKeys], T]) -> T | None:
         """The file's summary, or None if it is not to be used. Raises NewerFormat, and DataRefusedError."""
         try:
-            return verify(trusted_keys(self._keys, self._wanted))
+            return verify(self._trusted)
         except NewerFormat as error:
             raise DataRefusedError(f"{stored.name} has a newer format; install that release, or {IF_ADDED}") from error
         except (Damaged, ForeignFile):
             return None
         except WrongKey:
+            self._with_other_key.add(stored.name)
             if self._wanted.recovery_key_files:
                 return None
         with suppress(Damaged, ForeignFile, NewerFormat, WrongKey):
@@ -208,6 +266,16 @@ class Fetching:
                     " there, and run the command again"
                 )
         return [self._incoming / each.name for each in batch]
+
+
+def _last_named_ms(copies: Iterable[_Copy]) -> int:
+    return max(each.said.created_s for each in copies) * 1000
+
+
+def _out_of_order(copies: Iterable[_Copy]) -> tuple[_Copy, ...]:
+    """The last two backups of which the later one has fewer entries, as after a revert of all nodes."""
+    backups = sorted((it for it in copies if it.said.is_backup), key=lambda it: (it.said.created_s, it.said.last))
+    return next((pair for pair in reversed([*pairwise(backups)]) if pair[0].said.last > pair[1].said.last), ())
 
 
 def _batches(files: Iterable[Stored]) -> Iterator[list[Stored]]:

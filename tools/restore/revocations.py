@@ -66,8 +66,8 @@ def parted_ms(old: State, new: State) -> int:
     return min(ours.last_ms, theirs.last_ms) if theirs and are_siblings else ours.last_ms
 
 
-def revocations(old: State, new: State, now_ms: int) -> list[Revocation]:
-    sides = _Sides(old, new, parted_ms(old, new), now_ms)
+def revocations(old: State, new: State, now_ms: int, parted: int | None = None) -> list[Revocation]:
+    sides = _Sides(old, new, parted or parted_ms(old, new), now_ms)
     finders = (_users, _tokens, _staff, _protected_groups, _clients, _machines, _secrets, _documents)
     return [each for find in finders for each in find(sides)]
 

@@ -2,7 +2,8 @@
 
 The leader writes. Every other node also lists the directory, and takes over if nothing new arrives for a while: the
 leader's mount may be gone, or each node may have its own directory. Nodes write only entries that they have applied, so
-the files of two nodes agree and a change of leader needs no handover.
+the files of two nodes agree and a change of leader needs no handover. Nothing is written before `continuity` has found
+that the files are this cluster's own.
 
 Archiving never delays a sign-in and never stops the node. Entries that cannot be archived stay in the journal's memory,
 up to a limit (`consensus.compaction`).
@@ -16,30 +17,37 @@ from typing import Final, Protocol
 
 from structlog.typing import FilteringBoundLogger
 
+from cluster.node.backup.continuity import Continuity, OwnLog
 from cluster.node.backup.directory import BackupDirectory
 from cluster.node.backup.directory_contents import DirectoryContents, seconds_behind, start_after
 from cluster.node.backup.idle_entries import IdleEntries
+from cluster.node.backup.pieces import Point
 from cluster.node.backup.problems import WorkProblems, defect, describe, not_responding
 from cluster.node.offload import SingleTaskWorker
+from cluster.services.problems.comparisons import AHEAD, explained
 from cluster.state.apply import State
+from cluster.state.members.commands import RecordForeignEntry
+from cluster.state.members.foreign_entries import foreign_entry
+from cluster.state.members.origins import origins_of
 from datastore.archive import ArchiveSummary
+from datastore.datafile import Pause, no_pause
+from datastore.header import incarnation_name
 from datastore.retention import DatedBackup
 from datastore.segment import JournalEntry
 
 # Names of problems in `watchword status`.
 FAILING: Final = "archive_failing"
 HANGING: Final = "archive_hanging"
-AHEAD: Final = "archive_ahead"
+SECOND_COPY: Final = "second_copy"
 SUSPECT: Final = "archive_doubted"
 # Seconds between two listings of the directory, for a follower and for the leader.
 LIST_S: Final = 5.0
 LIST_WHILE_LEADING_S: Final = 30.0
 TAKE_OVER_S: Final = 10.0  # a follower takes over after this long without new files
 RETRY_S: Final = 2.0
-AHEAD_S: Final = 10.0
 
 
-class AppliedLog(Protocol):
+class AppliedLog(OwnLog, Protocol):
     """The applied entries of this node, as far as its memory holds them."""
 
     @property
@@ -50,8 +58,6 @@ class AppliedLog(Protocol):
     def base_index(self) -> int:
         """The index after which entries are still in memory."""
 
-    @property
-    def applied_index(self) -> int: ...
     @property
     def running_digest(self) -> bytes:
         """The running digest at `applied_index`."""
@@ -66,7 +72,7 @@ class AppliedLog(Protocol):
 class Archiver:
     """Writes archive files. Call `tick` a few times a second, from the event loop only.
 
-    `seen` is the last known contents of the directory; None before the first listing.
+    `seen` is the last known contents of the directory; None before the first listing. `pause` lets other threads run.
     """
 
     def __init__(
@@ -79,17 +85,20 @@ class Archiver:
         interval_s: float,
         monotonic: Callable[[], float],
         log: FilteringBoundLogger,
+        pause: Pause = no_pause,
     ) -> None:
         self._directory, self._applied = directory, applied
-        self._work, self._problems = work, problems
+        self._work, self._problems, self._sleep = work, problems, pause
         self._interval_s, self._monotonic, self._log = interval_s, monotonic, log
         self.seen: DirectoryContents | None = None
         self._begun: int | None = None  # this node has started the archive over after this entry
         self._began_at = math.inf  # the time of the first listing
+        self._seen_at = -math.inf  # when the listing began that `seen` comes from
         self._listed_at = self._wrote_at = self._not_before = -math.inf
         self._still_since: float | None = None  # since when entries have been waiting without a new file appearing
         self._took_over = self._writes_fail = False
-        self._ahead_since: float | None = None
+        self._continuity = Continuity(applied, monotonic)
+        self._parted_ms: int | None = None
         self._logged_gap = (0, 0)
         self._idle = IdleEntries(lambda: applied.state, applied.stamp_after)
         self.wants_backup = False
@@ -97,6 +106,8 @@ class Archiver:
     @property
     def needed_index(self) -> int | None:
         """The index after which the archive needs journal entries. None if the archive must start over anyway."""
+        if self.is_stopped:
+            return None
         if self.seen is None:
             return self._applied.base_index
         return start_after(self.seen, self._begun, self._applied.base_index)
@@ -112,7 +123,7 @@ class Archiver:
 
         If the archive starts over after a full backup, the entries before that backup do not count.
         """
-        if self.seen is None:
+        if self.seen is None or self.is_stopped:
             return None
         after = self.through(max(self.seen.tip, self.needed_index or 0))
         age_s = seconds_behind(after, self._applied.applied_index, now_ms, self._applied.stamp_after)
@@ -124,12 +135,17 @@ class Archiver:
                 self._problems.set(HANGING, not_responding(self._directory.path))
             return
         now = self._monotonic()
-        self._check_ahead(now)
-        if now < self._not_before:
+        if foreign_entry(self._applied.state) is not None:
+            self._problems.clear(AHEAD)
+        else:
+            self._continuity.tick()
+            if self._continuity.foreign is not None:
+                self._record(self._continuity.foreign, now)
+        if now < self._not_before or self._work.busy:
             return
         if self.seen is None or now - self._listed_at >= (LIST_WHILE_LEADING_S if self._applied.leads else LIST_S):
             self._list(now)
-        elif self._is_responsible(now) and now - self._wrote_at >= self._interval_s:
+        elif self.is_own_since(-math.inf) and self._is_responsible(now) and now - self._wrote_at >= self._interval_s:
             self._write(self.seen, now)
 
     def hurry(self) -> None:
@@ -157,23 +173,62 @@ class Archiver:
             self._took_over = True
         return self._took_over
 
-    def _check_ahead(self, now: float) -> None:
-        """Report files with entries beyond the log. A leader has every committed entry, so these are foreign."""
-        seen = self.seen
-        tip = 0 if seen is None else max(seen.tip, seen.newest.index if seen.newest else 0)
-        if not self._applied.leads or tip <= self._applied.applied_index:
-            self._ahead_since = None
-            self._problems.clear(AHEAD)
-            return
-        self._ahead_since = now if self._ahead_since is None else self._ahead_since
-        if now - self._ahead_since >= AHEAD_S:
-            self._problems.set(
-                AHEAD,
-                f"{self._directory.path} holds a file up to entry {tip}, which this cluster does not have; nothing is"
-                " archived until you move that file elsewhere. If all nodes were reverted to snapshots, "
-                "restore the cluster"
-                " instead (docs/disaster-recovery.md#all-nodes-were-reverted-to-snapshots)",
+    # Foreign entries
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether this node or another one has found foreign entries. Nothing is written or pruned from then on."""
+        return self._continuity.foreign is not None or foreign_entry(self._applied.state) is not None
+
+    def is_own_since(self, at: float) -> bool:
+        """Whether a listing that began at this time or later has found only own files. If none has begun, one will."""
+        if self._listed_at < at:
+            self.list_again()
+        return self._seen_at >= at and self._continuity.is_own and not self.is_stopped
+
+    def _record(self, foreign: Point, now: float) -> None:
+        """Tell the cluster about the entry. Until all nodes know that command, only this node reports it."""
+        if self._parted_ms is None:
+            entries, own_ms = (
+                self._applied.applied_after(self._applied.base_index),
+                self._applied.state.position.stamp_ms,
             )
+
+            def found(common_ms: int | None) -> None:
+                self._parted_ms = common_ms or min(own_ms, foreign.stamp_ms or own_ms)
+                self._log.error(AHEAD, reason=explained(self._directory.path, foreign.index))
+
+            self._work.begin(
+                lambda: self._directory.last_common_stamp(entries, self._pause), found, lambda _: found(None)
+            )
+        elif self._applied.state.identity.command_version < RecordForeignEntry.SINCE:
+            self._problems.set(AHEAD, explained(self._directory.path, foreign.index))
+        elif now >= self._not_before:
+            self._not_before = now + RETRY_S
+            where = foreign.index, foreign.term, foreign.stamp_ms or 0, foreign.digest or b""
+            self._applied.propose(RecordForeignEntry(*where, self._parted_ms), lambda: None)
+
+    def _report_other_writers(self, names: Sequence[str]) -> None:
+        """The nodes that a failover has replaced go on writing until they are fenced, which is expected.
+
+        A failover skips the numbers of the earlier failovers that it undoes.
+        """
+        origins = [(counter, each) for counter, each in origins_of(self._applied.state).items() if each.is_failover]
+        fenced = {incarnation_name(each.from_counter, each.from_incarnation) for _, each in origins}
+        undone = tuple(f"{skipped}-" for counter, each in origins for skipped in range(each.from_counter + 1, counter))
+        if listed := ", ".join(each for each in names if each not in fenced and not each.startswith(undone)):
+            self._problems.set(
+                SECOND_COPY,
+                f"another running copy of this cluster, incarnation {listed}, writes to {self._directory.path}; stop"
+                " the copy that is not in use, and move its files elsewhere"
+                " (docs/disaster-recovery.md#a-second-copy-of-the-cluster-is-running)",
+            )
+        else:
+            self._problems.clear(SECOND_COPY)
+
+    def _pause(self) -> None:
+        self._sleep()
+        self._work.progressed()
 
     # Listing
 
@@ -181,14 +236,16 @@ class Archiver:
         base_index, applied_index = self._applied.base_index, self._applied.applied_index
         self._listed_at = now
         self._work.begin(
-            lambda: self._directory.read_contents(base_index),
-            lambda seen: self._listed(seen, applied_index),
+            lambda: self._directory.read_contents(base_index, applied_index, self._pause),
+            lambda seen: self._listed(seen, applied_index, now),
             self._failed,
         )
 
-    def _listed(self, seen: DirectoryContents, applied_index: int) -> None:
+    def _listed(self, seen: DirectoryContents, applied_index: int, began_at: float) -> None:
         """Process a directory listing. `applied_index` is this node's applied index when the listing began."""
-        before, self.seen = self.seen, seen
+        before, self.seen, self._seen_at = self.seen, seen, began_at
+        self._continuity.take(seen.ends)
+        self._report_other_writers(seen.other_writers)
         is_current = self.through(seen.tip) >= applied_index
         if not self._writes_fail or is_current:
             self._succeeded()
@@ -226,9 +283,7 @@ class Archiver:
             return
         self._wrote_at = now
         running_digest = self._applied.running_digest
-        self._work.begin(
-            lambda: self._directory.write_entries(entries, running_digest), self._written, self._write_failed
-        )
+        self._work.begin(lambda: self._directory.append(entries, running_digest), self._written, self._write_failed)
 
     def _log_gap(self, tip: int, after: int) -> None:
         """The journal begins after the last archived entry, so entries are missing. A full backup bridges the gap."""
@@ -240,7 +295,11 @@ class Archiver:
         else:
             self._log.info("archive_begins", after_index=after, directory=self._directory.path)
 
-    def _written(self, summary: ArchiveSummary) -> None:
+    def _written(self, summary: ArchiveSummary | None) -> None:
+        if summary is None:
+            self._wrote_at = -math.inf
+            self.list_again()
+            return
         self._succeeded()
         assert self.seen is not None, "nothing is written before the first listing"
         self.seen = self.seen.with_entries(summary.first_index, summary.last_index)

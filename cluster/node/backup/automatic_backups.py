@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import os
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from structlog.typing import FilteringBoundLogger
 
-from cluster.node.backup.archiver import Archiver
+from cluster.node.backup.archiver import SECOND_COPY, Archiver
 from cluster.node.backup.directory import BackupDirectory
 from cluster.node.backup.directory_contents import seconds_behind
+from cluster.node.backup.pieces import Point, points_of
 from cluster.node.backup.problems import WorkProblems
 from cluster.node.backup.schedule import BackupSchedule
 from cluster.node.backup.sharing import Folder, Sharing
@@ -23,6 +26,7 @@ from cluster.node.offload import SingleTaskWorker, WorkerThread
 from cluster.raft.entries import stamp_of
 from cluster.state.apply import Snapshot, State
 from cluster.state.clients.commands import HoldNodeLease
+from cluster.state.core.commands import Command
 from cluster.state.core.results import Code, Result
 from datastore.backup_files import GroupReadableFiles
 from datastore.recipients import parse_recipient
@@ -57,6 +61,7 @@ class BackupStatus:
     backup_failing: bool
     folder: Folder = Folder.UNKNOWN
     is_idle: bool = False
+    is_stopped: bool = False  # the folder has another history, and so have its off-site copies
 
 
 class NodeLog:
@@ -99,6 +104,22 @@ class NodeLog:
             if (stamp_ms := stamp_of(entry.data)) is not None:
                 return stamp_ms
         return None
+
+    def point_from(self, index: int) -> Point:
+        at, journal = self.state.position, self._consensus.journal
+        index = max(index, journal.base_index + 1)
+        if index >= at.index:
+            return Point(at.index, at.term, at.stamp_ms, at.running_digest)
+        # The entry before it has the stamp of a leader's first entry.
+        point = points_of(journal.between(max(index - 2, journal.base_index), index))[-1]
+        return replace(point, digest=self._consensus.replica.digest_at(index))
+
+    def propose(self, command: Command, applied: Callable[[], None]) -> None:
+        def settled(outcome: Result | Unavailable) -> None:
+            if isinstance(outcome, Result) and outcome.code is Code.OK:
+                applied()
+
+        self._consensus.own_proposals.submit(command, f"archive-{command.KIND}", settled)
 
     def freeze(self) -> Snapshot:
         return self._consensus.state.snapshot()
@@ -156,6 +177,7 @@ class AutomaticBackups:
             interval_s=options.archive_interval_s,
             monotonic=self._monotonic,
             log=log,
+            pause=partial(time.sleep, PAUSE_S),
         )
         self._schedule = BackupSchedule(
             directory,
@@ -166,6 +188,7 @@ class AutomaticBackups:
             keep=KeepNumbers(options.keep_hourly, options.keep_daily, options.keep_weekly, options.keep_monthly),
             monotonic=self._monotonic,
             wall_ms=self._wall_ms,
+            is_own_since=self._archiver.is_own_since,
             done=self._archiver.backup_ended,
             log=log,
         )
@@ -187,7 +210,7 @@ class AutomaticBackups:
         self._archiver.tick()
         self._schedule.tick(self._archiver.seen, wanted=self._archiver.wants_backup)
         lag_s = self._archiver.lag_s(self._wall_ms())
-        if lag_s is not None and lag_s >= BEHIND_S and not set(self._archive_problems.names) - {BEHIND}:
+        if lag_s is not None and lag_s >= BEHIND_S and not set(self._archive_problems.names) - {BEHIND, SECOND_COPY}:
             text = f"committed entries have waited {lag_s:.0f} s to be archived: check whether the disk is too slow"
             self._archive_problems.set(BEHIND, text)
         else:
@@ -195,7 +218,10 @@ class AutomaticBackups:
 
     def status(self) -> BackupStatus:
         seen, log, now_ms = self._archiver.seen, self._node_log, self._wall_ms()
-        covered = self._archiver.through(seen.covered) if seen and seen.covered is not None else None
+        is_stopped = self._archiver.is_stopped
+        # A file beyond the log is normal for a moment on a follower, but a leader has all entries.
+        is_own = not is_stopped and (not log.leads or self._archiver.is_own_since(-math.inf))
+        covered = self._archiver.through(seen.covered) if is_own and seen and seen.covered is not None else None
         return BackupStatus(
             archived_index=seen.tip if seen else None,
             archive_lag_s=self._archiver.lag_s(now_ms),
@@ -205,10 +231,11 @@ class AutomaticBackups:
                 None if covered is None else seconds_behind(covered, log.applied_index, now_ms, log.stamp_after)
             ),
             backups_written=self._schedule.written_count,
-            archive_failing=bool(self._archive_problems.names),
+            archive_failing=is_stopped or bool({*self._archive_problems.names} - {SECOND_COPY}),
             backup_failing=bool(self._backup_problems.names),
             folder=self._sharing.folder,
-            is_idle=seen is not None and self._archiver.through(seen.tip) >= log.applied_index,
+            is_idle=is_own and seen is not None and self._archiver.through(seen.tip) >= log.applied_index,
+            is_stopped=is_stopped,
         )
 
     async def last_turn(self, within_s: float) -> None:
@@ -217,7 +244,7 @@ class AutomaticBackups:
         self._archiver.hurry()
         while self._node_log.leads and self._monotonic() < deadline and not self._consensus.failed:
             seen = self._archiver.seen
-            if seen is not None and seen.tip >= self._node_log.applied_index:
+            if self._archiver.is_stopped or (seen is not None and seen.tip >= self._node_log.applied_index):
                 return
             self._archiver.tick()
             await asyncio.sleep(0.01)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
+from cluster.node.backup.pieces import Point
 from datastore.retention import DatedBackup
 
 
@@ -14,7 +15,8 @@ class DirectoryContents:
 
     `tip` is the last entry in any archive file; 0 if there is none. `newest` is the backup with the highest log index.
     That backup and the archive files after it lead to the entry `covered`; None without a backup. If all nodes were
-    lost, the entries after `covered` would be lost too.
+    lost, the entries after `covered` would be lost too. `ends` says where the files end that the journal may still be
+    compared with. `other_writers` names the other incarnations of this cluster that have recently added files.
     """
 
     tip: int = 0
@@ -23,6 +25,8 @@ class DirectoryContents:
     oldest: int | None = None  # the lowest log index of a backup: earlier archive files may be pruned
     oldest_useful: int | None = None  # the lowest log index of a backup at or after the journal's base
     suspect: tuple[str, ...] = ()  # one problem for each archive file whose contents differ from its name
+    ends: frozenset[Point] = frozenset()
+    other_writers: tuple[str, ...] = ()
 
     def with_entries(self, first_index: int, last_index: int) -> DirectoryContents:
         """Return the contents after adding an archive file with these entries."""

@@ -8,7 +8,7 @@ from typing import Final, Protocol
 
 from structlog.typing import FilteringBoundLogger
 
-from datastore.errors import DatastoreError, StorageFailed
+from datastore.errors import Damaged, DatastoreError, StorageFailed
 
 LOG_AGAIN_S: Final = 60.0
 
@@ -65,6 +65,8 @@ def describe(error: Exception) -> str:
     """One line for the operator: the error and what to do. The node needs no restart for it."""
     if isinstance(error, StorageFailed):
         return error.without_restart
+    if isinstance(error, Damaged):  # its own advice is for a node's files
+        return f"{error.problem}; move that file out of the backup folder"
     return str(error) if isinstance(error, DatastoreError) else f"internal error: {type(error).__name__}; report it"
 
 

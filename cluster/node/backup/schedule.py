@@ -66,7 +66,7 @@ class Finished:
 class BackupSchedule:
     """Schedules backups. Call `tick` a few times a second with the directory's contents, from the event loop only.
 
-    `done` is called after each attempt, with the backup or None.
+    `is_own_since` is that of the archiver. `done` is called after each attempt, with the backup or None.
     """
 
     def __init__(
@@ -80,6 +80,7 @@ class BackupSchedule:
         keep: KeepNumbers,
         monotonic: Callable[[], float],
         wall_ms: Callable[[], int],
+        is_own_since: Callable[[float], bool],
         done: Callable[[DatedBackup | None], None],
         log: FilteringBoundLogger,
     ) -> None:
@@ -88,7 +89,8 @@ class BackupSchedule:
         self._every_s, self._keep = every_s, keep
         self._monotonic, self._wall_ms, self._done, self._log = monotonic, wall_ms, done, log
         self._asked_at = self._not_before = -math.inf
-        self._asking = False
+        self._asking, self._is_own_since = False, is_own_since
+        self._due_at: float | None = None  # set while a backup waits for a new listing
         self._seen: DirectoryContents | None = None
         self._seen_at_failure: DirectoryContents | None = None  # None unless the last attempt has failed
         self._begun_at = monotonic()
@@ -113,12 +115,15 @@ class BackupSchedule:
         self._seen = seen
         self._check_overdue(seen)
         if self._seen_at_failure is not None and seen.newest != self._seen_at_failure.newest:
-            self._seen_at_failure = None  # another node has written a backup
+            self._seen_at_failure = self._due_at = None  # another node has written a backup
             self._problems.clear(FAILING)
         if now < self._not_before:
             return
-        if wanted or self._seen_at_failure is not None:
-            self._begin()
+        if self._due_at is None and (wanted or self._seen_at_failure is not None):
+            self._due_at = now
+        if self._due_at is not None:
+            if self._is_own_since(self._due_at):
+                self._begin()
         elif self._is_due(seen, now):
             self._hold_lease(now)
 
@@ -141,20 +146,20 @@ class BackupSchedule:
             self._problems.clear(OVERDUE)
 
     def _hold_lease(self, now: float) -> None:
-        """Takes the lease and then begins a backup, or renews the lease for the backup that is being written."""
+        """Takes the lease, which makes a backup due, or renews the lease for the backup that is being written."""
         if self._asking or now - self._asked_at < (RENEW_S if self._work.busy else ASK_AGAIN_S):
             return
         self._asked_at, self._asking = now, True
 
         def answered(held: bool) -> None:
             self._asking = False
-            if held and not self._work.busy:
-                self._begin()
+            if held and not self._work.busy and self._due_at is None:
+                self._due_at = self._monotonic()
 
         self._source.hold_lease(LEASE, LEASE_MS, answered)
 
     def _begin(self) -> None:
-        snapshot = self._source.freeze()
+        snapshot, self._due_at = self._source.freeze(), None
         self._log.info("backup_begun", index=snapshot.position.index)
         self._work.begin(lambda: self._write(snapshot), self._finished, self._failed)
 
@@ -181,7 +186,7 @@ class BackupSchedule:
             archives_merged=finished.merged.files,
         )
         if finished.merged.damage is not None:
-            text = f"{describe(finished.merged.damage)}; the backup just written replaces its entries"
+            text = f"{describe(finished.merged.damage)}, since the backup just written replaces its entries"
             self._problems.set(DAMAGED, text)
         else:
             self._problems.clear(DAMAGED)

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
-from functools import partial
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field, replace
 
 from cluster.node.errors import DataRefusedError, DirectoryError, NodeError
+from cluster.node.restore.histories import NO_CHOICE, Choice, History, Undecided, in_order, is_rival, moment, of_cluster
 from cluster.node.restore.state_copy import (
     COPY_ERRORS,
     AfterMomentError,
@@ -16,11 +17,12 @@ from cluster.node.restore.state_copy import (
     note_later_use,
     read_copy,
 )
+from cluster.node.restore.survey import survey
 from cluster.node.storage.replay import EVERYTHING, Until, replay
 from cluster.node.storage.state_file import OnRecords
 from cluster.state.codes_used_later import LaterUse
 from datastore.archive import ArchiveReader
-from datastore.archive_directory import BackupFile, Holding, Listing, list_directory, read_entries
+from datastore.archive_directory import BackupFile, Holding, list_directory, read_entries
 from datastore.errors import (
     ArchiveGap,
     ArchivesDiffer,
@@ -32,7 +34,7 @@ from datastore.errors import (
     WrongKey,
 )
 from datastore.files import Files
-from datastore.generations import data_file_place
+from datastore.retention import parse_backup_name
 from datastore.wrapping import Opens
 
 ARCHIVE = "archive"
@@ -41,27 +43,44 @@ _AFTER_MOMENT = " was made after the recovery target"
 
 
 def from_archive(
-    files: Files, directory: str, keys: Opens, until: Until = EVERYTHING, on_records: OnRecords = ignore
+    files: Files,
+    directory: str,
+    keys: Opens,
+    until: Until = EVERYTHING,
+    on_records: OnRecords = ignore,
+    choice: Choice = NO_CHOICE,
 ) -> Recovered:
     """Recovers the state at the recovery target from a directory of backups and archive files.
 
-    1. Of the newest incarnation, take the newest good backup that was not made after the target. Only a target time may
-       lead into an earlier incarnation; a target log index refers to the newest incarnation.
-    2. Apply the archived entries that follow the backup, up to the target.
-    3. Read the entries after the target too, to learn which codes were used in them.
+    1. Choose the history, as `histories` describes.
+    2. Take its newest good backup that was not made after the target.
+    3. Apply the archived entries that follow the backup, up to the target.
+    4. Read the entries after the target too, to learn which codes were used in them.
 
     Raises as `recover_source`.
     """
+    try:
+        return _from_chosen(files, directory, keys, until, on_records, choice)
+    except Undecided as error:
+        if error.needs_key:
+            raise WrongKey(directory, (), keys.ids, f"{directory}: {error}") from error
+        raise DirectoryError(f"{directory}: {error}") from error
+
+
+def _from_chosen(
+    files: Files, directory: str, keys: Opens, until: Until, on_records: OnRecords, choice: Choice
+) -> Recovered:
     listing = list_directory(files, directory)
-    problems = [error.problem for _, error in listing.unreadable]
-    _check_one_cluster(files, listing, directory)
-    newest_holding = listing.holdings[-1:]
+    surveyed = survey(files, listing.holdings, keys)
+    holdings = {each: surveyed[each] for each in of_cluster([*surveyed], choice)}
+    problems = [error.problem for path, error in listing.unreadable if _may_belong(path, holdings)]
     wrong_key: WrongKey | None = None
     # The newest backup that another key or a retry might open: its incarnation, log index and problem.
     unread = (0, 0, "")
-    for holding in newest_holding if until.index is not None else reversed(listing.holdings):
-        if until == EVERYTHING and (holding,) != newest_holding:
-            break  # without a target time, a restore never goes back to an earlier incarnation
+    for history in in_order([*holdings], choice, until) if holdings else ():
+        holding = holdings[history]
+        if not holding.backups:
+            problems.append(f"{_first_file(holding)} is of incarnation {history.counter}, which has no backup")
         for backup in reversed(holding.backups):
             try:
                 copy = _read_backup(files, backup, keys, until, on_records)
@@ -75,24 +94,45 @@ def from_archive(
                 if isinstance(error, WrongKey | StorageFailed):
                     unread = max(unread, (holding.incarnation_counter, backup.index, problems[-1]))
                 continue
-            _check_one_restore(listing, holding, directory)
             _apply_archives(files, holding, copy, keys, directory, until)
             if until.index is None:
                 _check_not_behind(holding, copy, unread)
-            later = LaterUse()
+            later = _LaterReader(files, keys, directory, problems)
             if until != EVERYTHING:
-                incarnations = listing.holdings[listing.holdings.index(holding) :]
-                copy = _read_later_use(files, incarnations, copy, keys, directory, later, problems)
-            return _recovered(listing, holding, backup, copy, later, problems)
+                copy = later.read_rest(holding, copy)
+            for other in _later_ones(history, holdings, until, choice):
+                later.read(
+                    holdings[other], is_successor=other.counter > history.counter and not is_rival(history, other)
+                )
+            return _recovered(holdings, holding, backup, copy, later.use, problems)
     if wrong_key is not None:
         raise wrong_key
-    raise _no_good_backup(listing, directory, until, problems)
+    raise _no_good_backup(holdings, directory, until, problems)
+
+
+def _may_belong(path: str, histories: Collection[History]) -> bool:
+    """Whether a backup without a readable header may be one of this cluster."""
+    name, clusters = parse_backup_name(os.path.basename(path)), {each.cluster_id[:8] for each in histories} - {""}
+    return name is None or not clusters or name.cluster_prefix in clusters
+
+
+def _later_ones(history: History, histories: Iterable[History], until: Until, choice: Choice) -> list[History]:
+    """The other histories whose used codes are read. For the latest state, the jump covers later incarnations."""
+    others = (each for each in histories if each is not history and not choice.is_running)
+    if until == EVERYTHING:
+        return [each for each in others if each.incarnation == history.incarnation]
+    return [each for each in others if each.counter >= history.counter]
 
 
 def _recovered(
-    listing: Listing, holding: Holding, backup: BackupFile, copy: StateCopy, later: LaterUse, problems: list[str]
+    holdings: Mapping[History, Holding],
+    holding: Holding,
+    backup: BackupFile,
+    copy: StateCopy,
+    later: LaterUse,
+    problems: list[str],
 ) -> Recovered:
-    highest = _highest_incarnation(listing, copy.identity.incarnation_counter, problems)
+    highest = _highest_incarnation(holdings.values(), copy.identity.incarnation_counter, problems)
     newest = max([*(each.index for each in holding.backups), *(each.last_index for each in holding.archives)])
     return Recovered(
         ARCHIVE,
@@ -106,44 +146,23 @@ def _recovered(
     )
 
 
-def _no_good_backup(listing: Listing, directory: str, until: Until, problems: list[str]) -> NodeError:
-    if not any(holding.backups for holding in listing.holdings) and not problems:
+def _no_good_backup(
+    holdings: Mapping[History, Holding], directory: str, until: Until, problems: list[str]
+) -> NodeError:
+    if not holdings and not problems:
         return DirectoryError(
             f"{directory}: is neither a node's directory nor one with backups; specify a backup file, a stopped node's"
             " directory, or the directory of the archive"
         )
-    reasons = list(problems)
-    for newest in listing.holdings[-1:]:
-        if not newest.backups:
-            reasons.append(f"{_first_file(newest)} is of incarnation {newest.incarnation_counter}, which has no backup")
     which, advice = "", "add one"
     if until != EVERYTHING:
         which, advice = " from before the recovery target", "add one, or choose a later target"
-    elif len(listing.holdings) > 1:
-        which, advice = (
-            " of the newest incarnation",
-            "add one, or specify an earlier time with --at",
-        )
-    return DataRefusedError(f"{directory}: holds no good backup{which} ({', '.join(reasons)}); {advice}")
-
-
-def _check_one_cluster(files: Files, listing: Listing, directory: str) -> None:
-    backups = (backup for holding in listing.holdings for backup in holding.backups)
-    clusters = {data_file_place(files, backup.path)[0].cluster_id for backup in backups}
-    if len(clusters) > 1:
-        raise DirectoryError(
-            f"{directory}: holds backups of {len(clusters)} clusters; specify one backup file of the right cluster"
-        )
-
-
-def _check_one_restore(listing: Listing, holding: Holding, directory: str) -> None:
-    """Refuse files from two restores with the same incarnation number: they do not show which one is in use."""
-    for other in listing.holdings:
-        if other is not holding and other.incarnation_counter == holding.incarnation_counter:
-            raise DirectoryError(
-                f"{directory}: {_first_file(holding)} and {_first_file(other)} are of two restores that both began"
-                f" incarnation {holding.incarnation_counter}; move the files of the abandoned one elsewhere"
-            )
+    elif len(holdings) > 1:
+        names = ", ".join(each.name for each in holdings)
+        which = " of the chosen incarnation"
+        advice = f"add one, choose one of {names} with --from-incarnation, or specify an earlier time with --at"
+    reasons = f" ({', '.join(problems)})" if problems else ""
+    return DataRefusedError(f"{directory}: holds no good backup{which}{reasons}; {advice}")
 
 
 def _check_not_behind(holding: Holding, copy: StateCopy, unread: tuple[int, int, str]) -> None:
@@ -159,13 +178,13 @@ def _check_not_behind(holding: Holding, copy: StateCopy, unread: tuple[int, int,
         )
 
 
-def _highest_incarnation(listing: Listing, used: int, problems: list[str]) -> int:
+def _highest_incarnation(holdings: Iterable[Holding], used: int, problems: list[str]) -> int:
     """Return the highest incarnation number in the directory, which the new incarnation must exceed.
 
     The numbers in names and headers are not authenticated yet, so a number far above `used` is ignored.
     """
     highest = used
-    for holding in listing.holdings:
+    for holding in holdings:
         if holding.incarnation_counter <= used + UNREAD_INCARNATIONS_MAX:
             highest = max(highest, holding.incarnation_counter)
         else:
@@ -179,37 +198,47 @@ def _first_file(holding: Holding) -> str:
     return os.path.basename(paths[0]) if paths else "nothing"
 
 
-def _read_later_use(
-    files: Files,
-    incarnations: Sequence[Holding],
-    copy: StateCopy,
-    keys: Opens,
-    directory: str,
-    later: LaterUse,
-    problems: list[str],
-) -> StateCopy:
-    """Notes in `later` which codes were used after the target, in its incarnation and in all later ones.
+@dataclass(slots=True)
+class _LaterReader:
+    """Notes in `use` which codes were used in the entries that the restore leaves out.
 
-    In each incarnation the newest backup that can be read is enough, with the archived entries after it.
+    In each history the newest backup that can be read is enough, with the archived entries after it.
     """
-    copy, reached = note_later_use(
-        copy, later, partial(_apply_all_archives, files, incarnations[0], keys, directory), problems
-    )
-    for incarnation in incarnations:
-        for backup in reversed(incarnation.backups):
-            if incarnation is incarnations[0] and backup.index <= reached:
-                break
+
+    files: Files
+    keys: Opens
+    directory: str
+    problems: list[str]
+    use: LaterUse = field(default_factory=LaterUse)
+
+    def read_rest(self, holding: Holding, copy: StateCopy) -> StateCopy:
+        """Read the chosen history after the target. Returns the copy with the state at the target again."""
+        copy, reached = self._follow(holding, copy)
+        self.read(replace(holding, backups=tuple(each for each in holding.backups if each.index > reached)))
+        return copy
+
+    def read(self, holding: Holding, *, is_successor: bool = True) -> None:
+        """Only a history that has continued the chosen one shows which changes the restore undoes."""
+        latest = self.use.state
+        for backup in reversed(holding.backups):
             try:
-                newer = read_copy(files, backup.path, keys, EVERYTHING, ignore)
+                newer = read_copy(self.files, backup.path, self.keys, EVERYTHING, ignore)
             except NotFound:
                 raise
             except (DatastoreError, NodeError) as error:
-                problems.append(error.problem)
+                self.problems.append(error.problem)
                 continue
-            later.take(newer.state)
-            note_later_use(newer, later, partial(_apply_all_archives, files, incarnation, keys, directory), problems)
+            self.use.take(newer.state)
+            self._follow(holding, newer)
             break
-    return copy
+        if not is_successor:
+            self.use.state = latest
+
+    def _follow(self, holding: Holding, copy: StateCopy) -> tuple[StateCopy, int]:
+        def apply_rest(rest: StateCopy) -> None:
+            _apply_archives(self.files, holding, rest, self.keys, self.directory, EVERYTHING)
+
+        return note_later_use(copy, self.use, apply_rest, self.problems)
 
 
 def _read_backup(files: Files, backup: BackupFile, keys: Opens, until: Until, on_records: OnRecords) -> StateCopy:
@@ -218,20 +247,22 @@ def _read_backup(files: Files, backup: BackupFile, keys: Opens, until: Until, on
     return read_copy(files, backup.path, keys, until, on_records)
 
 
-def _apply_all_archives(files: Files, holding: Holding, keys: Opens, directory: str, copy: StateCopy) -> None:
-    _apply_archives(files, holding, copy, keys, directory, EVERYTHING)
-
-
 def _apply_archives(files: Files, holding: Holding, copy: StateCopy, keys: Opens, directory: str, until: Until) -> None:
     """Applies the archived entries after the backup. At the end of each file the running digest must match."""
+    proven = copy.state.position
 
     def check(reader: ArchiveReader) -> None:
+        nonlocal proven
         summary, at = reader.summary, copy.state.position
-        if at.index == summary.last_index and at.running_digest != summary.running_digest:
+        if at.index != summary.last_index:
+            return
+        if at.running_digest != summary.running_digest:
             raise DataRefusedError(
-                f"{reader.path}: does not continue {os.path.basename(copy.path)}: they have different histories;"
-                " restore from a later backup, or up to the entry before it with --index"
+                f"{reader.path}, written {moment(summary.created_ms)}, does not continue"
+                f" {os.path.basename(copy.path)}, whose history ends at {moment(proven.stamp_ms)}: they have different"
+                f" histories; restore that one with --index {proven.index}, or name a later backup of the other one"
             )
+        proven = at
 
     entries = read_entries(files, holding.archives, keys, copy.identity, copy.state.position.index, check)
     try:

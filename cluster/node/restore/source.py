@@ -9,12 +9,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from cluster.node.backup.directory import TEMPORARY_SUFFIX
 from cluster.node.directory import DATA_FILE, JOURNAL, holder_of, journal_directory, received_path
 from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError
-from cluster.node.restore.archive_source import from_archive
+from cluster.node.restore.archive_source import ARCHIVE, from_archive
+from cluster.node.restore.histories import NO_CHOICE, Choice
 from cluster.node.restore.state_copy import (
     COPY_ERRORS,
     AfterMomentError,
@@ -30,19 +33,27 @@ from cluster.raft.entries import stamp_of
 from cluster.raft.errors import FrameRefused
 from cluster.state.codes_used_later import LaterUse
 from datastore.archive import SUFFIX as ARCHIVE_SUFFIX
+from datastore.archive import parse_archive_name
 from datastore.archive_directory import BACKUP_SUFFIX
 from datastore.backup_files import retry_if_removed
 from datastore.datafile import Generations
 from datastore.errors import Damaged, NotFound, WrongKey
 from datastore.files import Files
 from datastore.journal_recovery import RecoveredLog, read_log
+from datastore.verification_record import SUFFIX as RECORD_SUFFIX
 from datastore.wrapping import Opens
 
 NODE, BACKUP = "node", "backup"
+_OWN_SUFFIXES = (BACKUP_SUFFIX, BACKUP_SUFFIX + RECORD_SUFFIX, TEMPORARY_SUFFIX)
 
 
 def recover_source(
-    files: Files, source: Path, keys: Opens, until: Until = EVERYTHING, on_records: OnRecords = ignore
+    files: Files,
+    source: Path,
+    keys: Opens,
+    until: Until = EVERYTHING,
+    on_records: OnRecords = ignore,
+    choice: Choice = NO_CHOICE,
 ) -> Recovered:
     """The state at the target `until`; by default, the latest. `on_records` is called with the number of records read.
 
@@ -53,7 +64,11 @@ def recover_source(
     elif _is_node(files, source):
         recovered = from_node(files, source, keys, until, on_records)
     else:
-        recovered = retry_if_removed(partial(from_archive, files, str(source), keys, until, on_records))
+        recovered = retry_if_removed(partial(from_archive, files, str(source), keys, until, on_records, choice))
+        recovered = replace(recovered, unrecognized=_unrecognized(files, source))
+    own = recovered.identity.name
+    if recovered.kind != ARCHIVE and choice.incarnation not in {"", own}:
+        raise DirectoryError(f"{source}: is of incarnation {own}; leave out --from-incarnation, or specify a folder")
     reached = recovered.state.position.index
     if until.index is not None and reached < until.index:
         raise DataRefusedError(
@@ -61,6 +76,16 @@ def recover_source(
             " has later entries"
         )
     return recovered
+
+
+def _unrecognized(files: Files, directory: Path) -> tuple[str, ...]:
+    """The names of the files that no node has given, such as backups that ransomware has renamed."""
+    return tuple(
+        name
+        for name in files.list(str(directory))
+        if not (name.startswith(".") or name.endswith(_OWN_SUFFIXES) or parse_archive_name(name))
+        and not (directory / name).is_dir()
+    )
 
 
 def from_file(

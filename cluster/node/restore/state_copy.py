@@ -32,6 +32,7 @@ class Recovered:
     - `highest_incarnation` is the highest one in the source.
     - `passed_over` lists the damaged copies, with the reasons.
     - `later` has the use of tokens after the target, if the target is not the latest.
+    - `unrecognized` names the files in a folder that are neither backups nor archive files.
     """
 
     kind: str
@@ -43,6 +44,7 @@ class Recovered:
     newest_stamp_ms: int | None = None
     passed_over: tuple[str, ...] = ()
     later: LaterUse = field(default_factory=LaterUse)
+    unrecognized: tuple[str, ...] = ()
 
     @property
     def entries_left_out(self) -> int | None:

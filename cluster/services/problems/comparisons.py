@@ -1,20 +1,35 @@
-"""The problems that the comparison of the nodes' records has found. It is pure."""
+"""The problems that the nodes have found by comparing their data with each other and with the backups. It is pure."""
 
 from collections.abc import Iterator
 from typing import Final
 
 from cluster.state.core.context import Reads
 from cluster.state.members.comparisons import findings
+from cluster.state.members.foreign_entries import foreign_entry
 from cluster.state.members.membership import members_of
 from watchword.problems import critical, warning
 from watchword.v1.problems_pb2 import SiteProblem
 
+AHEAD: Final = "archive_ahead"
 CASE: Final = "docs/disaster-recovery.md#the-nodes-have-different-data"
 DECIDED_WITHIN_MS: Final = 5 * 60_000  # until then, a slower node may still show which of two hashes is right
 MISSED_MS_MAX: Final = 86_400_000
 
 
+def explained(folder: str, index: int) -> str:
+    """What a foreign entry in the backup folder means, and the two ways out."""
+    return (
+        f"{folder} holds changes that this cluster does not have (entry {index}), so all nodes were reverted to"
+        " snapshots or a copy of them has run; no backups are made, and revoked users or used codes may be valid"
+        " again: restore from the folder, or keep the present state with `watchword failover`"
+        " (docs/disaster-recovery.md#all-nodes-were-reverted-to-snapshots)"
+    )
+
+
 def of_records(reads: Reads, now_ms: int) -> Iterator[SiteProblem]:
+    if foreign := foreign_entry(reads):
+        text = explained(f"the backup folder of {foreign.node}", foreign.index)
+        yield critical(AHEAD, text, since_ms=foreign.found_ms)
     members = members_of(reads)
     found = {members[member_id].name: each for member_id, each in findings(reads).items()}
     for name, each in found.items():

@@ -210,3 +210,16 @@ class ReportRecords(Command, frozen=True):
     ACCESS = allow(proposer="node/")
     begun_ms: int
     records_hash: bytes
+
+
+class RecordForeignEntry(Command, frozen=True):
+    """A node has found an entry in its backup folder that the log does not have. The fields are ForeignEntry's."""
+
+    KIND = 912
+    SINCE = 10
+    ACCESS = allow(proposer="node/")
+    index: int
+    term: int
+    stamp_ms: int
+    digest: bytes
+    parted_ms: int

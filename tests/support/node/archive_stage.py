@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import io
 import random
 from collections.abc import Callable, Sequence
@@ -10,6 +11,7 @@ from typing import TypeVar
 
 from cluster.node.backup.archiver import Archiver
 from cluster.node.backup.directory import BackupDirectory
+from cluster.node.backup.pieces import Point, points_of
 from cluster.node.backup.problems import WorkProblems
 from cluster.node.backup.schedule import BackupSchedule
 from cluster.node.logs import make_logger
@@ -20,6 +22,7 @@ from cluster.raft.messages import Group
 from cluster.state.apply import Snapshot, State
 from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.commands import Command
+from cluster.state.members.membership import members_of
 from cluster.state.users.commands import AddUser
 from datastore.archive_directory import list_directory, read_entries
 from datastore.datafile import read_data_file
@@ -87,7 +90,7 @@ class Problems:
 
 
 class Stage:
-    """`entries` are the cluster's committed entries, from index 1 on."""
+    """`entries` are the cluster's committed entries, from index 1 on. Its nodes begin with the state `first`."""
 
     def __init__(self, seed: int = 1) -> None:
         self.chance = random.Random(seed)
@@ -96,17 +99,35 @@ class Stage:
         self.clock = Clock()
         self.entries: list[JournalEntry] = []
         self.lease: str | None = None
+        self.first, self.term = new_state(), 1
 
-    def commit(self, count: int = 1, term: int = 1) -> None:
+    @property
+    def identity(self) -> Identity:
+        own = self.first.identity
+        return Identity(own.cluster_id, own.incarnation_counter, own.incarnation_id)
+
+    def copy(self, index: int | None = None) -> Stage:
+        """The cluster as it was at that entry, with the same directory and clock: a snapshot of all its machines."""
+        other = copy.copy(self)
+        other.entries, other.lease = self.entries[:index], None
+        return other
+
+    def state(self) -> State:
+        state = State.load(self.first.position, self.first.records())
+        replay(state, self.entries, "log")
+        return state
+
+    def commit(self, count: int = 1, term: int | None = None) -> None:
+        self.term = term or self.term
         for index in range(len(self.entries) + 1, len(self.entries) + 1 + count):
             command = pack(AddUser(f"user-{index}"), request_id=f"r{index}", client=OPERATOR)
             data = pack_groups(self.clock.wall_ms(), [Group(b"g" * 16, pack_group([command]))])
-            self.entries.append(JournalEntry(data, index, term))
+            self.entries.append(JournalEntry(data, index, self.term))
 
     def commit_command(self, command: Command, client: str) -> None:
         index = len(self.entries) + 1
         group = Group(b"g" * 16, pack_group([pack(command, request_id=f"r{index}", client=client)]))
-        self.entries.append(JournalEntry(pack_groups(self.clock.wall_ms(), [group]), index, 1))
+        self.entries.append(JournalEntry(pack_groups(self.clock.wall_ms(), [group]), index, self.term))
 
     # The contents of the directory
 
@@ -138,7 +159,8 @@ class Node:
     def __init__(self, stage: Stage, number: int, *, leads: bool = False, base_index: int = 0) -> None:
         self.stage, self.name = stage, f"{number:x}" * 32
         self.leads, self.base_index = leads, base_index
-        self.state = new_state()
+        self.state = State.load(stage.first.position, stage.first.records())
+        self.proposed: list[tuple[Command, Callable[[], None]]] = []
         self.catch_up()
         self.output = io.StringIO()
         self.log = make_logger(self.output, "debug")
@@ -148,7 +170,7 @@ class Node:
         directory = BackupDirectory(
             stage.files,
             PATH,
-            IDENTITY,
+            stage.identity,
             self.name,
             keys=lambda: KEYS,
             random=stage.chance.randbytes,
@@ -172,6 +194,7 @@ class Node:
             keep=KeepNumbers(3, 2, 1, 1),
             monotonic=clock.monotonic,
             wall_ms=clock.wall_ms,
+            is_own_since=self.archiver.is_own_since,
             done=self.archiver.backup_ended,
             log=self.log,
         )
@@ -193,6 +216,15 @@ class Node:
     def stamp_after(self, index: int) -> int | None:
         return next((stamp_of(entry.data) for entry in self.applied_after(max(index, self.base_index))), None)
 
+    def point_from(self, index: int) -> Point:
+        at, index = self.state.position, max(index, self.base_index + 1, self.stage.first.position.index + 1)
+        if index >= at.index:
+            return Point(at.index, at.term, at.stamp_ms, at.running_digest)
+        return points_of(self.stage.entries[index - 1 : index])[0]
+
+    def propose(self, command: Command, applied: Callable[[], None]) -> None:
+        self.proposed.append((command, applied))
+
     def freeze(self) -> Snapshot:
         return self.state.snapshot()
 
@@ -204,7 +236,13 @@ class Node:
     # For tests
 
     def catch_up(self) -> None:
-        replay(self.state, self.stage.entries, "log")
+        """Commit what this node has proposed, and apply all entries."""
+        proposed, self.proposed = self.proposed, []
+        for command, _ in proposed:
+            self.stage.commit_command(command, f"watchword://{CLUSTER_ID}/node/{next(iter(members_of(self.state)))}")
+        replay(self.state, self.stage.entries[self.applied_index :], "log")
+        for _, applied in proposed:
+            applied()
 
     def run(self, seconds: float) -> None:
         run_nodes(self.stage, [self], seconds)

@@ -1,0 +1,73 @@
+"""Decides whether the files in the backup folder are part of this node's own history.
+
+A file that ends within the journal is compared with it. A file that ends later is normal for a node that lags. So the
+node then passes a barrier through the log: afterward it has applied all that was committed when it saw the file, and an
+entry that it still lacks was never this cluster's. A file that is older than the journal can't be judged.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from typing import Final, Protocol
+
+from cluster.node.backup.pieces import Point
+from cluster.state.core.commands import Barrier, Command
+
+BARRIER_AFTER_S: Final = 2.0  # a node that merely lags needs no barrier
+ASK_AGAIN_S: Final = 5.0
+
+
+class OwnLog(Protocol):
+    @property
+    def applied_index(self) -> int: ...
+
+    def point_from(self, index: int) -> Point:
+        """The log at this applied entry, or at the first later one that is still known."""
+
+    def propose(self, command: Command, applied: Callable[[], None]) -> None:
+        """Propose a command once. `applied` is called only if this node applies it in time."""
+
+
+class Continuity:
+    """Judges where the folder's files end. `foreign` is the first end that is not the log's. Event loop only."""
+
+    def __init__(self, log: OwnLog, monotonic: Callable[[], float]) -> None:
+        self._log, self._monotonic = log, monotonic
+        self._known: frozenset[Point] = frozenset()
+        self._beyond: set[Point] = set()
+        self._barrier_at = math.inf
+        self.foreign: Point | None = None
+
+    @property
+    def is_own(self) -> bool:
+        """Whether all files were judged, and none is foreign."""
+        return self.foreign is None and not self._beyond
+
+    def take(self, ends: frozenset[Point]) -> None:
+        """Judge the files of a new listing."""
+        self._beyond, self._known = (self._beyond & ends) | (ends - self._known), ends
+        self.tick()
+
+    def tick(self) -> None:
+        self._compare()
+        now = self._monotonic()
+        if not self._beyond or self.foreign is not None:
+            self._barrier_at = math.inf
+        elif self._barrier_at == math.inf:
+            self._barrier_at = now + BARRIER_AFTER_S
+        elif now >= self._barrier_at:
+            self._barrier_at, seen_before = now + ASK_AGAIN_S, frozenset(self._beyond)
+            self._log.propose(Barrier(), lambda: self._caught_up(seen_before))
+
+    def _compare(self) -> None:
+        applied_index = self._log.applied_index
+        for end in sorted((each for each in self._beyond if each.index <= applied_index), key=lambda it: it.index):
+            self._beyond.remove(end)
+            if self.foreign is None and end.contradicts(self._log.point_from(end.index)):
+                self.foreign = end
+
+    def _caught_up(self, seen_before: frozenset[Point]) -> None:
+        self._compare()
+        if self.foreign is None:
+            self.foreign = min(self._beyond & seen_before, key=lambda each: each.index, default=None)

@@ -1,0 +1,230 @@
+"""Chooses the history that a restore brings back, from a folder or from off-site copies. It is pure.
+
+A history is the log of one incarnation. The copies may hold several: each restore and failover begins a new one, a copy
+of the site may have written beside the real one, and reverted nodes continue their incarnation in another way. The
+highest number does not tell which one was in use, so `in_order` chooses only if the times leave no doubt.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Final
+
+from cluster.node.backup.pieces import Line, Piece, Point
+from cluster.node.storage.replay import EVERYTHING, Until
+from cluster.state.members.records import Origin
+from datastore.header import incarnation_name
+
+LISTED_MAX: Final = 10
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class History:
+    """The files that continue each other. The times are those of the log, or else those in the names of backups.
+
+    - `cluster_id` is empty if no header can be read.
+    - `origins` are the restores and failovers that have led to it, by the counter of the incarnation that each began.
+    - `branch` tells two histories of one incarnation apart.
+    - `needs_key`: the files were sealed under another key.
+    """
+
+    cluster_id: str
+    counter: int
+    prefix: str
+    began_ms: int | None = None
+    written_ms: int | None = None
+    origins: Mapping[int, Origin] = field(default_factory=dict)
+    pieces: tuple[Piece, ...] = ()
+    line: Line = field(default_factory=Line)
+    branch: str = ""
+    needs_key: bool = False
+
+    @property
+    def incarnation(self) -> str:
+        return incarnation_name(self.counter, self.prefix)
+
+    @property
+    def name(self) -> str:
+        return f"{self.incarnation}-{self.branch}" if self.branch else self.incarnation
+
+    @property
+    def last_index(self) -> int:
+        return max((each.end.index for each in self.pieces), default=0)
+
+    def admits(self, piece: Piece) -> bool:
+        """Whether a file can belong to this history. A file that was written after its end belongs to another one."""
+        is_within = (piece.end.stamp_ms or 0) <= (self.written_ms or 0)
+        return not self.branch or (is_within and all(map(self.line.admits, piece.points)))
+
+    def passes(self, point: Point) -> bool:
+        """Whether the point can be one of this history."""
+        return point.index <= self.last_index and self.line.admits(point)
+
+    def origin_after(self, earlier: History) -> Origin | None:
+        """The restore or failover by which this history, or one before it, took over from `earlier`."""
+        found = (it for it in self.origins.values() if _taken_over(it) == earlier.incarnation)
+        return next(found, None)
+
+
+def _taken_over(origin: Origin) -> str:
+    return incarnation_name(origin.from_counter, origin.from_incarnation)
+
+
+def histories_of(incarnation: History, pieces: Sequence[Piece]) -> list[History]:
+    """Divide the authentic files of an incarnation into histories, the one that was written last first.
+
+    Files from before two histories parted belong to both. `incarnation` has what is known without these files.
+    """
+    ordered = sorted(pieces, key=lambda each: (each.end.stamp_ms or 0, each.end.index), reverse=True)
+    own = incarnation.origins.get(incarnation.counter)
+    stamps = [it.stamp_ms for each in pieces for it in each.points if it.stamp_ms is not None]
+    began_ms = own.at_ms if own else min([*stamps, *filter(None, [incarnation.began_ms])], default=None)
+    found: list[History] = []
+    placed: set[str] = set()
+    for place, last in enumerate(ordered):
+        if last.path not in placed:
+            line = Line()
+            joined = tuple(each for each in ordered[place:] if line.add(each))
+            placed.update(each.path for each in joined)
+            written_ms = max(filter(None, (last.end.stamp_ms, None if found else incarnation.written_ms)), default=None)
+            found.append(replace(incarnation, began_ms=began_ms, written_ms=written_ms, pieces=joined, line=line))
+    if len(found) > 1:
+        return [replace(each, branch=(each.pieces[0].end.digest or b"")[:3].hex()) for each in found]
+    return found or [incarnation]
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """What the caller knows about the history that it wants.
+
+    - `incarnation` is the `name` of a history, or that of its incarnation.
+    - `cluster_id` is that of the recovery kit. Without it, the key selects the cluster.
+    - `is_running`: the incarnation runs now, so its history is the one that was written last.
+    - `through` is a point of the history.
+    """
+
+    incarnation: str = ""
+    cluster_id: str = ""
+    is_running: bool = False
+    through: Point | None = None
+
+
+NO_CHOICE: Final = Choice()
+
+
+class Undecided(Exception):
+    """The operator must choose the history. The message lists the candidates."""
+
+    def __init__(self, why: str, candidates: Sequence[History], *, needs_key: bool = False) -> None:
+        self.needs_key = needs_key
+        ordered = sorted(candidates, key=lambda each: each.written_ms or 0, reverse=True)
+        listed = ", ".join(map(_described, ordered[:LISTED_MAX])) + ", and others" * (len(ordered) > LISTED_MAX)
+        advice = "use the key or kit of the newest one, or else add" if needs_key else "add"
+        super().__init__(f"{why}: {listed}; {advice} --from-incarnation ID with the one that was in use")
+
+
+def _described(history: History) -> str:
+    details = []
+    if history.began_ms is not None and history.written_ms is not None:
+        details.append(f"written from {moment(history.began_ms)} to {moment(history.written_ms)}")
+    if history.needs_key:
+        details.append("needs another key")
+    elif history.pieces:
+        details.append(f"up to entry {history.last_index}")
+    return f"{history.name} ({', '.join(details) or 'no file can be read'})"
+
+
+def moment(at_ms: int) -> str:
+    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(at_ms // 1000))
+
+
+def of_cluster(histories: Sequence[History], choice: Choice) -> list[History]:
+    """Leave out other clusters. Files without a readable header may belong to any cluster, so they stay.
+
+    Raises Undecided if the key opens several clusters.
+    """
+    present = {each.cluster_id for each in histories} - {""}
+    opened = {each.cluster_id for each in histories if each.pieces}
+    named = {each.cluster_id for each in histories if choice.incarnation in {each.name, each.incarnation}}
+    clusters = present & {choice.cluster_id} or present & named or opened
+    if len(clusters) > 1:
+        why = f"the key opens the backups of {len(clusters)} clusters, with these incarnations"
+        raise Undecided(why, [each for each in histories if each.pieces])
+    return [each for each in histories if each.cluster_id in {"", *(clusters or present)}]
+
+
+def in_order(histories: Sequence[History], choice: Choice, until: Until = EVERYTHING) -> Iterator[History]:
+    """Yield the history of one cluster that was in use last, or at the target time. Raises Undecided.
+
+    For a time, the caller may go on if that history has no backup that is old enough, and gets the one before it.
+    A target log index refers to the history that was in use last.
+    """
+    left, at_ms = list(histories), until.stamp_ms if until.index is None else None
+    if choice.incarnation:
+        named = _named(left, choice)
+        if _had_begun(named, at_ms):
+            yield named
+        left = [each for each in left if each.counter < named.counter and at_ms is not None]
+    left = [each for each in left if _had_begun(each, at_ms)]
+    while left:
+        chosen = _newest(left)
+        yield chosen
+        left = [each for each in left if each.incarnation != chosen.incarnation and at_ms is not None]
+
+
+def _had_begun(history: History, at_ms: int | None) -> bool:
+    return at_ms is None or (history.began_ms is not None and history.began_ms <= at_ms)
+
+
+def _named(histories: Sequence[History], choice: Choice) -> History:
+    found = [each for each in histories if choice.incarnation in {each.name, each.incarnation}]
+    if choice.through is not None:
+        found = [each for each in found if each.passes(choice.through)]
+    if not found:
+        raise Undecided(f"there are no copies of {choice.incarnation}, but of these incarnations", histories)
+    if len(found) > 1 and not choice.is_running and choice.through is None:
+        raise _two_histories(found)
+    return max(found, key=lambda each: each.written_ms or 0)
+
+
+def _newest(histories: Sequence[History]) -> History:
+    """The history that began last. Raises Undecided unless all others had ended by then."""
+    # A restore with an earlier clock begins before the history that it continues.
+    last_ones = [each for each in histories if not any(other.origin_after(each) for other in histories)] or histories
+    newest = max(last_ones, key=lambda each: (each.began_ms or 0, each.counter, each.written_ms or 0))
+    undated = [each for each in histories if each.written_ms is None and each.counter > newest.counter]
+    newest = max(undated, key=lambda each: each.counter, default=newest)
+    if newest.needs_key and any(each.pieces for each in histories):
+        raise Undecided("the key does not open the newest incarnation", histories, needs_key=True)
+    if len(branches := [each for each in histories if each.incarnation == newest.incarnation]) > 1:
+        raise _two_histories(branches)
+    if newest.pieces and (rivals := [it for it in histories if it is not newest and is_rival(it, newest)]):
+        raise Undecided("it is not clear which incarnation was in use, since these ran side by side", [newest, *rivals])
+    return newest
+
+
+def _two_histories(branches: Sequence[History]) -> Undecided:
+    return Undecided(f"incarnation {branches[0].counter} has {len(branches)} different histories", branches)
+
+
+def is_rival(other: History, newest: History) -> bool:
+    """Whether `other` may have been in use although `newest` began later."""
+    if other.written_ms is None or newest.began_ms is None or newest.written_ms is None:
+        return other.counter >= newest.counter
+    origin = newest.origin_after(other)
+    if other.written_ms <= max(newest.began_ms, origin.last_ms if origin else 0):
+        return False
+    return other.written_ms > newest.written_ms or not _is_replaced(other, newest)
+
+
+def _is_replaced(other: History, newest: History) -> bool:
+    """Whether a failover has fenced `other`, whose nodes go on writing until they learn of it.
+
+    A failover fences the incarnation that it takes over from, and the earlier failovers from that incarnation.
+    """
+    fenced = {_taken_over(each) for each in newest.origins.values() if each.is_failover}
+    own = other.origins.get(other.counter)
+    is_undone = own is not None and own.is_failover and _taken_over(own) in fenced and not newest.origin_after(other)
+    return other.incarnation in fenced or is_undone

@@ -1,0 +1,112 @@
+"""Finds the histories in a folder of backups and archive files. It reads no more than `histories` needs to choose."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
+
+import msgspec
+
+from cluster.node.backup.pieces import UNREADABLE, Piece, archive_piece, backup_piece
+from cluster.node.restore.histories import History, histories_of
+from cluster.state.members.records import ORIGINS, Origin
+from datastore.archive_directory import ArchiveFile, Holding
+from datastore.datafile import read_data_file
+from datastore.errors import WrongKey
+from datastore.files import Files
+from datastore.header import Identity, header_of
+from datastore.retention import parse_backup_name
+from datastore.wrapping import Opens
+
+
+def survey(files: Files, holdings: Iterable[Holding], keys: Opens) -> dict[History, Holding]:
+    """The histories, each with its files. A file that can't be read stays with all histories of its incarnation."""
+    found: dict[History, Holding] = {}
+    for holding in holdings:
+        found |= _Incarnation(files, holding, keys).histories()
+    return found
+
+
+def origins_in(files: Files, backups: Iterable[Piece], keys: Opens) -> dict[int, Origin]:
+    """The restores and failovers that the first intact backup records. Releases before 0.5.0 recorded none."""
+    for backup in backups:
+        with suppress(*UNREADABLE, msgspec.DecodeError), read_data_file(files, backup.path, keys, None) as reader:
+            own = ((key, packed) for table, key, packed in reader.records() if table == ORIGINS.name)
+            return {int.from_bytes(key, "big"): ORIGINS.decode(packed) for key, packed in own}
+    return {}
+
+
+@dataclass(slots=True)
+class _Incarnation:
+    files: Files
+    holding: Holding
+    keys: Opens
+    has_other_key: bool = False
+
+    def histories(self) -> dict[History, Holding]:
+        holding, identity = self.holding, self._identity()
+        backups = self._read(partial(backup_piece, self.files, it.path, self.keys, identity) for it in holding.backups)
+        from_index = min((each.end.index for each in backups[-2:]), default=0)
+        pieces = backups + self._archives(_telling(holding.archives, from_index), identity)
+        opened = {each.path for each in backups}
+        names = (parse_backup_name(os.path.basename(it.path)) for it in holding.backups if it.path not in opened)
+        named_ms = [each.created_ms for each in names if each is not None]
+        known = History(
+            identity.cluster_id if identity else "",
+            holding.incarnation_counter,
+            holding.prefix,
+            min(named_ms, default=None),
+            max(named_ms, default=None),
+            origins_in(self.files, backups, self.keys) if holding.incarnation_counter > 1 else {},
+            needs_key=self.has_other_key and not pieces,
+        )
+        if len(found := histories_of(known, pieces)) == 1:
+            return {found[0]: holding}
+        pieces = backups + self._archives(holding.archives, identity)
+        return {each: self._files_of(each, pieces) for each in histories_of(known, pieces)}
+
+    def _identity(self) -> Identity | None:
+        """The identity in the first header that agrees with the names."""
+        for path in (*(each.path for each in self.holding.backups), *(each.path for each in self.holding.archives)):
+            with suppress(*UNREADABLE):
+                if self.holding.is_of(identity := header_of(self.files, path).identity):
+                    return identity
+        return None
+
+    def _archives(self, archives: Iterable[ArchiveFile], identity: Identity | None) -> list[Piece]:
+        if identity is None:
+            return []
+        return self._read(partial(archive_piece, self.files, each, self.keys, identity) for each in archives)
+
+    def _read(self, readers: Iterable[Callable[[], Piece]]) -> list[Piece]:
+        pieces = []
+        for read in readers:
+            try:
+                pieces.append(read())
+            except UNREADABLE as error:
+                self.has_other_key |= isinstance(error, WrongKey)
+        return pieces
+
+    def _files_of(self, history: History, pieces: Sequence[Piece]) -> Holding:
+        foreign = {each.path for each in pieces} - {each.path for each in history.pieces}
+        return replace(
+            self.holding,
+            archives=tuple(each for each in self.holding.archives if each.path not in foreign),
+            backups=tuple(each for each in self.holding.backups if each.path not in foreign),
+        )
+
+
+def _telling(archives: Sequence[ArchiveFile], from_index: int) -> list[ArchiveFile]:
+    """The sorted files that can show a second history: those from this entry on, and those that overlap."""
+    found, furthest = set(), None
+    for each in archives:
+        if furthest is not None and each.first_index <= furthest.last_index:
+            found |= {furthest, each}
+        if each.last_index >= from_index:
+            found.add(each)
+        if furthest is None or each.last_index > furthest.last_index:
+            furthest = each
+    return sorted(found)

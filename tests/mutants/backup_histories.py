@@ -1,0 +1,71 @@
+"""Mutants for the histories in a backup folder."""
+
+from cluster.node.backup.archiver import Archiver
+from cluster.node.backup.continuity import Continuity
+from cluster.node.backup.directory import BackupDirectory
+from cluster.node.backup.pieces import Point
+from cluster.node.restore import histories
+from tests.mutants.credentials import editing
+from tests.mutants.mutant import Mutant, Test
+
+OWN = "a cluster appends only to its own history"
+LIVE = "a restore gives the live history, or asks"
+_RAISES = "DID NOT RAISE"
+_CAUGHT_UP = "a_folder_that_returns_after_the_numbers_have_caught_up_is_noticed"
+_RESUMED = "a_leader_that_resumes_from_a_snapshot_of_its_memory_adds_nothing"
+_REPLACED = "what_a_failover_has_replaced_counts_only_if_it_was_written_last"
+_SECOND = "a_second_copy_is_a_problem_and_neither_prunes_the_other"
+
+_ROWS = (
+    (
+        "history_by_numbers_alone",
+        OWN,
+        Continuity._compare,
+        "self.foreign is None",
+        "False",
+        _CAUGHT_UP,
+        "archive_ahead",
+    ),
+    ("history_of_old_listing", OWN, BackupDirectory.append, "!= self._expected", "is None", _RESUMED, "archive"),
+    (
+        "history_forgotten_at_restart",
+        OWN,
+        Archiver.is_own_since,
+        " and not self.is_stopped",
+        "",
+        "after_a_revert_the_problem_stays_and_the_folder_is_left_alone",
+        "contents",
+    ),
+    ("history_prunes_a_copy", OWN, BackupDirectory.prune, " and each.name not in writers", "", _SECOND, "theirs"),
+    (
+        "history_ignores_the_order_of_stamps",
+        LIVE,
+        Point.contradicts,
+        " or gap_ms < 0",
+        "",
+        "both_histories_of_one_incarnation_can_be_chosen",
+        _RAISES,
+    ),
+    (
+        "history_takes_the_newest",
+        LIVE,
+        histories._newest,
+        "is_rival(it, newest)",
+        "False",
+        "a_copy_that_wrote_beside_the_live_site_needs_a_choice",
+        _RAISES,
+    ),
+    (
+        "history_trusts_a_fence",
+        LIVE,
+        histories.is_rival,
+        "other.written_ms > newest.written_ms or ",
+        "",
+        _REPLACED,
+        _RAISES,
+    ),
+)
+MUTANTS = tuple(
+    Mutant(name, promise, editing(*edit), Test(f"tests/node/test_histories.py::test_{test}"), complaint)
+    for name, promise, *edit, test, complaint in _ROWS
+)

@@ -1,0 +1,174 @@
+"""Looks for the old site before `restore --kit` starts a second one beside it.
+
+Only a proof stops the restore: a node that shows this cluster's certificate, or a new file of this cluster in the
+backup folder. A fenced node does not listen for clients, so it gives no such proof. Silence proves nothing.
+"""
+
+import asyncio
+import os
+import socket
+import ssl
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+from cluster.node.certificates.tls_files import node_of_certificate
+from cluster.node.restore.archive_source import ARCHIVE
+from cluster.node.restore.state_copy import Recovered
+from cluster.state.apply import State
+from cluster.state.core.names import parse_address
+from cluster.state.members import reads as member_reads
+from cluster.state.site import revisions
+from cluster.state.site.contents import content_of
+from cluster.state.site.records import REVISIONS
+from datastore.backup_files import BackupFiles
+from datastore.errors import DatastoreError
+from datastore.header import header_of
+from frontends.site import reading
+from tools.install import kits
+from tools.install.kit_file import Kit
+from watchword.client import Client
+from watchword.errors import FailedPrecondition, WatchwordError
+from watchword.profile import Profile, load_profile
+from watchword.v1.cluster_pb2 import GetStatusResponse
+
+OPTION: Final = "--although-running"
+LOOK_S: Final = 6.0  # a busy cluster adds an archive file every two seconds
+STATUS_S: Final = 3.0
+POLL_S: Final = 0.25
+
+
+@dataclass(frozen=True, slots=True)
+class Checked:
+    """Where no running site was found. `folder` is None if the backup folder could not be watched."""
+
+    addresses: tuple[str, ...]
+    folder: Path | None
+
+    def document(self) -> dict[str, Any]:
+        return {"addresses": list(self.addresses), "folder": self.folder and str(self.folder)}
+
+    def line(self) -> str:
+        watched = "the backup folder could not be watched"
+        if self.folder is not None:
+            watched = f"the cluster added no file to {self.folder} within {LOOK_S:.0f} s"
+        return (
+            f"No node answered at {', '.join(self.addresses)}, and {watched}. This does not prove that the old site"
+            " has stopped: it may be cut off from this machine, or start again."
+        )
+
+
+def check_stopped(kit: Kit, recovered: Recovered, source: Path | None, memory: Path) -> Checked:
+    """Raises FailedPrecondition if the old site runs. `memory` is a private folder for the kit's certificate."""
+    states = [each for each in (recovered.state, recovered.later.state) if each is not None]
+    folder = source if source is not None and recovered.kind == ARCHIVE else _backup_folder(states[-1])
+    cluster_id = recovered.identity.cluster_id
+    with tempfile.TemporaryDirectory(dir=memory) as temporary:
+        kits.unpack(kit, Path(temporary, "kit"))
+        profile = replace(load_profile(Path(temporary, "kit", "client.toml")), incarnation_file=None)
+        members = (each.client_address for state in states for each in member_reads.members(state).values())
+        addresses = tuple(sorted({*profile.endpoints, *members}))
+        answered, watch = list[str](), _Watch(folder, cluster_id)
+        tries = (partial(_try_node, each, _tls_of(profile), cluster_id, answered.append) for each in addresses)
+        _run_for(LOOK_S, [watch.run, *tries], until=lambda: bool(answered or watch.added))
+        if answered:
+            has_quorum = asyncio.run(_has_quorum(replace(profile, endpoints=addresses)))
+            raise _still_runs(f"its node at {answered[0]} answers", has_quorum=has_quorum)
+    if watch.added:
+        raise _still_runs(f"it has just written {watch.added}", has_quorum=True)
+    return Checked(addresses, folder if watch.is_listed else None)
+
+
+def _still_runs(proof: str, *, has_quorum: bool | None) -> FailedPrecondition:
+    failover = {
+        True: "",
+        False: "to go on with its newer data, run `watchword failover` on that machine; ",
+        None: "if it has no quorum, run `watchword failover` on that machine; ",
+    }
+    return FailedPrecondition(
+        f"the old site is still running: {proof}{', but has no quorum' * (has_quorum is False)}",
+        reason="OLD_SITE_RUNS",
+        advice=f"{failover[has_quorum]}to rehearse a recovery, add --trial; to replace the site, first run `watchword"
+        f" leave --force` on each of its machines, or add {OPTION} if you can't stop them",
+    )
+
+
+def _backup_folder(state: State) -> Path | None:
+    revision = state.read(REVISIONS, revisions.key_of(revisions.head_of(state).revision))
+    with suppress(reading.SiteError):
+        tables = reading.parsed(content_of(state, revision.parts)) if revision else {}
+        if folder := tables.get("backups", {}).get("directory"):
+            return Path(folder)
+    return None
+
+
+def _run_for(seconds: float, works: Iterable[Callable[[], None]], until: Callable[[], bool]) -> None:
+    """Each work gets a thread that may be left behind, since a name server or a mount can hang."""
+    threads = [threading.Thread(target=each, daemon=True) for each in works]
+    deadline = time.monotonic() + seconds
+    for each in threads:
+        each.start()
+    while time.monotonic() < deadline and not until() and any(each.is_alive() for each in threads):
+        time.sleep(POLL_S / 5)
+
+
+def _tls_of(profile: Profile) -> ssl.SSLContext:
+    """A node's certificate proves enough under any host name."""
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    tls.check_hostname = False
+    tls.set_alpn_protocols(["h2"])
+    tls.load_verify_locations(profile.ca_file)
+    tls.load_cert_chain(profile.certificate_file, profile.key_file)
+    return tls
+
+
+def _try_node(address: str, tls: ssl.SSLContext, cluster_id: str, found: Callable[[str], None]) -> None:
+    """The node shows its certificate even if the kit's has expired or was revoked."""
+    with (
+        suppress(OSError, ValueError),
+        socket.create_connection(parse_address(address), LOOK_S) as plain,
+        tls.wrap_socket(plain) as secure,
+    ):
+        node = node_of_certificate(secure.getpeercert(binary_form=True) or b"")
+        if node is not None and node[0] == cluster_id:
+            found(address)
+
+
+async def _has_quorum(profile: Profile) -> bool | None:
+    """None if no node tells, for example because the kit's certificate has expired."""
+    answers: Sequence[object] = ()
+    with suppress(WatchwordError):
+        async with Client(profile, timeout_s=STATUS_S) as client:
+            answers = [*(await client.get_statuses()).values()]
+    statuses = [each for each in answers if isinstance(each, GetStatusResponse)]
+    return any(each.quorum for each in statuses) if statuses else None
+
+
+class _Watch:
+    """Watches a folder for LOOK_S. `added` becomes the path of a new file of the cluster."""
+
+    def __init__(self, folder: Path | None, cluster_id: str) -> None:
+        self._folder, self._cluster_id = folder, cluster_id
+        self.added, self.is_listed = "", False
+
+    def run(self) -> None:
+        if self._folder is None:
+            return
+        deadline = time.monotonic() + LOOK_S
+        with suppress(OSError):
+            known = {*os.listdir(self._folder)}
+            while time.monotonic() < deadline and not self.added:
+                time.sleep(POLL_S)
+                new = (str(self._folder / each) for each in os.listdir(self._folder) if each not in known)
+                self.added, self.is_listed = next(filter(self._is_own, new), ""), True
+
+    def _is_own(self, path: str) -> bool:
+        with suppress(DatastoreError):
+            return header_of(BackupFiles(), path).identity.cluster_id == self._cluster_id
+        return False
