@@ -230,6 +230,10 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("The recovery kit is not verified."),
         said("Store it away from the machines, and run “watchword kit verify COPY”."),
     ),
+    "destination_unconfirmed": Plain(
+        said("Nothing is sent to the destination in [%(subject)s] until you confirm it."),
+        said("If it is yours, set “confirmed = true” in that table with “watchword site edit”."),
+    ),
     "backups_off": Plain(said("No backups are scheduled."), said("Run “watchword setup backups”.")),
     "backups_not_shared": Plain(
         said("The backups may be lost with the disk of %(subject)s."),

@@ -10,6 +10,7 @@ from tests.mutants import (
     audit_trail,
     authority,
     backup_histories,
+    break_in,
     browsers,
     call_stream,
     claims,
@@ -43,6 +44,7 @@ from tests.mutants import (
     site_file,
     site_guards,
     speed,
+    trial,
     web_applications,
     web_tokens,
 )
@@ -93,11 +95,13 @@ MUTANTS: tuple[Mutant, ...] = (
     *deleted_users.MUTANTS,
     *failover.MUTANTS,
     *authority.MUTANTS,
+    *break_in.MUTANTS,
     *alerts.MUTANTS,
     *directory.MUTANTS,
     *groups.MUTANTS,
     *permitted.MUTANTS,
     *comparisons.MUTANTS,
+    *trial.MUTANTS,
     *backup_histories.MUTANTS,
 )
 BY_NAME = {mutant.name: mutant for mutant in MUTANTS}

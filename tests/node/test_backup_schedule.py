@@ -154,7 +154,7 @@ async def test_the_problem_ends_when_another_node_has_written_a_backup(stage: St
     second.catch_up()
     second.archiver._directory.write_backup(second.freeze())
     first.archiver.list_again()
-    run_nodes(stage, [first], 1)
+    run_nodes(stage, [first], 3)  # its archive has failed too, and waits before it lists again
     assert FAILING not in first.problems.found
     assert first.schedule.written_count == 1
 

@@ -189,6 +189,7 @@ def test_a_second_copy_is_a_problem_and_neither_prunes_the_other(live):
         work(4, site)
         assert theirs <= contents(live.stage).keys()
         assert SECOND_COPY in site.problems()
+    work(2, live)
     live.stage.clock.seconds += OTHER_WRITER_MS / 1000
     work(2, live)
     assert live.problems() == set(), "the copy has stopped"

@@ -42,8 +42,10 @@ def test_an_interrupted_setup_continues_and_its_kit_restores_the_cluster(new_hos
     assert (host.kit.exists(), (host.node / "root.key").exists()) == (False, False)
     assert "kit" not in host.run("status").stderr
 
-    host.stop()  # a node that stops archives its last entries
     new = new_host("vpn-9")
+    wait_for(lambda: any((tmp_path / "share").glob("*.backup")), "the first backup")
+    assert "still running" in new.run("restore", "--kit", copy, tmp_path / "share", stdin=passphrase).stderr
+    host.stop()  # a node that stops archives its last entries
     restored = new.run("restore", "--kit", copy, tmp_path / "share", "--json", stdin=passphrase).document
     assert (restored["users"], "RADIUS servers" in restored["address_changes"][0]) == (2, True)
     assert [is_accepted(new, made["gateway"]["secret"], CODES[each]) for each in (0, 22)] == [False, True]

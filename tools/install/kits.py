@@ -13,6 +13,7 @@ from cryptography import x509
 from agent.machine import sealing
 from agent.machine.client_files import making_files
 from agent.machine.host import Host
+from cluster.node.certificates.x509 import identity_of
 from datastore.errors import DatastoreError
 from datastore.keys import key_text, parse_kek
 from datastore.private_files import replace_file
@@ -63,6 +64,12 @@ def read(path: Path, output: Output) -> Kit:
             if not is_interactive():
                 raise
             output.note(str(error))
+
+
+def cluster_of(kit: Kit) -> str:
+    """The ID of the kit's cluster, which its operator's certificate names."""
+    identity = identity_of(kit.files[f"{kit.client}.pem"])
+    return identity.cluster_id if identity else ""
 
 
 async def create(client: Client, host: Host, former: Kit | None, reader: kit_offsite.Reader | None = None) -> Made:

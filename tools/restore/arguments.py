@@ -38,6 +38,7 @@ class RestoreArguments:
     incarnation: int
     location: str = ""
     after_break_in: bool = False
+    although_running: bool = False
     trial: bool = False
     allowed: tuple[str, ...] = ()  # the networks that a trial answers, besides loopback
     stored_before_ms: int | None = None

@@ -184,7 +184,10 @@ StoredBeforeOption = Annotated[
     ),
 ]
 FromIncarnationOption = Annotated[
-    str, typer.Option(help="Use the off-site copies of this incarnation, if asked.", metavar="ID", show_default=False)
+    str, typer.Option(help="Restore this history, if the command lists several.", metavar="ID", show_default=False)
+]
+AlthoughRunningOption = Annotated[
+    bool, typer.Option("--although-running", help="With --kit: restore even if the old site is still running.")
 ]
 RecoveryKeyFilesOption = Annotated[
     RecoveryKeyFiles | None,
@@ -204,6 +207,7 @@ def restore(
     directory: DirectoryOption = None,
     kit: KitOption = None,
     after_break_in: BreakInOption = False,
+    although_running: AlthoughRunningOption = False,
     trial: TrialOption = False,
     allow: AllowOption = None,
     at: AtOption = None,
@@ -232,6 +236,9 @@ def restore(
     the other machines. With --dir, start the node yourself, and add the others with `watchword node invite`. Clients
     keep their certificates. The former nodes are refused, since the restored cluster is a new incarnation.
 
+    With --kit, it stops if the old site is still running. If the source has several histories, it lists them, and you
+    choose one with --from-incarnation.
+
     With --after-break-in, the former machines, certificates, API keys and backup recipients lose their access, and the
     command lists what remains to be done. docs/ransomware.md has the steps.
 
@@ -244,8 +251,9 @@ def restore(
 
     If clients use a load balancer, give its name again with --host. Otherwise they refuse the node's certificate.
 
-    Exit codes: 1 if the source is incomplete or damaged; 2 for a usage error; 3 for a wrong key; 4 if the source is
-    from a newer release. In these cases, no node is created. A trial also exits with 1 if one of its checks fails.
+    Exit codes: 1 if the source is incomplete or damaged, or if the old site is running; 2 for a usage error; 3 for a
+    wrong key; 4 if the source is from a newer release. In these cases, no node is created. A trial also exits with 1 if
+    one of its checks fails.
 
     With --json: an object that docs/backup-reference.md describes
 
@@ -273,6 +281,7 @@ def restore(
         incarnation=incarnation or 0,
         location=location or "",
         after_break_in=after_break_in,
+        although_running=although_running,
         trial=trial,
         allowed=tuple(allow or ()),
         stored_before_ms=None if stored_before is None else moment_ms("stored-before", stored_before, zone=True),

@@ -24,15 +24,13 @@ from cluster.node.restore.state_copy import Recovered
 from cluster.state.apply import State
 from cluster.state.core.names import parse_address
 from cluster.state.members import reads as member_reads
-from cluster.state.site import revisions
-from cluster.state.site.contents import content_of
-from cluster.state.site.records import REVISIONS
 from datastore.backup_files import BackupFiles
 from datastore.errors import DatastoreError
 from datastore.header import header_of
 from frontends.site import reading
 from tools.install import kits
 from tools.install.kit_file import Kit
+from tools.restore.drill_site import site_tables
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, WatchwordError
 from watchword.profile import Profile, load_profile
@@ -100,10 +98,8 @@ def _still_runs(proof: str, *, has_quorum: bool | None) -> FailedPrecondition:
 
 
 def _backup_folder(state: State) -> Path | None:
-    revision = state.read(REVISIONS, revisions.key_of(revisions.head_of(state).revision))
     with suppress(reading.SiteError):
-        tables = reading.parsed(content_of(state, revision.parts)) if revision else {}
-        if folder := tables.get("backups", {}).get("directory"):
+        if folder := site_tables(state).get("backups", {}).get("directory"):
             return Path(folder)
     return None
 

@@ -17,7 +17,7 @@ from cluster.state.codes_used_later import progress_of
 from cluster.state.users import reads as user_reads
 from tools.output import command_line, program
 from tools.restore.differences import differences
-from tools.times import moment
+from tools.times import duration, moment
 from watchword.errors import one_line
 
 LISTED_MAX = 20
@@ -37,7 +37,12 @@ def document_of(recovered: Recovered, plan: Plan, made: Restoration, now_ms: int
         "config": str(plan.directory / CONFIGURATION_FILE),
         "profile": str(plan.directory / PROFILE_FILE) if plan.operator else None,
         "kek": str(plan.directory / KEK_FILE) if plan.writes_kek else plan.kek_spec,
-        "source": {"kind": recovered.kind, "file": recovered.file, "passed_over": list(recovered.passed_over)},
+        "source": {
+            "kind": recovered.kind,
+            "file": recovered.file,
+            "passed_over": list(recovered.passed_over),
+            "unrecognized": list(recovered.unrecognized),
+        },
         "index": at.index,
         "term": at.term,
         "recovery_point": at.stamp_ms,
@@ -92,6 +97,7 @@ def summary_of(document: dict[str, Any], recovered: Recovered, *, with_recovery_
         *(_authenticity_check(document) if with_recovery_key else ()),
         *_lost(document, recovered),
         *(f"Skipped: {problem}" for problem in recovered.passed_over),
+        *_unrecognized(recovered.unrecognized),
         "",
         *closed_lines(document),
         *_undone_lines(document),
@@ -142,16 +148,26 @@ def _authenticity_check(document: dict[str, Any]) -> Iterable[str]:
 
 
 def _lost(document: dict[str, Any], recovered: Recovered) -> Iterable[str]:
-    point = moment(document["recovery_point"])
-    yield f"Recovery point: {point}, entry {document['index']}; {document['recovery_point_seconds']} s before now."
+    point, age = moment(document["recovery_point"]), duration(1000 * document["recovery_point_seconds"])
+    yield f"Recovery point: {point}, entry {document['index']}; {age} before now."
     left_out = document["entries_lost"]
     if left_out is None:
         yield "All later changes are lost; a single backup does not show how many."
     elif left_out:
         until = f", up to {moment(recovered.newest_stamp_ms)}" if recovered.newest_stamp_ms else ""
         yield f"Lost: {left_out} later entries{until}."
+    elif recovered.unrecognized:
+        yield "No recognized file has later entries, but the files below may have them."
     else:
         yield "The source has no later entries. What other nodes accepted after that is lost."
+
+
+def _unrecognized(names: Sequence[str]) -> Iterable[str]:
+    if names:
+        yield f"These files were not recognized as backups or archive files ({len(names)}):"
+        yield from (f"    {one_line(each)}" for each in names[:LISTED_MAX])
+    if len(names) > LISTED_MAX:
+        yield f"    and {len(names) - LISTED_MAX} more; --json has all"
 
 
 def closed_lines(document: dict[str, Any]) -> Iterable[str]:

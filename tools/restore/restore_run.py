@@ -17,6 +17,7 @@ from cluster.node.bootstrap import NewNode
 from cluster.node.clock import system_wall_ms
 from cluster.node.errors import DataRefusedError, NewerDataError, NodeError
 from cluster.node.restore.checks import check_free
+from cluster.node.restore.histories import Choice
 from cluster.node.restore.plan import Plan
 from cluster.node.restore.restored_node import KEK_FILE, restore
 from cluster.node.restore.source import recover_source
@@ -70,7 +71,7 @@ def restore_exit_code_of(error: NodeError | DatastoreError) -> RestoreExit:
 def restore_command(session: Session, asked: RestoreArguments, kit: Path | None = None) -> int:
     """Restore, and return the exit code."""
     has_kit = kit is not None
-    if conflict := _conflict_after_break_in(asked, has_kit=has_kit) or _conflict_in(asked, has_kit=has_kit):
+    if conflict := _conflict_in_real_restore(asked, has_kit=has_kit) or _conflict_in(asked, has_kit=has_kit):
         return session.output.wrong_use(*conflict)
     checked_location(asked.location)
     try:
@@ -101,7 +102,7 @@ def _conflict_in(asked: RestoreArguments, *, has_kit: bool) -> tuple[str, str] |
         return "--dir is missing", "add --dir NODE_DIR, or --kit FILE"
     if not has_kit and asked.source is None:
         return "SOURCE is missing", "name a backup, or a directory of backups"
-    if asked.source and (asked.stored_before_ms is not None or asked.from_incarnation or asked.recovery_key_files):
+    if asked.source and (asked.stored_before_ms is not None or asked.recovery_key_files):
         return "an option for off-site copies is given with SOURCE", "leave out one of them"
     if has_kit and (asked.directory or asked.keks or asked.recovery_key or asked.write_kek or asked.operator):
         advice = "leave out --dir, --kek, --recovery-key, --write-kek and --operator"
@@ -109,7 +110,10 @@ def _conflict_in(asked: RestoreArguments, *, has_kit: bool) -> tuple[str, str] |
     return None
 
 
-def _conflict_after_break_in(asked: RestoreArguments, *, has_kit: bool) -> tuple[str, str] | None:
+def _conflict_in_real_restore(asked: RestoreArguments, *, has_kit: bool) -> tuple[str, str] | None:
+    """The conflicts of the options that only a real restore with the kit has."""
+    if asked.although_running and (asked.trial or not has_kit):
+        return "--although-running is only for a real restore with --kit", "leave it out"
     if asked.after_break_in and not has_kit:
         return "--after-break-in needs the recovery kit", "add --kit FILE"
     if asked.after_break_in and asked.trial:
@@ -132,7 +136,8 @@ def _restore(session: Session, asked: RestoreArguments) -> int:
     keys = _keys(session, asked, directory, in_development=layout is not None)
     until = Until(index=asked.index, stamp_ms=asked.at_ms)
     with Progress("reading") as progress:
-        recovered = recover_source(BackupFiles(), asked.source, keys.opening, until, progress.count)
+        choice = Choice(asked.from_incarnation)
+        recovered = recover_source(BackupFiles(), asked.source, keys.opening, until, progress.count, choice)
     now_ms = system_wall_ms()
     node = replace(_node(asked, directory, layout, recovered), location=asked.location)
     if asked.at_ms is not None and asked.at_ms > now_ms:

@@ -6,14 +6,13 @@ from typing import Any, Final
 
 from cluster.state.apply import State
 from cluster.state.members.records import Trial
-from cluster.state.site import revisions
-from cluster.state.site.contents import content_of
 from cluster.state.site.declarations import IN_TRIAL
-from cluster.state.site.records import NEEDS, REVISIONS
+from cluster.state.site.records import NEEDS
 from cluster.state.tokens.records import TOKENS
-from frontends.site import reading
 from frontends.site.running import services_of
 from tools.output import indented
+from tools.restore.drill_site import site_tables
+from tools.restore.report import LISTED_MAX
 from tools.times import duration, moment
 from watchword.machines import web_certificates
 from watchword.v1.site_pb2 import ListMachinesResponse
@@ -54,16 +53,11 @@ def record_of(trial: Trial, document: dict[str, Any], state: State, observed: Ob
         "counts": {
             "users": document["users"],
             "tokens": state.count(TOKENS),
-            "applications": len(_site_of(state).get("applications", {})),
+            "applications": len(site_tables(state).get("applications", {})),
         },
         "checks": checks,
         "networks": [*trial.networks],
     }
-
-
-def _site_of(state: State) -> reading.Tables:
-    revision = state.read(REVISIONS, revisions.key_of(revisions.head_of(state).revision))
-    return reading.parsed(content_of(state, revision.parts)) if revision else {}
 
 
 def _checks(document: dict[str, Any], state: State, observed: Observed) -> Iterator[tuple[str, str, str]]:
@@ -72,6 +66,7 @@ def _checks(document: dict[str, Any], state: State, observed: Observed) -> Itera
     yield "backup", OK, f"it is decrypted and verified up to entry {document['index']}"
     yield "node", OK, "it serves the restored data"
     yield from (("skipped file", NOT_CHECKED, each) for each in document["source"]["passed_over"])
+    yield from (("unrecognized file", NOT_CHECKED, each) for each in document["source"]["unrecognized"][:LISTED_MAX])
     for each in services_of(observed.machines):
         is_running = each["state"] == "running"
         detail = "it is running" if is_running else each["problem"] or "it does not run; see `watchword status`"

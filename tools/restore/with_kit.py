@@ -13,6 +13,7 @@ from agent.machine.ownership import hand_over
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import load_configuration
 from cluster.node.errors import DataRefusedError
+from cluster.node.restore.histories import Choice
 from cluster.node.restore.plan import Plan
 from cluster.node.restore.restored_node import restore
 from cluster.node.restore.source import recover_source
@@ -30,7 +31,7 @@ from tools.install.kit_file import CA, KEK, RECOVERY_KEY, Kit
 from tools.nodes.joining import options_of
 from tools.output import Output
 from tools.progress import Progress
-from tools.restore import addresses, break_in, from_offsite
+from tools.restore import addresses, break_in, from_offsite, old_site
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.fetching import Wanted, trusted_keys
 from tools.restore.report import LISTED_MAX, NOT_FENCED, document_of, summary_of
@@ -66,6 +67,7 @@ def _restore(host: Host, asked: RestoreArguments, kit: Kit, output: Output) -> d
         node = nodes.planned(host, name, host.address())
     node = replace(node, location=asked.location)
     recovered, kek = read_source(host, asked, kit, output)
+    checked = None if asked.although_running else old_site.check_stopped(kit, recovered, asked.source, host.memory)
     if asked.after_break_in or member_reads.key_status(recovered.state, kek.id).kek_id != kek.id:
         kek = new_kek(os.urandom)  # the kit's key was stolen, or it was retired, perhaps for that reason
     options = Options(asked.counter_jump, asked.accept_earlier_clock, asked.keep_one_time_codes)
@@ -78,9 +80,11 @@ def _restore(host: Host, asked: RestoreArguments, kit: Kit, output: Output) -> d
     sealing.store(host, key_text(kek).encode())
     made = restore(RealFiles(), recovered, plan, os.urandom, now_ms)
     trails = [break_in.NO_TRAIL] if asked.after_break_in else carry_over(host.node, asked.source, made.state)
-    document = document_of(recovered, plan, made, now_ms)
+    document = document_of(recovered, plan, made, now_ms) | {"old_site": checked and checked.document()}
     if not output.as_json:
-        output.answer({}, *summary_of(document, recovered), NOT_FENCED, *trails, "")
+        output.answer(
+            {}, *summary_of(document, recovered), *([checked.line()] if checked else []), NOT_FENCED, *trails, ""
+        )
     return document
 
 
@@ -99,13 +103,14 @@ def read_source(host: Host, asked: RestoreArguments, kit: Kit, output: Output) -
 
 
 def _recover(host: Host, asked: RestoreArguments, kit: Kit, keys: OpeningKeys, output: Output) -> Recovered:
-    until = Until(index=asked.index, stamp_ms=asked.at_ms)
+    until, choice = Until(index=asked.index, stamp_ms=asked.at_ms), Choice(asked.from_incarnation, kits.cluster_of(kit))
     if asked.source is not None:
         with Progress("reading") as progress:
-            return recover_source(BackupFiles(), asked.source, keys, until, progress.count)
-    wanted = Wanted(until, asked.stored_before_ms, asked.from_incarnation, asked.recovery_key_files)
+            return recover_source(BackupFiles(), asked.source, keys, until, progress.count, choice)
+    wanted = Wanted(until, asked.stored_before_ms, choice, asked.recovery_key_files)
     with from_offsite.fetched(host, kit, keys, wanted, output) as (folder, found), Progress("reading") as progress:
-        recovered = recover_source(BackupFiles(), folder, trusted_keys(keys, wanted), until, progress.count)
+        chosen = Choice(found.incarnation)
+        recovered = recover_source(BackupFiles(), folder, trusted_keys(keys, wanted), until, progress.count, chosen)
     skipped = [f"{each} is incomplete, or was not sealed with this kit's key" for each in found.skipped[:LISTED_MAX]]
     if more := len(found.skipped[LISTED_MAX:]):
         skipped.append(f"{more:,} more such files")
