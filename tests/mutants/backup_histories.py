@@ -44,7 +44,7 @@ _ROWS = (
         " or gap_ms < 0",
         "",
         "both_histories_of_one_incarnation_can_be_chosen",
-        _RAISES,
+        "does not continue",
     ),
     (
         "history_takes_the_newest",

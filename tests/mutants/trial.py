@@ -13,9 +13,9 @@ from frontends.site import haproxy
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 
-_ASSERT, _RAISES = "assert", "DID NOT RAISE"
-_FLOATING = "limits", "a_trial_holds_no_floating_address_even_after_a_failed_change", _ASSERT
-_UNCHANGED = "limits", "nobody_is_forwarded_and_no_password_is_changed", _ASSERT
+_RAISES = "DID NOT RAISE"
+_FLOATING = "limits", "a_trial_holds_no_floating_address_even_after_a_failed_change", r"addresses: \(IPv4Address"
+_UNCHANGED = "limits", "nobody_is_forwarded_and_no_password_is_changed"
 _ERASED = "mark", "the_machine_is_free_again_only_when_the_trial_is_erased"
 
 # The name, the function with the text to replace, and the test's file, name and complaint.
@@ -26,17 +26,20 @@ _ROWS = (
     ),
     (
         ("starts_anything", launching.confined, "if plan.command not in COMMANDS or not", "if False and not"),
-        ("limits", "only_front_ends_start_and_each_with_its_limits", "KeyError|assert"),
+        ("limits", "only_front_ends_start_and_each_with_its_limits", "KeyError: .options"),
     ),
-    (("forwards", launching.confined, "name not in LEFT_OUT", "True"), _UNCHANGED),
-    (("offers_changes", launching.confined, '["change_passwords"] = False', ".copy()"), _UNCHANGED),
+    (("forwards", launching.confined, "name not in LEFT_OUT", "True"), (*_UNCHANGED, "diff: ForwardOptions")),
+    (
+        ("offers_changes", launching.confined, '["change_passwords"] = False', ".copy()"),
+        (*_UNCHANGED, "extra item: .radius"),
+    ),
     (
         ("changes_a_password", Session.swap_value, "if is_trial()", "if False"),
         ("limits", "no_change_is_sent_to_a_directory", "ConnectionResetError"),
     ),
     (
         ("proxies_a_change", requests.in_trial, "Operation.COMPARE}", "Operation.COMPARE, Operation.MODIFY}"),
-        ("limits", "the_ldap_proxy_passes_on_no_password_change", _ASSERT),
+        ("limits", "the_ldap_proxy_passes_on_no_password_change", "Action.PASS_ON"),
     ),
     (
         ("relays_a_change", _may_change_password, "return ", "return False  # "),
@@ -46,7 +49,7 @@ _ROWS = (
     (("ends_with_a_failed_change", plans.fallback, ", trial=trial", ""), _FLOATING),
     (
         ("answers_everyone", haproxy._limits, "only_from is not None", "False"),
-        ("limits", "haproxy_refuses_others_first_and_has_only_local_servers", _ASSERT),
+        ("limits", "haproxy_refuses_others_first_and_has_only_local_servers", "reject unless"),
     ),
     (
         ("grows", services.refuse_in_trial, "type(command) in _REFUSED", "False"),

@@ -93,6 +93,7 @@ class Node(DirectNode):
             journal=self,
             observation=self,
             engine=SimpleNamespace(leads=True),
+            replica=SimpleNamespace(digest_at=lambda _index: None),
             opened=SimpleNamespace(identity=IDENTITY, member_id=MEMBER_ID),
             own_proposals=SimpleNamespace(submit=self._submit_own),
         )

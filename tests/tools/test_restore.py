@@ -83,7 +83,12 @@ def test_the_report_as_json(node: Stopped, kek: Path, bare: Path, watchword: Run
     assert set(told) >= {"cluster_id", "incarnation_id", "member_id", "hotp_tokens", "recovery_codes", "bypasses"}
     assert (told["incarnation"], told["index"], told["term"], told["users"]) == (2, 7, 1, 6)
     assert (told["entries_lost"], told["recovery_point"], told["recovery_point_seconds"]) == (2, NOW + 7 * SECOND, 93)
-    assert told["source"] == {"kind": "node", "file": str(node.directory / "mfa.data"), "passed_over": []}
+    assert told["source"] == {
+        "kind": "node",
+        "file": str(node.directory / "mfa.data"),
+        "passed_over": [],
+        "unrecognized": [],
+    }
     assert (told["operators"], sorted(told["former_nodes"])) == (["op"], ["node-1", "node-2", "node-3"])
     configuration = load_configuration(bare / "watchword.toml")
     assert str(configuration.client) == "127.0.0.1:7401", "the address of the former node with the directory's name"

@@ -10,7 +10,7 @@ from cluster.state.core.results import Refused
 from cluster.state.site import revisions
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import NEEDS, REVISIONS, SECRETS, Parts
-from frontends.site import reading, services
+from frontends.site import services
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import SiteError
 from watchword.v1.site_pb2 import DeliveredSecret, Delivery
@@ -20,12 +20,6 @@ _APPLY = "apply the site file again with `watchword site apply`, and make a new 
 
 def has_site(state: Reads) -> bool:
     return revisions.head_of(state).revision > 0
-
-
-def site_tables(state: Reads) -> reading.Tables:
-    """The tables of the restored site file; none if the cluster has no site file. Raises SiteError."""
-    revision = state.read(REVISIONS, revisions.key_of(revisions.head_of(state).revision))
-    return reading.parsed(content_of(state, revision.parts)) if revision else {}
 
 
 def check_site(state: Reads) -> None:

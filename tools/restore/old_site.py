@@ -30,7 +30,7 @@ from datastore.header import header_of
 from frontends.site import reading
 from tools.install import kits
 from tools.install.kit_file import Kit
-from tools.restore.drill_site import site_tables
+from tools.restore.addresses import site_file_of
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, WatchwordError
 from watchword.profile import Profile, load_profile
@@ -99,7 +99,7 @@ def _still_runs(proof: str, *, has_quorum: bool | None) -> FailedPrecondition:
 
 def _backup_folder(state: State) -> Path | None:
     with suppress(reading.SiteError):
-        if folder := site_tables(state).get("backups", {}).get("directory"):
+        if folder := reading.parsed(site_file_of(state)).get("backups", {}).get("directory"):
             return Path(folder)
     return None
 

@@ -9,9 +9,10 @@ from cluster.state.members.records import Trial
 from cluster.state.site.declarations import IN_TRIAL
 from cluster.state.site.records import NEEDS
 from cluster.state.tokens.records import TOKENS
+from frontends.site import reading
 from frontends.site.running import services_of
 from tools.output import indented
-from tools.restore.drill_site import site_tables
+from tools.restore.addresses import site_file_of
 from tools.restore.report import LISTED_MAX
 from tools.times import duration, moment
 from watchword.machines import web_certificates
@@ -53,7 +54,7 @@ def record_of(trial: Trial, document: dict[str, Any], state: State, observed: Ob
         "counts": {
             "users": document["users"],
             "tokens": state.count(TOKENS),
-            "applications": len(site_tables(state).get("applications", {})),
+            "applications": len(reading.parsed(site_file_of(state)).get("applications", {})),
         },
         "checks": checks,
         "networks": [*trial.networks],
