@@ -46,7 +46,7 @@ def test_a_failover_closes_the_folders_codes_and_repeats_its_revocations(new_hos
     archive = status_of(host)["nodes"][0]["archive"]
     assert (archive["recovery_point_ms"], host.run("status", "--check").code) == (None, 1)
     assert host.run("acknowledge", "archive_ahead").code != 0
-    assert host.run("drill", "--stored").code == 1
+    assert host.run("drill", "--stored", "--kek", host.etc / "kek.key").code == 1
 
     done = host.run("failover", typed=["y", "n"])
 
@@ -57,4 +57,4 @@ def test_a_failover_closes_the_folders_codes_and_repeats_its_revocations(new_hos
     assert [is_accepted(host, secret, code(counter)) for counter in (20, 40, 61)] == [False, False, True]
     wait_for(lambda: status_of(host)["nodes"][0]["archive"]["recovery_point_ms"] is not None, "a new backup")
     assert not {"archive_ahead", "second_copy"} & problems_of(host)
-    assert host.run("drill", "--stored").code == 0
+    assert host.run("drill", "--stored", "--kek", host.etc / "kek.key").code == 0

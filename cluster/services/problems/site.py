@@ -147,7 +147,7 @@ def of_offsite_drill(found: ListMachinesResponse, folders: Collection[str], now_
             " watchword drill --kit KIT"
         )
         yield warning("offsite_drill_failed", text, since_ms=drill.at_ms)
-    elif "local" in folders and "shared" not in folders and due_ms < now_ms:
+    elif not {"local", "unproven"}.isdisjoint(folders) and "shared" not in folders and due_ms < now_ms:
         text = (
             "only the off-site copies would survive the machines, and no drill has restored from them in the last"
             f" {OFFSITE_DRILL_DAYS} days; run: watchword drill --kit KIT"
