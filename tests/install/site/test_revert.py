@@ -69,7 +69,7 @@ def forgotten(company: Company) -> Iterator[None]:
 
     for machine in site.machines:
         checked = machine.attempt("watchword status --check")
-        assert (checked.returncode, PROBLEM in checked.stdout + checked.stderr) == (1, True), checked
+        assert (checked.returncode, "all nodes were reverted" in checked.stdout) == (1, True), checked
     assert "recovery point if the machines are lost: no copy is known to survive" in site.status()
     assert not [each for each in company.alerts()[earlier:] if re.search(r"(?is)resolved.*archive_ahead", each)]
     assert stored(site) == files, "the reverted cluster has changed the folder"
