@@ -38,7 +38,10 @@ def _rules(reads: Reads) -> Finder:
     """A rule is packed together with its position in the list."""
     latest = rule_revisions.latest(reads)
     rules = rule_revisions.index_of(reads, latest if latest.revision else None).rules
-    packed = {rule.name: encode((position, rule)) for position, rule in enumerate(rules, 1)}
+    packed = {
+        rule.name: encode((position, rule_revisions.fields_of(rule, "continues")))
+        for position, rule in enumerate(rules, 1)
+    }
     return lambda event: packed.get(getattr(event, "rule", ""), b"")
 
 

@@ -8,7 +8,7 @@ from functools import partial
 import pytest
 
 from cluster.state.challenges.jobs import BACKUP_MARK
-from cluster.state.rules.requirements import ALLOWED, SKIPPED
+from cluster.state.rules.records import ALLOWED, SKIPPED
 from cluster.state.users.fraud_reports import REPORTED
 from frontends.console.attempts import described
 from frontends.console.clock import Clock

@@ -13,6 +13,7 @@ from cluster.state.core.records import AccessContext, Role
 from cluster.state.core.results import Reason
 from cluster.state.rules.commands import Assess, PutMemberships, ReplaceRules
 from cluster.state.rules.records import Action, Rule, Unenrolled
+from cluster.state.rules.revisions import packed
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import continuations, tallies
 from cluster.state.sign_in.commands import PutContinuation
@@ -61,8 +62,7 @@ class Recorder(Site, Accounts):
         return super().raw(*payloads)
 
     def set_rule(self, rule):
-        fields = msgspec.structs.astuple(rule)[: Rule.__struct_fields__.index("schedule")]
-        self.ok(ReplaceRules(0, self.upload(b"# rules"), self.upload(msgspec.msgpack.encode([fields]))))
+        self.ok(ReplaceRules(0, self.upload(b"# rules"), self.upload(packed([rule]))))
 
 
 def a_machine_without_services_takes_the_turn(site):
@@ -177,6 +177,10 @@ def a_user_joins_an_exempt_group(site):
     site.user("anna", group="Kiosks")
 
 
+def a_rule_continues(site):
+    site.run(ReplaceRules(0, site.upload(b"# rules"), site.upload(packed([Rule("rule", continues=True)]))))
+
+
 def a_site_file_has_permitted_groups(site):
     facts = msgspec.msgpack.encode(LaterFileFacts(permitted={"vpn": ("local:vpn",)}))
     site.run(ActivateSite(0, site.upload(b"# site"), site.upload(needs_of())), generated=facts)
@@ -238,6 +242,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_user_is_enabled_ahead_of_the_directory,
         a_rule_names_a_group_with_its_source,
     ),
+    9: (a_rule_continues,),
 }
 
 

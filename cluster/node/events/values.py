@@ -10,13 +10,14 @@ from ipaddress import ip_network
 from typing import Any, Final
 
 import msgspec
-from msgspec.structs import asdict, replace
+from msgspec.structs import replace
 
 from cluster.services.audit.event_source import PSEUDONYM_MARK, USERS_FIELD, Change
 from cluster.services.rules import rule_file
 from cluster.services.site.file_facts import applications_in
 from cluster.state.core.results import Event, ValuesEvent
-from cluster.state.rules.records import DELETED, Rule
+from cluster.state.rules.differences import options_of
+from cluster.state.rules.records import DELETED, REMEMBER, UNENROLLED, Rule
 from cluster.state.site.records import APPLICATIONS_MAX
 
 WITHHELD: Final = "[withheld]"
@@ -95,15 +96,15 @@ def _options(event: ValuesEvent, data: bytes, pseudonym: Callable[[str], str]) -
     options = _rule_options(rule, pseudonym) | ({"order": position} if is_placed else {})
     if event.kind == "rule_changed":
         return options
-    defaults = _rule_options(Rule(rule.name), pseudonym)
+    defaults = _rule_options(Rule(rule.name, continues=rule.continues), pseudonym) | {"continue": False}
     return {option: value for option, value in options.items() if option == "action" or value != defaults.get(option)}
 
 
 def _rule_options(rule: Rule, pseudonym: Callable[[str], str]) -> dict[str, Any]:
     """A rule in the words of the rule file."""
-    options = {option.removesuffix("_ms"): value for option, value in asdict(rule).items() if option != "name"}
     unit = next(unit for unit, size in _UNITS_MS.items() if rule.remember_ms % size == 0)
-    return options | {
+    never = rule_file.NEVER if REMEMBER in rule.stated else ""
+    return options_of(rule) | {
         USERS_FIELD: [
             DELETED * each.startswith(DELETED) + PSEUDONYM_MARK + pseudonym(each.removeprefix(DELETED))
             for each in rule.users
@@ -112,8 +113,8 @@ def _rule_options(rule: Rule, pseudonym: Callable[[str], str]) -> dict[str, Any]
         "until": _last_day(rule.until_ms) if rule.until_ms else "",
         "action": _WORDS["action"][rule.action],
         "methods": [_WORDS["methods"].get(each, each.name) for each in rule.methods],
-        "remember": f"{rule.remember_ms // _UNITS_MS[unit]} {unit}" if rule.remember_ms else "",
-        "unenrolled": _WORDS["unenrolled"][rule.unenrolled],
+        "remember": f"{rule.remember_ms // _UNITS_MS[unit]} {unit}" if rule.remember_ms else never,
+        "unenrolled": _WORDS["unenrolled"][rule.unenrolled] if rule.states(UNENROLLED) else "",
         "schedule": rule_file.schedule_text(rule.schedule) if rule.schedule else "",
     }
 

@@ -44,13 +44,14 @@ GROUP_NAMES_BYTES_MAX: Final = 16_000  # so that a connector's report about them
 ACTIONS: Final = {each.name.lower(): each for each in Action}
 UNENROLLED: Final = {each.name.lower().replace("_", "-"): each for each in Unenrolled}
 METHODS: Final = {name: Proof[method] for method, name in NAMES.items()}
+NEVER: Final = "never"  # as the value of `remember`
 _CONDITIONS: Final = ("applications", "groups", "users", "networks")
 _RESULTS: Final = ("methods", "remember", "unenrolled")
 _SCHEDULE: Final = ("weekdays", "hours", "time_zone")
 _DAY_NAMES: Final = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 _WEEKDAYS: Final = {word: day for day, name in enumerate(_DAY_NAMES) for word in (name[:3], name)}
 _PERIOD: Final = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9]) ?- ?([01]?[0-9]|2[0-3]|24(?=:00)):([0-5][0-9])")
-_OPTIONS: Final = ("name", *_CONDITIONS, "until", *_SCHEDULE, "action", *_RESULTS, "report_only")
+_OPTIONS: Final = ("name", *_CONDITIONS, "until", *_SCHEDULE, "action", *_RESULTS, "continue", "report_only")
 _DURATION: Final = re.compile(r"([0-9]{1,9}) ?(m|min|minutes?|h|hours?|d|days?|w|weeks?)")
 _UNIT_MS: Final = {"m": 60_000, "h": 3_600_000, "d": DAY_MS, "w": 7 * DAY_MS}
 _EPOCH: Final = date(1970, 1, 1)
@@ -124,8 +125,8 @@ def _rule(name: str, table: Mapping[str, Any]) -> Rule:
     action = _word(table.get("action", "require"), "action", ACTIONS)
     if action is Action.DENY and (unused := [each for each in _RESULTS if each in table]):
         raise _Wrong(f'{unused[0]}: this has no effect with action = "deny"', "remove one of the two")
-    if not isinstance(report_only := table.get("report_only", False), bool):
-        raise _Wrong("report_only: this is neither true nor false", "write one of them, without quotes")
+    if (continues := _flag(table, "continue")) and action is not Action.REQUIRE:
+        raise _Wrong(f'continue: a rule with action = "{table["action"]}" ends the evaluation', "remove one of the two")
     return Rule(
         name,
         _list(table, "applications", lambda each: folded(_name(each, "applications"))),
@@ -135,11 +136,19 @@ def _rule(name: str, table: Mapping[str, Any]) -> Rule:
         _until_ms(table["until"]) if "until" in table else 0,
         action,
         _list(table, "methods", lambda each: _word(standard_name(each), "methods", METHODS)),
-        _remember_ms(table["remember"]) if "remember" in table else 0,
+        _remember_ms(table["remember"]) if table.get("remember", NEVER) != NEVER else 0,
         _word(table.get("unenrolled", "email-link"), "unenrolled", UNENROLLED),
-        report_only,
+        _flag(table, "report_only"),
         _schedule(table) if table.keys() & _SCHEDULE else None,
+        continues,
+        tuple(each for each in ("remember", "unenrolled") if continues and each in table),
     )
+
+
+def _flag(table: Mapping[str, Any], option: str) -> bool:
+    if not isinstance(value := table.get(option, False), bool):
+        raise _Wrong(f"{option}: this is neither true nor false", "write one of them, without quotes")
+    return value
 
 
 def _list(table: Mapping[str, Any], option: str, read: Callable[[str], T]) -> tuple[T, ...]:
@@ -238,7 +247,7 @@ def _period(text: str) -> tuple[int, int]:
 def _remember_ms(value: object) -> int:
     found = _DURATION.fullmatch(value) if isinstance(value, str) else None
     if found is None:
-        raise _Wrong(f"remember: {_shown(value)} is not a duration", 'write it like "30m", "12h" or "7d"')
+        raise _Wrong(f"remember: {_shown(value)} is not a duration", 'write it like "30m", "12h", "7d" or "never"')
     milliseconds = int(found[1]) * _UNIT_MS[found[2][0]]
     if not 0 < milliseconds <= REMEMBER_MS_MAX:
         limit = f"1 minute to {REMEMBER_MS_MAX // DAY_MS} days"

@@ -89,4 +89,5 @@ SITE_OPTIONS_AFTER_0_4: Final = 9  # the site file may have options that release
 UNCOUNTED_TESTS: Final = 9  # verifying a phone number or a caller is no sign-in
 
 # Version 10, release 0.6.0
+CONTINUING_RULES: Final = 10  # an access rule can add to the later ones, with `continue = true`
 SITE_OPTIONS_AFTER_0_5: Final = 10  # the site file may have options that release 0.5.0 doesn't know

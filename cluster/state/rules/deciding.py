@@ -1,4 +1,4 @@
-"""Finds the access rule that decides a sign-in. `decide` is the only function that does so, and it is pure.
+"""Finds the access rules that decide a sign-in. `decide` is the only function that does so, and it is pure.
 
 Each condition gives a set of rules as an integer, in which bit N stands for rule N. So a decision takes a few lookups,
 however long the list is, and the same integers explain why each rule matched or not.
@@ -7,12 +7,17 @@ however long the list is, and the same integers explain why each rule matched or
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import IPv6Address, ip_address
+from itertools import islice
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
+from cluster.state.rules.combining import Match, combined
 from cluster.state.rules.records import OWN_APPLICATIONS, Action, Rule
 from cluster.state.rules.worst_case import strictest
 
 CONDITIONS: Final = ("applications", "groups", "users", "networks", "until", "hours")
+REPORTED_MAX: Final = 5  # report-only rules for one sign-in
 _LOWER: Final = {letter: letter | 0x20 for letter in range(ord("A"), ord("Z") + 1)}
 
 
@@ -33,6 +38,12 @@ def packed_address(text: str) -> bytes:
 
 def _bits(flags: Iterable[bool]) -> int:
     return sum(flag << place for place, flag in enumerate(flags))
+
+
+def _each_of(bits: int) -> Iterator[int]:
+    while bits:
+        yield (lowest := bits & -bits)
+        bits ^= lowest
 
 
 class _Names:
@@ -66,6 +77,7 @@ class RuleIndex:
         "_without_networks",
         "_without_schedule",
         "applications",
+        "continuing",
         "denying",
         "groups",
         "reporting",
@@ -83,6 +95,7 @@ class RuleIndex:
         self.groups = _Names(rule.groups for rule in rules)
         self.users = _Names(rule.users for rule in rules)
         self.reporting = _bits(rule.report_only for rule in rules)
+        self.continuing = _bits(rule.continues for rule in rules)
         self._without_networks = _bits(not rule.networks for rule in rules)
         self.with_networks = _bits(bool(rule.networks) for rule in rules)
         self.denying = _bits(rule.action is Action.DENY for rule in rules)
@@ -135,10 +148,7 @@ class RuleIndex:
 
     def rules_of(self, bits: int) -> Iterator[Rule]:
         """The rules of a set, in the order of the list."""
-        while bits:
-            lowest = bits & -bits
-            yield self.rules[lowest.bit_length() - 1]
-            bits ^= lowest
+        return (self.rules[bit.bit_length() - 1] for bit in _each_of(bits))
 
 
 NO_RULES: Final = RuleIndex()
@@ -160,8 +170,9 @@ class UserFacts(NamedTuple):
 class Verdict(NamedTuple):
     """The result of `decide`. `rule` is the one that decides, or None if none matches.
 
-    If a fact is unknown, several rules may be `applied`, and `rule` combines their results. `reported` are the matching
-    report-only rules before it. `holds` has the rules for which each of CONDITIONS holds, or is assumed to.
+    If rules continue or a fact is unknown, several rules may be `applied`, and `rule` combines their results.
+    `reported` has what each of the first matching report-only rules would decide, under its name. `holds` has the rules
+    for which each of CONDITIONS holds, or is assumed to.
     """
 
     rule: Rule | None = None
@@ -188,7 +199,7 @@ def decide(
     lenient: bool = False,
     hours: int | None = None,
 ) -> Verdict:
-    """Find the first rule whose conditions all hold, and combine it with the earlier ones whose conditions may hold.
+    """Find the first rule that matches and doesn't continue, and combine it with the earlier ones that may match.
 
     `application` is folded, and `address` is packed. `lenient`: an unknown address is in the networks of rules that
     deny, and in no others. `hours` replaces `for_hours(now_ms)`, to examine another time of the week.
@@ -207,10 +218,30 @@ def decide(
     matching = holds[0] & user.possible & (networks | unknown_networks) & holds[4] & holds[5]
     deciding = matching & ~index.reporting
     certain = deciding & user.groups & networks
-    first = certain & -certain
+    ending = certain & ~index.continuing
+    first = ending & -ending
     earlier = first - 1  # without a first rule, -1 has all bits
     rule = index.rules[first.bit_length() - 1] if first else None
-    if possible := deciding & earlier:
-        rule = strictest(list(index.rules_of(possible)), rule)
+    applied = deciding & earlier | first
+    if applied & index.continuing:
+        rule = _combined(index, applied, certain)
+    elif applied != first:
+        rule = strictest(list(index.rules_of(applied & earlier)), rule)
     reported = matching & holds[1] & holds[3] & index.reporting & earlier
-    return Verdict(rule, index.revision, tuple(index.rules_of(reported)) if reported else (), holds, possible | first)
+    if not reported:
+        return Verdict(rule, index.revision, (), holds, applied)
+    would = (_if_enforced(index, each, applied, certain) for each in islice(_each_of(reported), REPORTED_MAX))
+    return Verdict(rule, index.revision, tuple(would), holds, applied)
+
+
+def _combined(index: RuleIndex, applied: int, certain: int) -> Rule:
+    return combined([Match(index.rules[bit.bit_length() - 1], bool(bit & certain)) for bit in _each_of(applied)])
+
+
+def _if_enforced(index: RuleIndex, bit: int, applied: int, certain: int) -> Rule:
+    """What a report-only rule would decide, together with the continuing rules."""
+    rule = index.rules[bit.bit_length() - 1]
+    applied = bit | (applied if rule.continues else applied & bit - 1)
+    if not applied & index.continuing:
+        return rule
+    return replace(_combined(index, applied, certain | bit), name=rule.name)

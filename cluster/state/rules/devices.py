@@ -19,8 +19,8 @@ def counts(reads: Reads, rule: Rule | None, key: bytes, token_id: str) -> bool:
         return True
     if (token := reads.read(TOKENS, token_id.encode())) is not None:
         return enforcement.counts_for(rule, token)
-    rule = enforcement.as_written(rule)
-    return rule is None or all(map(rule.allows, provenance.of(reads, key, token_id)))
+    proofs, written = provenance.of(reads, key, token_id), map(enforcement.as_written, enforcement.parts_of(rule))
+    return all(each is None or all(map(each.allows, proofs)) for each in written)
 
 
 def refused_methods(reads: Reads, rule: Rule | None, key: bytes) -> set[Proof]:

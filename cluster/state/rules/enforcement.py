@@ -12,19 +12,29 @@ from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import SERVICE
 from cluster.state.core.records import AccessContext, PageAccess, Role
-from cluster.state.core.results import Code, Event, Reason, Refused, RuleEvent
+from cluster.state.core.results import REMEMBERED_BROWSER, Code, Event, Reason, Refused, RuleEvent
 from cluster.state.core.store import SINGLE
 from cluster.state.rules import known_groups, named_users, permitted
 from cluster.state.rules.deciding import NO_VERDICT, RuleIndex, UserFacts, Verdict, decide, folded, packed_address
 from cluster.state.rules.permitted import Exclusion
-from cluster.state.rules.records import CONSOLE, METHODS, OWN_APPLICATIONS, PORTAL, Action, NarrowedRule, Rule
+from cluster.state.rules.records import (
+    ALLOWED,
+    CONSOLE,
+    METHODS,
+    OWN_APPLICATIONS,
+    PORTAL,
+    Action,
+    CombinedRule,
+    NarrowedRule,
+    Rule,
+)
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import SETTINGS
 from cluster.state.site.records import NEEDS
 from cluster.state.tokens.records import Token
 
 REFUSALS: Final = frozenset({Reason.NOT_PERMITTED, Reason.RULE_DENIED, Reason.RULE_METHOD})
-REPORTED_MAX: Final = 5  # events of report-only rules for one command
+_NOTED_MAX: Final = 3  # names of rules in one attempt
 _BY_ROLE: Final = {frozenset({Role.PORTAL}): PORTAL, frozenset({Role.CONSOLE}): CONSOLE}
 
 
@@ -79,14 +89,23 @@ def narrowed(verdict: Verdict, access: AccessContext) -> Verdict:
     """Combine the application's methods with the rule. If no rule matches, the result has no name."""
     if not isinstance(access, PageAccess):
         return verdict
-    rule = verdict.rule or Rule("")
+    return verdict._replace(rule=_narrowed(verdict.rule, access))
+
+
+def _narrowed(written: Rule | None, access: PageAccess) -> Rule | None:
+    rule = written or Rule("")
     allowed = tuple(sorted(rule.methods or METHODS))
-    methods = tuple(each for each in allowed if each in access.methods)
-    if methods == allowed:
-        return verdict
     # Empty methods would allow all, and a link is no second factor.
-    fields = asdict(replace(rule, methods=methods or (Proof.LINK,)))
-    return verdict._replace(rule=NarrowedRule(**fields, written=verdict.rule))
+    methods = tuple(each for each in allowed if each in access.methods) or (Proof.LINK,)
+    if isinstance(rule, CombinedRule):
+        parts = tuple(_narrowed(each, access) or each for each in rule.parts)
+        return replace(rule, methods=rule.methods if methods == allowed else methods, parts=parts)
+    return written if methods == allowed else NarrowedRule(**asdict(replace(rule, methods=methods)), written=written)
+
+
+def parts_of(rule: Rule) -> tuple[Rule, ...]:
+    """The rules that each have their own limits on devices."""
+    return rule.parts if isinstance(rule, CombinedRule) else (rule,)
 
 
 def as_written(rule: Rule | None) -> Rule | None:
@@ -125,6 +144,8 @@ def counts_for(rule: Rule | None, token: Token) -> bool:
     """Whether the rule accepts how this token was added: see `tokens.provenance` and `Token.unvouched`."""
     if rule is None or not rule.methods or token.approved:
         return True
+    if isinstance(rule, CombinedRule):
+        return all(counts_for(each, token) for each in rule.parts)
     if isinstance(rule, NarrowedRule):
         return counts_for(rule.written, token) and not (rule.is_passkeys_only and token.phishable)
     return all(map(rule.allows, token.added_with)) and (not rule.is_passkeys_only or not token.unvouched)
@@ -139,11 +160,13 @@ def rules_for(reads: Reads, index: RuleIndex, user_id: str, now_ms: int) -> list
 
 
 def note_of(verdict: Verdict) -> str:
-    """The text by which a user's recent attempts name the rule."""
+    """The text by which a user's recent attempts name the rules."""
     if isinstance(verdict.rule, Exclusion):
         return verdict.rule.note
-    rule = as_written(verdict.rule)
-    return "" if rule is None else f"{rule.name} (revision {verdict.revision})"
+    if (rule := as_written(verdict.rule)) is None:
+        return ""
+    names = [each.name for each in parts_of(rule) if each.name]
+    return f"{' + '.join(names[:_NOTED_MAX])}{' + …' * (len(names) > _NOTED_MAX)} (revision {verdict.revision})"
 
 
 def events_of(event: Event, verdict: Verdict, method: Proof = Proof.NONE) -> tuple[Event, ...]:
@@ -152,10 +175,22 @@ def events_of(event: Event, verdict: Verdict, method: Proof = Proof.NONE) -> tup
     `method` is the one that the user has used or chosen, if it is known.
     """
     rule = as_written(verdict.rule)
+    if isinstance(rule, CombinedRule):
+        rule = replace(rule, name=_cause_of(event, rule, method) or rule.name)
     first = event if rule is None else with_rule(event, rule, verdict.revision)
     if not verdict.reported:
         return (first,)
-    return (first, *(reported(event, verdict, rule, _would(rule, method)) for rule in verdict.reported[:REPORTED_MAX]))
+    return (first, *(reported(event, verdict, rule, _would(rule, method)) for rule in verdict.reported))
+
+
+def _cause_of(event: Event, rule: CombinedRule, method: Proof) -> str:
+    """The name of the contributing rule that has granted or refused something, if a single one has."""
+    if event.token_id == REMEMBERED_BROWSER or event.kind == "browser_remembered":
+        return rule.remember_from
+    if event.token_id == ALLOWED or event.kind in {"forwarded", "setup_link_requested"}:
+        return rule.unenrolled_from
+    written = filter(None, map(as_written, rule.parts))
+    return next((each.name for each in written if method is not Proof.NONE and not each.allows(method)), "")
 
 
 def with_rule(event: Event, rule: Rule, revision: int) -> Event:

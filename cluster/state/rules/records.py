@@ -30,6 +30,11 @@ OWN_APPLICATIONS: Final = frozenset({PORTAL, CONSOLE})
 METHODS: Final = frozenset(Proof) - {Proof.NONE, Proof.LINK}
 ACTIVE: Final = b"active"
 WAITING: Final = b"waiting"
+# These values replace the token id if a rule admits a user without a second factor.
+SKIPPED: Final = "rule-skip"
+ALLOWED: Final = "rule-unenrolled"
+REMEMBER: Final = "remember"
+UNENROLLED: Final = "unenrolled"
 
 Network = tuple[bytes, int]  # the first address, of 4 or 16 bytes, and the length of the prefix
 
@@ -56,6 +61,7 @@ class Rule(Record, frozen=True):
     """One access rule. An empty condition holds for every sign-in, and empty `methods` allow all.
 
     Applications and groups are in the form that `deciding.folded` returns, and `named_users` says whom `users` means.
+    A rule that `continues` leaves REMEMBER and UNENROLLED to later rules, unless they are `stated`.
     """
 
     name: str
@@ -70,6 +76,11 @@ class Rule(Record, frozen=True):
     unenrolled: Unenrolled = Unenrolled.EMAIL_LINK
     report_only: bool = False
     schedule: Schedule | None = None
+    continues: bool = False
+    stated: tuple[str, ...] = ()
+
+    def states(self, result: str) -> bool:
+        return not self.continues or result in self.stated
 
     def allows(self, method: Proof) -> bool:
         return self.action is not Action.DENY and (not self.methods or method in self.methods)
@@ -84,6 +95,22 @@ class NarrowedRule(Rule, frozen=True):
     """A rule with only the methods that the application accepts too. `written` is None if no rule matches."""
 
     written: Rule | None = None
+
+
+class CombinedRule(Rule, frozen=True):
+    """The result of continuing rules. Its name is that of the rule which allows the fewest methods.
+
+    `parts` are the continuing rules and the one that ends the evaluation, which has no name if none does. Each keeps
+    its own limits on devices and setup links. `applications` are those of the rule from which `remember_ms` comes.
+    """
+
+    parts: tuple[Rule, ...] = ()
+    remember_from: str = ""  # the name of a rule, or empty for the default
+    unenrolled_from: str = ""
+
+    @property
+    def is_passkeys_only(self) -> bool:
+        return any(each.is_passkeys_only for each in self.parts)
 
 
 class RuleList(Record, frozen=True):

@@ -22,10 +22,12 @@ from cluster.state.rules import devices, enforcement
 from cluster.state.rules.commands import Assess, AssessAccount
 from cluster.state.rules.deciding import Verdict
 from cluster.state.rules.records import (
+    ALLOWED,
     FORWARDED,
     FORWARDED_MAX,
     METHODS,
     OWN_APPLICATIONS,
+    SKIPPED,
     Action,
     Forwarded,
     Rule,
@@ -53,9 +55,6 @@ from cluster.state.users.records import NOBODY, SOURCE_ID_CHARACTERS_MAX, USER_D
 from cluster.state.users.resolver import Identity, Match
 
 OTHER_NAMES_MAX: Final = 200
-# These values replace the token id if a rule admits a user without a second factor.
-SKIPPED: Final = "rule-skip"
-ALLOWED: Final = "rule-unenrolled"
 _WITHOUT_PAGES: Final = frozenset({"ldap", "plugins", "radius"})
 
 
@@ -320,7 +319,7 @@ def assess(transaction: Transaction, command: Assess, context: Context) -> Resul
         address=command.address,
     )
     events: list[Event] = [*enforcement.events_of(event, verdict._replace(reported=()))]
-    for rule in verdict.reported[: enforcement.REPORTED_MAX]:
+    for rule in verdict.reported:
         would = requirement_of(transaction, rule, command.user_id, asks, context.now_ms)
         events.append(enforcement.reported(event, verdict, rule, _word_of(would)))
     return Result(Code.OK, reason, command.ANSWER.encode((required.outcome, required.token_id)), events=tuple(events))

@@ -32,14 +32,18 @@ from cluster.state.rules.records import (
     METHODS,
     NAME_BYTES_MAX,
     PROBLEM_BYTES_MAX,
+    REMEMBER,
     REMEMBER_MS_MAX,
     RULE_LISTS,
     RULES_MAX,
     SILENT_MS,
+    UNENROLLED,
     WAITING,
+    Action,
     DirectoryReport,
     Rule,
     RuleList,
+    Unenrolled,
 )
 from cluster.state.sessions.records import Proof
 from cluster.state.site import contents, kept
@@ -82,8 +86,13 @@ def index_of(reads: Reads, stored: RuleList | None) -> RuleIndex:
 
 
 def packed(rules: Sequence[Rule]) -> bytes:
-    """Pack rules for `index_of`. A missing schedule is left out, so that nodes of release 0.3.0 can read them."""
-    return msgspec.msgpack.encode([rule if rule.schedule else msgspec.structs.astuple(rule)[:-1] for rule in rules])
+    """Pack rules for `index_of`. Later fields that a rule doesn't use are left out, so that older nodes can read it."""
+    return msgspec.msgpack.encode([fields_of(rule, "continues" if rule.schedule else "schedule") for rule in rules])
+
+
+def fields_of(rule: Rule, before: str) -> tuple[object, ...]:
+    """A rule as an earlier release has packed it, with the fields before this one. A continuing rule has all fields."""
+    return msgspec.structs.astuple(rule)[: None if rule.continues else Rule.__struct_fields__.index(before)]
 
 
 def are_valid(rules: Sequence[Rule], command_version: int) -> bool:
@@ -104,6 +113,17 @@ def _is_valid(rule: Rule, command_version: int) -> bool:
         and 0 <= rule.until_ms < 2**63
         and 0 <= rule.remember_ms <= REMEMBER_MS_MAX
         and METHODS.issuperset(rule.methods)
+        and (_may_continue(rule, command_version) if rule.continues else not rule.stated)
+    )
+
+
+def _may_continue(rule: Rule, command_version: int) -> bool:
+    return (
+        command_version >= features.CONTINUING_RULES
+        and rule.action is Action.REQUIRE
+        and rule.stated in {(), (REMEMBER,), (UNENROLLED,), (REMEMBER, UNENROLLED)}
+        and (rule.states(REMEMBER) or not rule.remember_ms)
+        and (rule.states(UNENROLLED) or rule.unenrolled is Unenrolled.EMAIL_LINK)
     )
 
 
