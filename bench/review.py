@@ -11,23 +11,24 @@ import asyncio
 import json
 import sys
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from random import Random
 from typing import Final
+
+import tomli_w
 
 from bench.console_reads import NOW_MS, USERS_COUNT, Held, cost, first_state
 from bench.population import user_id
 from cluster.node.interpreter import prepare
 from cluster.services.core.slices import in_slices
 from cluster.services.rules import dry_run, population, traits
-from cluster.services.rules.population import Policy
+from cluster.services.rules.policies import Policy, in_effect
 from cluster.services.rules.rule_file import rules_in
 from cluster.services.staff.user_index import UserIndex
 from cluster.state.apply import Record, State
-from cluster.state.rules import known_groups
 from cluster.state.rules.deciding import RuleIndex
 from cluster.state.rules.records import DIRECTORY_REPORTS, MEMBERSHIPS, DirectoryReport, GroupReport
-from cluster.state.site.permitted_option import Groups
 from watchword.v1.rules_pb2 import AccessReview
 
 REVIEW_MS_MAX: Final = 2_000
@@ -59,14 +60,12 @@ def index_of(rules: list[str]) -> RuleIndex:
     return RuleIndex(rules_in("".join(f'[[rules]]\nname = "{hash(each)}"\n{each}\n' for each in rules).encode()))
 
 
-async def reviewed(
-    state: State, users: UserIndex | None, before: Policy, after: Policy, groups: Groups
-) -> AccessReview:
+async def reviewed(state: State, users: UserIndex | None, before: Policy, after: Policy) -> AccessReview:
     """Do what `RulesService` does for a dry run. A site without a console has no index of `users`."""
-    sides = await asyncio.to_thread(population.sides_of, before, after, known_groups.of(state, NOW_MS))
-    apart = await in_slices(traits.apart(state, after.index, NOW_MS))
+    sides = await asyncio.to_thread(population.sides_of, before, after)
+    apart = await in_slices(traits.apart(state, state, after.index, NOW_MS))
     samples = users.samples(apart) if users else traits.everyone(state, apart)
-    found = await in_slices(dry_run.tried(state, dry_run.Proposal(sides, groups, APPLICATIONS), samples, NOW_MS))
+    found = await in_slices(dry_run.tried(sides, samples, NOW_MS))
     assert found.review.changes, "each of these changes affects some users"
     return found.review
 
@@ -76,12 +75,13 @@ async def measure() -> dict[str, dict[str, float]]:
     state = State.load(first.position, sorted([*first.records(), *memberships()]))
     prepare()
     await in_slices(users.refresh(state))
-    before = Policy(index_of(RULES), PERMITTED)
-    stricter, other = Policy(index_of([STRICTER, *RULES]), PERMITTED), {"gateway-7": ("directory:group-8",)}
+    site = tomli_w.dumps({"applications": APPLICATIONS}).encode()
+    before = replace(in_effect(state, NOW_MS), site_file=site).proposing(index_of(RULES), PERMITTED)
+    stricter, other = before.proposing(index_of([STRICTER, *RULES]), {}), {"gateway-7": ("directory:group-8",)}
     reviews = {
-        "a rule for all 40 applications": partial(reviewed, state, users, before, stricter, {}),
-        "permitted groups": partial(reviewed, state, users, before, Policy(before.index, PERMITTED | other), other),
-        WITHOUT_INDEX: partial(reviewed, state, None, before, stricter, {}),
+        "a rule for all 40 applications": partial(reviewed, state, users, before, stricter),
+        "permitted groups": partial(reviewed, state, users, before, before.proposing(None, other)),
+        WITHOUT_INDEX: partial(reviewed, state, None, before, stricter),
     }
     return {name: await cost(review, held, times=1) for name, review in reviews.items()}
 

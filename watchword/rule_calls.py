@@ -1,6 +1,7 @@
 """The client's calls for access rules."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from hashlib import sha256
 from typing import Final
 
@@ -22,6 +23,29 @@ MEMBERSHIPS_MAX: Final = 200  # in one request
 OTHER_NAMES_MAX: Final = 200
 NAME_BYTES_MAX: Final = 256
 CHECK_S: Final = 20.0  # a dry run examines every user
+
+
+@dataclass(frozen=True, slots=True)
+class ProposedSite:
+    """The arguments of `activate_site`."""
+
+    file: bytes
+    needs: bytes
+    replaces: int
+    restore_kept: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ProposedChange:
+    """What a review compares with the present state: a rule file, a site file, or both.
+
+    `permitted_groups` are those that change, by application. With `site`, only nodes before release 0.6.0 use them.
+    """
+
+    rules: bytes | None = None
+    site: ProposedSite | None = None
+    permitted_groups: Mapping[str, Iterable[str]] = field(default_factory=dict)
+    at_once: bool = False
 
 
 class RuleCalls(Calls):
@@ -100,31 +124,63 @@ class RuleCalls(Calls):
             InvalidArgument: the file is wrong. The message names the rule and the cause.
             FailedPrecondition: with reason RULES_CHANGED, RULES_SHUT_OUT or PASSKEY_NEEDED.
         """
+        request = rules.ReplaceRulesRequest(
+            replaces=replaces, dry_run=dry_run, at_once=at_once, permitted_groups=_permitted(permitted_groups or {})
+        )
+        await self._attach_rules(request, file)
+        return await self._replace_rules(request)
+
+    async def review_change(self, change: ProposedChange) -> rules.ReplaceRulesResponse:
+        """The dry run of a change: who gains and who loses, and the warnings. It has the errors of the real change.
+
+        The answer has no `review` if a node of an earlier release has compared nothing, or too little to find anybody.
+        """
+        checked = await self._replace_rules(await self._dry_run_of(change))
+        if change.site is not None and not (checked.review.with_site or checked.review.changes):
+            checked.ClearField("review")
+        return checked
+
+    async def _dry_run_of(self, change: ProposedChange) -> rules.ReplaceRulesRequest:
+        request = rules.ReplaceRulesRequest(
+            dry_run=True,
+            at_once=change.at_once,
+            keeps_rules=change.rules is None,
+            permitted_groups=_permitted(change.permitted_groups),
+        )
+        await self._attach_rules(request, change.rules or b"")
+        if (site := change.site) is not None:
+            request.site.replaces, request.site.restore_kept = site.replaces, site.restore_kept
+            for digests, content in ((request.site.file, site.file), (request.site.needs, site.needs)):
+                if content and request.ByteSize() + len(content) <= PART_BYTES:  # then the dry run stores nothing
+                    request.site_parts.append(content)
+                    digests.append(sha256(content).digest())
+                else:
+                    digests.extend(await self._put_parts(content))
+        return request
+
+    async def _attach_rules(self, request: rules.ReplaceRulesRequest, file: bytes) -> None:
         if len(file) > CONTENT_BYTES_MAX:
             raise errors.InvalidArgument(f"the rule file has {len(file):,} bytes, and the limit is 1 MiB", field="file")
-        *parts, last = [file[start : start + PART_BYTES] for start in range(0, len(file) or 1, PART_BYTES)]
-        request = rules.ReplaceRulesRequest(
-            request_id=self._request_id(None),
-            parts=[sha256(part).digest() for part in parts],
-            file=last,
-            replaces=replaces,
-            dry_run=dry_run,
-            at_once=at_once,
-            permitted_groups=_permitted(permitted_groups or {}),
-        )
+        stored = max(len(file) - 1, 0) // PART_BYTES * PART_BYTES
+        request.parts.extend(await self._put_parts(file[:stored]))
+        request.file = file[stored:]
+
+    async def _put_parts(self, content: bytes) -> list[bytes]:
+        parts = [content[start : start + PART_BYTES] for start in range(0, len(content), PART_BYTES)]
         with newer_call():
             for part in parts:
                 upload = rules.PutRulesPartRequest(request_id=self._request_id(None), data=part)
                 await self._call(lambda stubs: stubs.rules.PutRulesPart, upload)
+        return [sha256(part).digest() for part in parts]
+
+    async def _replace_rules(self, request: rules.ReplaceRulesRequest) -> rules.ReplaceRulesResponse:
+        request.request_id = self._request_id(None)
+        with newer_call():
             return await self._call(lambda stubs: stubs.rules.ReplaceRules, request, attempt_s_max=CHECK_S)
 
     async def review_permitted_groups(self, groups: Mapping[str, Iterable[str]]) -> rules.ReplaceRulesResponse:
         """The dry run of new permitted groups, by application, under the rules that are in effect."""
-        request = rules.ReplaceRulesRequest(
-            request_id=self._request_id(None), dry_run=True, keeps_rules=True, permitted_groups=_permitted(groups)
-        )
-        with newer_call():
-            return await self._call(lambda stubs: stubs.rules.ReplaceRules, request, attempt_s_max=CHECK_S)
+        return await self.review_change(ProposedChange(permitted_groups=groups))
 
     async def explain_rules(self, user_id: str, application: str, address: str = "") -> rules.ExplainRulesResponse:
         """Which rule decides this user's sign-in after a correct password, and why each other rule does not."""

@@ -12,6 +12,7 @@ Two errors end apply:
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from copy import copy
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, TypeVar
 
@@ -29,6 +30,7 @@ from cluster.state.core.context import Context
 from cluster.state.core.copy_on_write import Frozen, no_pause, sorted_items
 from cluster.state.core.errors import DamagedState, NewerCommand, NewerState
 from cluster.state.core.names import KEY, MACHINE, SERVICE, STAFF_USER, client_prefix
+from cluster.state.core.overlay import Overlay
 from cluster.state.core.pseudonyms import Pseudonyms
 from cluster.state.core.records import REQUEST_ID_CHARACTERS_MAX, ClusterIdentity, PageAccess, Role
 from cluster.state.core.requests import CLIENTS, REQUESTS, Generation, RequestMemory, records_of
@@ -277,6 +279,17 @@ class State:
         """A transaction on this state that is never committed. A restore builds another state from its writes."""
         return Transaction(self._store)
 
+    def supposing(self, transaction: Transaction) -> "State":
+        """The state as it would be after a transaction on this one. It is only for reading, and for further trials."""
+        found = copy(self)
+        found._store = Overlay(self._store, transaction)  # noqa: SLF001 - it is a State too
+        found._refresh()  # noqa: SLF001
+        return found
+
+    def supposed_keys(self, table: Table[Any]) -> set[bytes]:
+        """The keys that the transaction of `supposing` has changed. A real state has none."""
+        return self._store.written(table) if isinstance(self._store, Overlay) else set()
+
     def group(self, commands: Sequence[bytes]) -> bytes:
         """The payload of a group with these packed commands, dated with the log's time as this node knows it."""
         return codec.pack_group(commands, self._position.stamp_ms)
@@ -303,14 +316,17 @@ class State:
 
         STALE: the command needs a `generated` part that it does not have. Raises Newer.
         """
+        return self.tried(packed)[0]
+
+    def tried(self, packed: bytes) -> tuple[Result, Transaction | None]:
+        """As `trial`, with the command's transaction for `supposing`. There is none if the command is refused."""
         envelope = codec.unpack(packed, self.vocabulary.version)
         command = self.vocabulary.decode(envelope) if envelope else None
         if envelope is None or command is None:
-            return RESULT_CORRUPT
+            return RESULT_CORRUPT, None
         if not self._may_propose(envelope.client, envelope.kind):
-            return RESULT_PERMISSION_DENIED
-        result, _writes = self._run(envelope, command, self._position.stamp_ms)
-        return result
+            return RESULT_PERMISSION_DENIED, None
+        return self._run(envelope, command, self._position.stamp_ms)
 
     def configure(self, index: int, term: int, stamp_ms: int, voters: Sequence[str], learners: Sequence[str]) -> None:
         """Apply a configuration entry, which lists the member ids of the voters and learners."""

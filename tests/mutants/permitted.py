@@ -48,7 +48,7 @@ MUTANTS = (
          ("permitted-gap", PermittedGroupPages.console_permitted_saved.__wrapped__, " and not saved.waits", "",
           _OUTSIDER)),
     *_of(REVIEW, f"{_REVIEW}the_gains_and_losses_equal_the_real_differences",
-         ("review-no-networks", comparing.Comparison._situations, "if application.has_address", "if False", _WRONG),
+         ("review-no-networks", comparing.Comparison._situations, "one and one.has_address", "False", _WRONG),
          ("review-no-groups", comparing.Comparison._verdict, "side.limit(self._name) & ~user.groups", "False", _WRONG),
          ("review-first-only", population.Side.bits, "users & groups & self._final", "users & groups", _WRONG),
          ("review-disabled", population._numbered, " or not user.enabled", "", _WRONG)),

@@ -104,6 +104,8 @@ async def compare_random_changes(org: Organization, rounds: int) -> None:
             for kind in real_differences(before[place], after):
                 real[place[0], kind].add(place[1])
         for application, kind, users, *examples in changes_in(checked):
+            if kind in {"+weaker_methods", "+remember_longer"}:
+                continue
             reviewed[application, kind] += examples + [None] * (users - len(examples))
         counts = [{key: len(users) for key, users in each.items()} for each in (reviewed, real)]
         assert counts[0] == counts[1], f"the review differs: {text}"

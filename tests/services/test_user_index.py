@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 
-from cluster.services.rules import dry_run, population, traits
+from cluster.services.rules import dry_run, policies, population, traits
 from cluster.services.rules.rule_file import rules_in
 from cluster.services.staff import user_index
 from cluster.services.staff.user_index import (
@@ -27,7 +27,6 @@ from cluster.services.staff.user_index import (
 )
 from cluster.state.clients.commands import AcquireLease
 from cluster.state.core.records import Role
-from cluster.state.rules import known_groups
 from cluster.state.rules.deciding import RuleIndex
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in import working_factors
@@ -236,14 +235,14 @@ def test_samples_give_the_same_dry_run_as_all_users(seed: int) -> None:
                 random.choice(_changes(driver, name, random))()
         state, now_ms = driver.state, driver.now_ms
         done(index.refresh(state))
-        apart = done(traits.apart(state, rules, now_ms))
+        apart = done(traits.apart(state, state, rules, now_ms))
         samples = [list(each) for each in index.samples(apart)]
         largest = max(largest, *Counter(alike for batch in samples for _, alike in batch if alike).values())
         alone = [[(key, None) for key in traits.users_after(state, b"")]]
-        sides = population.sides_of(*dry_run.policies(state, rules, {}), known_groups.of(state, now_ms))
+        present = policies.in_effect(state, now_ms)
+        sides = population.sides_of(present, present.proposing(rules, {}))
         few, unindexed, every = (
-            done(dry_run.tried(state, dry_run.Proposal(sides, {}, {}), each, now_ms))
-            for each in (samples, traits.everyone(state, apart), alone)
+            done(dry_run.tried(sides, each, now_ms)) for each in (samples, traits.everyone(state, apart), alone)
         )
         for each in (*few.review.changes, *unindexed.review.changes, *every.review.changes):
             each.ClearField("examples")

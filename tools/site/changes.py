@@ -25,6 +25,7 @@ from tools.site.rules import GROUPS_S
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, InvalidArgument
 from watchword.machines import is_slow
+from watchword.rule_calls import ProposedChange, ProposedSite
 from watchword.v1.settings_pb2 import Settings
 from watchword.v1.site_pb2 import KeptWithRevision, ListMachinesResponse
 
@@ -98,13 +99,30 @@ async def activate(client: Client, text: str, replaces: int, kept: KeptWithRevis
             if error.reason != "SECRET_CHANGED":  # another operator has generated it
                 raise
     index = APPLICATION_INDEX.encode(await index_for(client, text, tables))  # this omits what older nodes would refuse
-    needs = {**services.needs_of(tables), "applications": msgspec.msgpack.decode(index)}
-    if (await client.get_status()).command_version >= features.RETIRED_DIRECTORIES:
-        connectors = services.all_options_of("directory", tables)
-        needs["directories"] = [each["lease"] for each in connectors]
+    needs = {**await _needs(client, tables), "applications": msgspec.msgpack.decode(index)}
     return await client.activate_site(
         text.encode(), msgspec.json.encode(needs), replaces, restore_kept=kept is not None
     )
+
+
+async def _needs(client: Client, tables: Tables) -> dict[str, Any]:
+    needs: dict[str, Any] = {**services.needs_of(tables)}
+    if (await client.get_status()).command_version >= features.RETIRED_DIRECTORIES:
+        needs["directories"] = [each["lease"] for each in services.all_options_of("directory", tables)]
+    return needs
+
+
+async def proposed(
+    client: Client, text: str | None, rules: bytes | None = None, kept: KeptWithRevision | None = None
+) -> ProposedChange:
+    """For a review: what `activate` would do with a site file, followed by new rules. None stands for no change."""
+    if text is None:
+        return ProposedChange(rules)
+    text, present = texts.repaired(text) if kept is None else text, await client.get_site()
+    # Secrets decide nobody's access, and some are generated only by the real change.
+    needs = await _needs(client, services.validated(text.encode())) | {"secrets": {}, "uses": {}}
+    site = ProposedSite(text.encode(), msgspec.json.encode(needs), present.revision, restore_kept=kept is not None)
+    return ProposedChange(rules, site, {} if kept else other_permitted_groups(present.file, text))
 
 
 def other_permitted_groups(before: bytes, after: str) -> dict[str, tuple[str, ...]]:

@@ -14,7 +14,7 @@ from tools.site import reviews
 from tools.site.files import edited, read_file
 from tools.site.rules import replaced
 from tools.times import moment
-from watchword.errors import FailedPrecondition
+from watchword.errors import FailedPrecondition, Unavailable
 
 if TYPE_CHECKING:
     from frontends.site.texts import Written
@@ -27,7 +27,7 @@ site = group("site", "The configuration of all services, in one file that the cl
 
 DESTINATIONS_HEADING = "Review who receives backups, passwords or other data:"
 DryRunOption = Annotated[bool, typer.Option("--dry-run", help="Only check it, and show what would change.")]
-YesOption = Annotated[bool, typer.Option("--yes", help="Don't ask, even if this can interrupt sign-ins.")]
+YesOption = Annotated[bool, typer.Option("--yes", help="Don't ask for confirmation, and accept an empty file.")]
 
 
 def register(app: typer.Typer) -> None:
@@ -81,8 +81,9 @@ async def apply(
 
     Machines take the change one at a time. If it fails on one, that machine keeps its last good revision, and
     those that share a service with it don't take the change. A file from `site show` is refused if another operator has
-    changed the site since. For new rules or permitted groups, it shows who gains and who loses. At a terminal, it
-    asks before a new host name or floating address interrupts sign-ins.
+    changed the site since. It shows who gains and who loses access. At a terminal, it asks before anybody gains,
+    before an application is removed, and before a new host name or floating address interrupts sign-ins. An empty file
+    needs --yes.
 
     Exit codes: 1 if another operator was first, if you don't confirm, or if the change has failed on a machine; 2 if
     the file is wrong.
@@ -127,28 +128,29 @@ async def apply_written(
     groups = changes.other_permitted_groups(present.file, given.text)
     await warn_of_groups(client, _groups_in(tables, groups, settings.protected_groups), output.note)
     rule_lines, rules_revision = await _checked_rules(client, given)
-    review = None if kept else await _reviewed(client, (given.rules or "").encode() if rule_lines else None, groups)
+    rules = (given.rules or "") if rule_lines else None
     after = before | {name: value for name, value in settings_document(settings).items() if name in names}
     diff = [*lines, *(f"setting {name}: {as_text(before[name])} -> {as_text(after[name])}" for name in names)]
     diff += rule_lines + (await _restored(client, kept) if kept else [])
     destinations = _show(diff, present.file, given.text, output)
-    if review is not None:
-        reviews.show(review, output)
-    _confirm(found := await interruptions.find(client, old, new, after, this_host()), output, yes=yes or dry_run)
+    review = await _reviewed(client, given.text if lines or kept else None, rules, kept, output)
+    if not (yes or dry_run):
+        _refuse_empty(given, old)
+    _confirm(
+        found := await interruptions.find(client, old, new, after, this_host()), review, output, yes=yes or dry_run
+    )
     revision = present.revision
     is_new = bool(lines or kept) or await _is_worth_repeating(client, present, given.text, tables)
     if not dry_run and names:
         await client.set_settings(settings)
     if not dry_run and is_new:
         revision = await changes.activate(client, given.text, present.revision, kept)
-        if kept and (rules := await client.get_rules()).active_revision < rules.revision:
+        if kept and (stored := await client.get_rules()).active_revision < stored.revision:
             output.note("warning: the access rules wait for their directory groups: check `watchword status`")
         if single := list(changes.single_servers(await changes.taken(client, output))):
             output.note(f"only one machine runs {', '.join(single)}, so each change of it causes a short gap")
     if not dry_run:
-        await _replace_rules(
-            client, (given.rules or "") if rule_lines else None, rules_revision, output, waits=bool(groups)
-        )
+        await _replace_rules(client, rules, rules_revision, output, waits=bool(groups))
     changes.warn_without_password(given.text, output)
     _warn_of_short_tokens(old, new, output)
     interruptions.warn_of_passkeys(new, after, output)
@@ -200,23 +202,38 @@ async def _is_worth_repeating(client: "Client", present: "GetSiteResponse", text
     }
 
 
-def _confirm(found: "list[Interruption]", output: Output, *, yes: bool) -> None:
-    """Show what the change would interrupt. Raises FailedPrecondition unless the operator accepts that."""
+def _refuse_empty(given: "Written", before: dict[str, Any]) -> None:
+    """Raises FailedPrecondition for a file such as a failed `site show > site.toml` leaves behind."""
+    from tools.site.interruptions import tables_of
+
+    if before and not (tables_of(given.text.encode()) or given.settings or given.rules):
+        raise FailedPrecondition(
+            "nothing was changed, because the site file is empty, and would remove all applications and services",
+            advice="get the present file with `watchword site show`, or add --yes to remove them",
+        )
+
+
+def _confirm(found: "list[Interruption]", review: "ReplaceRulesResponse | None", output: Output, *, yes: bool) -> None:
+    """Show what the change would interrupt. Raises FailedPrecondition unless the operator accepts all its risks."""
     from tools.site.interruptions import lines_of, stops_scripts
 
     if not output.as_json:
         output.answer({}, *lines_of(found))
-    if yes or not found:
+    risks = [*["can interrupt sign-ins"] * bool(found), *(() if review is None else reviews.risks(review))]
+    if yes or not risks:
         return
     if not is_interactive() and not stops_scripts(found):
-        output.note("warning: this change can interrupt sign-ins: see docs/host-name.md")
+        if found:
+            output.note("warning: this change can interrupt sign-ins: see docs/host-name.md")
         return
     if is_interactive() and output.as_json:  # the question needs its reasons, and standard output is for the result
-        for line in lines_of(found):
+        for line in (*(() if review is None else reviews.lines_of(review)), *lines_of(found)):
             Output().note(line)
+    if is_interactive():
+        Output().note(f"This change {' and '.join(risks)}.")
     if not (is_interactive() and confirmed("Apply it anyway?", yes)):
         advice = "review that with --dry-run, and add --yes to apply it anyway"
-        raise FailedPrecondition("nothing was changed, because this can interrupt sign-ins", advice=advice)
+        raise FailedPrecondition(f"nothing was changed, because this {risks[0]}", advice=advice)
 
 
 def _warn_of_short_tokens(before: dict[str, Any], after: dict[str, Any], output: Output) -> None:
@@ -276,12 +293,24 @@ async def _checked_rules(client: "Client", given: "Written") -> tuple[list[str],
 
 
 async def _reviewed(
-    client: "Client", rules: bytes | None, groups: dict[str, tuple[str, ...]]
+    client: "Client", text: str | None, rules: str | None, kept: "KeptWithRevision | None", output: Output
 ) -> "ReplaceRulesResponse | None":
-    """The dry run of new rules and new permitted groups together. None if neither changes."""
-    if rules is not None:
-        return await client.replace_rules(rules, dry_run=True, permitted_groups=groups)
-    return await client.review_permitted_groups(groups) if groups else None
+    """Show the dry run of a new site file and new rules together. None if neither changes."""
+    from tools.site import changes
+    from watchword.v1.rules_pb2 import ReplaceRulesResponse
+
+    if text is None and rules is None:
+        return None
+    change = await changes.proposed(client, text, None if rules is None else rules.encode(), kept)
+    try:
+        review = await client.review_change(change)
+    except Unavailable as error:
+        if kept is None:  # a console session could store rules that take too long, in order to prevent a revert
+            raise
+        output.note(f"warning: it is unknown who gains or loses access: {error.message}")
+        return ReplaceRulesResponse()
+    reviews.show(review, output)
+    return review
 
 
 @command(site, "edit")
@@ -385,7 +414,8 @@ async def revert(
     """Apply an earlier revision again.
 
     The last revision that a certificate wrote also gets back the secrets and access rules that were changed in the
-    console since. Other secrets and rules, and all settings, keep their present values.
+    console since. Other secrets and rules, and all settings, keep their present values. It shows who gains and who
+    loses access, and asks as `site apply` does.
 
     With --json: {"revision", "changed", "diff", "destinations", "changes", "interruptions": [{"kind", "text",
     "names"}]}; changes are as in `rules apply`

@@ -113,6 +113,7 @@ class AccessChange(_message.Message):
     FROM_MS_FIELD_NUMBER: _builtins.int
     PARTIAL_FIELD_NUMBER: _builtins.int
     UNCONFIRMED_FIELD_NUMBER: _builtins.int
+    METHODS_FIELD_NUMBER: _builtins.int
     application: _builtins.str
     """The application's key; empty for all that neither the site file nor a rule names."""
     display_name: _builtins.str
@@ -123,6 +124,8 @@ class AccessChange(_message.Message):
     - exemption: the user needs no second factor, or is forwarded to the previous RADIUS server.
     - enroll: the password is enough to set up a first method.
     - remember: a browser can be remembered.
+    - remember_longer: it can be remembered for longer than before. This is always a gain.
+    - weaker_methods: the user may newly use `methods`, whether or not the user has them yet. This is always a gain.
     """
     gain: _builtins.bool
     users: _builtins.int
@@ -136,6 +139,10 @@ class AccessChange(_message.Message):
     def examples(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Up to three of them. There are none if the change is unconfirmed."""
 
+    @_builtins.property
+    def methods(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """For weaker_methods: their names as in the rule file, strongest first. Each is weaker than one that was allowed."""
+
     def __init__(
         self,
         *,
@@ -148,10 +155,11 @@ class AccessChange(_message.Message):
         from_ms: _builtins.int = ...,
         partial: _builtins.bool = ...,
         unconfirmed: _builtins.bool = ...,
+        methods: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "display_name", b"display_name", "examples", b"examples", "from_ms", b"from_ms", "gain", b"gain", "kind", b"kind", "partial", b"partial", "unconfirmed", b"unconfirmed", "users", b"users"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "display_name", b"display_name", "examples", b"examples", "from_ms", b"from_ms", "gain", b"gain", "kind", b"kind", "methods", b"methods", "partial", b"partial", "unconfirmed", b"unconfirmed", "users", b"users"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -165,21 +173,35 @@ class AccessReview(_message.Message):
 
     CHANGES_FIELD_NUMBER: _builtins.int
     OMITTED_FIELD_NUMBER: _builtins.int
+    HAS_GAINS_FIELD_NUMBER: _builtins.int
+    REMOVED_APPLICATIONS_FIELD_NUMBER: _builtins.int
+    WITH_SITE_FIELD_NUMBER: _builtins.int
     omitted: _builtins.int
     """The number of further changes."""
+    has_gains: _builtins.bool
+    """Whether any change is a gain, including those that are omitted."""
+    with_site: _builtins.bool
+    """The request's `site` was considered."""
     @_builtins.property
     def changes(self) -> _containers.RepeatedCompositeFieldContainer[Global___AccessChange]:
         """At most 500, by application."""
+
+    @_builtins.property
+    def removed_applications(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The keys of the applications that the site would no longer have."""
 
     def __init__(
         self,
         *,
         changes: _abc.Iterable[Global___AccessChange] | None = ...,
         omitted: _builtins.int = ...,
+        has_gains: _builtins.bool = ...,
+        removed_applications: _abc.Iterable[_builtins.str] | None = ...,
+        with_site: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["changes", b"changes", "omitted", b"omitted"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["changes", b"changes", "has_gains", b"has_gains", "omitted", b"omitted", "removed_applications", b"removed_applications", "with_site", b"with_site"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -360,6 +382,8 @@ class ReplaceRulesRequest(_message.Message):
     AT_ONCE_FIELD_NUMBER: _builtins.int
     PERMITTED_GROUPS_FIELD_NUMBER: _builtins.int
     KEEPS_RULES_FIELD_NUMBER: _builtins.int
+    SITE_FIELD_NUMBER: _builtins.int
+    SITE_PARTS_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     """Up to 56 visible ASCII characters; otherwise as in VerifyRequest."""
     file: _builtins.bytes
@@ -369,7 +393,7 @@ class ReplaceRulesRequest(_message.Message):
     at_once: _builtins.bool
     """Don't wait for directory groups to be synchronized. Until they are, it is unknown who their members are."""
     keeps_rules: _builtins.bool
-    """For a dry run of permitted groups alone: the rules stay as they are, and the request has no file."""
+    """For a dry run: the request has no file, and the rules stay as they are, or as `site` restores them."""
     @_builtins.property
     def parts(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """The rule file has up to 1 MiB. It consists of the stored parts with these SHA-256 digests, followed by `file`."""
@@ -377,6 +401,16 @@ class ReplaceRulesRequest(_message.Message):
     @_builtins.property
     def permitted_groups(self) -> _containers.MessageMap[_builtins.str, _site_pb2.PermittedGroups]:
         """For a dry run: the permitted groups that change with the rules, by application."""
+
+    @_builtins.property
+    def site(self) -> _site_pb2.ActivateSiteRequest:
+        """For a dry run: a change of the site file that precedes the rules. The node tries it with the logic of
+        Site.ActivateSite, and refuses what that would refuse. Nodes before release 0.6.0 ignore it.
+        """
+
+    @_builtins.property
+    def site_parts(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
+        """Up to two parts of the site file and its needs that were not stored with Site.PutPart."""
 
     def __init__(
         self,
@@ -389,10 +423,12 @@ class ReplaceRulesRequest(_message.Message):
         at_once: _builtins.bool = ...,
         permitted_groups: _abc.Mapping[_builtins.str, _site_pb2.PermittedGroups] | None = ...,
         keeps_rules: _builtins.bool = ...,
+        site: _site_pb2.ActivateSiteRequest | None = ...,
+        site_parts: _abc.Iterable[_builtins.bytes] | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["site", b"site"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_once", b"at_once", "dry_run", b"dry_run", "file", b"file", "keeps_rules", b"keeps_rules", "parts", b"parts", "permitted_groups", b"permitted_groups", "replaces", b"replaces", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_once", b"at_once", "dry_run", b"dry_run", "file", b"file", "keeps_rules", b"keeps_rules", "parts", b"parts", "permitted_groups", b"permitted_groups", "replaces", b"replaces", "request_id", b"request_id", "site", b"site", "site_parts", b"site_parts"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -14,7 +14,7 @@ from cluster.services.clients.leases import lease_message
 from cluster.services.core import fields
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
-from cluster.services.rules.rules import site_file
+from cluster.services.rules.policies import site_file
 from cluster.services.sign_in.authentication import origin_of
 from cluster.services.site.file_facts import portal_url_in
 from cluster.state.apply import State

@@ -72,6 +72,13 @@ class StateGateway:
         """
         return self.state.trial(self._packed(command, TRIAL, client or current_caller().identity, generated, access))
 
+    def after(self, state: State, command: Command, generated: bytes = b"") -> State:
+        """Return `state` as it would be after the caller's command, which is refused as `change` would refuse it."""
+        result, transaction = state.tried(self._packed(command, TRIAL, current_caller().identity, generated, NO_ACCESS))
+        check(result, subject_of(command))
+        assert transaction is not None, "the command was not refused"
+        return state.supposing(transaction)
+
     def _packed(self, command: Command, request_id: str, client: str, generated: bytes, access: AccessContext) -> bytes:
         refuse_newer(self.state, needed_version(command))
         refuse_in_trial(self.state, command)

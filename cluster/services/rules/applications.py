@@ -10,10 +10,11 @@ from cluster.services.site.file_facts import texts_of
 from cluster.state.core.context import Reads
 from cluster.state.core.records import NO_ACCESS, AccessContext, PageAccess
 from cluster.state.rules import requirements
-from cluster.state.rules.records import OWN_APPLICATIONS, Network
+from cluster.state.rules.records import CONSOLE, OWN_APPLICATIONS, Network
 from cluster.state.rules.requirements import FrontEnd
+from cluster.state.sessions.records import Proof
 from cluster.state.site.declarations import WITH_SIGN_IN_PAGE
-from watchword.methods import standard_name
+from watchword.methods import BY_PHONE, standard_name
 
 Options = Mapping[str, Any]
 
@@ -25,6 +26,7 @@ class Application(NamedTuple):
     access: AccessContext  # for its own `methods`
     has_address: bool
     remembers: bool
+    offers: frozenset[Proof]  # the methods for which it can ask
     exempt_networks: tuple[Network, ...]
     exempts_unenrolled: bool
 
@@ -42,6 +44,7 @@ def application_of(reads: Reads, name: str, options: Options) -> Application:
         PageAccess(methods=methods) if methods else NO_ACCESS,
         has_address(options),
         has_password and options.get("kind") in (None, *WITH_SIGN_IN_PAGE),
+        _offered(name, options),
         tuple(_networks(options)) if has_password else (),
         has_password and options.get("require_token") is False,
     )
@@ -61,6 +64,13 @@ def checks_password(options: Options) -> bool:
         case "plugin" | "oidc":
             return bool(options.get("password_checked")) or options.get("first_factor") == "directory"
     return True
+
+
+def _offered(name: str, options: Options) -> frozenset[Proof]:
+    if name == CONSOLE:
+        return frozenset({Proof.PASSKEY, Proof.CODE})
+    without_phones = options.get("phones") in ("none", False)
+    return frozenset(each for each in METHODS.values() if not (without_phones and each.name in BY_PHONE))
 
 
 def _networks(options: Options) -> Iterator[Network]:

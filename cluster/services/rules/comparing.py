@@ -1,4 +1,4 @@
-"""Finds who gains and who loses something at an application when its rules or its permitted groups change.
+"""Finds who gains and who loses something at an application when one policy replaces another.
 
 Both policies decide each kind of user with the functions that decide sign-ins: from each range of IP addresses, at each
 time of the week, and after each `until`.
@@ -7,23 +7,27 @@ time of the week, and after each `until`.
 from collections import defaultdict
 from collections.abc import Generator, Hashable, Iterator
 from enum import IntFlag, auto
-from functools import reduce
+from functools import lru_cache, reduce
 from itertools import pairwise, product
 from operator import and_
 from typing import Final, NamedTuple
 
 from cluster.services.rules import population
 from cluster.services.rules.applications import Application
-from cluster.services.rules.population import Population, Side, Users
+from cluster.services.rules.population import Population, Users
+from cluster.services.rules.rule_file import METHODS
 from cluster.state.apply import State
+from cluster.state.rules import devices as device_rules
 from cluster.state.rules import enforcement, permitted, requirements
 from cluster.state.rules.deciding import RuleIndex, UserFacts, Verdict, decide
 from cluster.state.rules.records import Action, Rule
 from cluster.state.rules.requirements import Outcome
 from cluster.state.rules.revisions import edges_of
 from cluster.state.rules.worst_case import results_of
+from cluster.state.sessions.records import Proof
 
 UNKNOWN: Final = b""  # as an address
+_BEFORE, _AFTER = 0, 1
 
 
 class Grant(IntFlag):
@@ -34,9 +38,27 @@ class Grant(IntFlag):
     EXEMPTION = auto()
     ENROLL = auto()
     REMEMBER = auto()
+    REMEMBER_LONGER = auto()  # only a difference has this and the next one
+    WEAKER_METHODS = auto()
 
 
 _NOTHING: Final = Grant(0)
+_BY_STRENGTH: Final = tuple(METHODS.values())  # the strongest comes first
+
+
+class _Terms(NamedTuple):
+    """How a user gets in. `accepted` are the `allowed` methods that neither the application nor a device rules out."""
+
+    grant: Grant = _NOTHING
+    allowed: frozenset[Proof] = frozenset()
+    accepted: frozenset[Proof] = frozenset()
+    remember_ms: int = 0
+
+
+class _Difference(NamedTuple):
+    gained: Grant
+    lost: Grant
+    weaker: frozenset[Proof] = frozenset()
 
 
 class Change(NamedTuple):
@@ -47,6 +69,7 @@ class Change(NamedTuple):
     is_gain: bool
     is_partial: bool
     is_unconfirmed: bool
+    methods: tuple[Proof, ...] = ()
 
 
 class Overruling(NamedTuple):
@@ -64,11 +87,12 @@ class Stranding(NamedTuple):
 
 
 Finding = Change | Overruling | Stranding
+Applications = tuple[Application | None, Application | None]  # before and after; None if only the other site has it
 
 
 class _Situation(NamedTuple):
     address: bytes
-    is_exempt: bool
+    are_exempt: tuple[bool, ...]  # by the `exempt_networks` of each side
     hours_before: int
     hours_after: int
 
@@ -77,7 +101,7 @@ class _Case(NamedTuple):
     """The numbers of the deciding rules, now and after each `until`. `as_member`: of the groups that are unread."""
 
     as_member: bool
-    is_exempt: bool
+    are_exempt: tuple[bool, ...]
     rules: tuple[tuple[int, int], ...]
 
 
@@ -93,21 +117,35 @@ def differences(before: Grant, after: Grant) -> tuple[Grant, Grant]:
     return gained, lost & ~Grant.REMEMBER if Grant.METHOD in lost else lost
 
 
+@lru_cache(maxsize=4_096)
+def _difference(before: _Terms, after: _Terms) -> _Difference:
+    """A newly accepted method is weaker unless it is stronger than all that were allowed. A passkey never is."""
+    gained, lost = differences(before.grant, after.grant)
+    if not all(Grant.ACCESS in each.grant and Grant.EXEMPTION not in each.grant for each in (before, after)):
+        return _Difference(gained, lost)
+    strongest = min(map(_BY_STRENGTH.index, before.allowed), default=0)
+    weaker = (after.accepted - before.accepted).intersection(_BY_STRENGTH[strongest + 1 :])
+    gained |= Grant.WEAKER_METHODS if weaker else _NOTHING
+    gained |= Grant.REMEMBER_LONGER if 0 < before.remember_ms < after.remember_ms else _NOTHING
+    return _Difference(gained, lost, weaker)
+
+
 class Comparison:
     """Compares two policies at one application. `unread` are the new one's bits whose groups have not been read yet."""
 
-    def __init__(self, state: State, users: Population, name: str, application: Application, unread: int, now_ms: int):
-        self._state, self._users, self._name, self._application = state, users, name, application
+    def __init__(self, users: Population, name: str, applications: Applications, unread: int, now_ms: int):
+        self._users, self._name, self._applications = users, name, applications
         self._before, self._after = users.before.index, users.after.index
         self._unread, self._now_ms = unread, now_ms
-        self._lenient = enforcement.is_lenient(state)
+        self._sides = users.before, users.after
+        self._lenient = [enforcement.is_lenient(each.state) for each in self._sides]
         self._own = [
             rule for index in (self._before, self._after) for rule in index.rules_of(index.for_application(name))
         ]
         self._moments = [now_ms, *sorted({rule.until_ms for rule in self._own if rule.until_ms > now_ms})]
         self._numbers: dict[Hashable, int] = {}
         self._rules: list[Rule | None] = []  # by their numbers; rules that demand the same have one
-        self._grants: dict[tuple[int, int, bool], Grant] = {}
+        self._terms: dict[tuple[int, int, int, bool], _Terms] = {}
 
     def findings(self, kinds: dict[int, Users]) -> Generator[None, None, dict[Finding, Users]]:
         situations = yield from self._situations()
@@ -127,17 +165,19 @@ class Comparison:
 
     def _situations(self) -> Generator[None, None, list[_Situation]]:
         """One of each set of situations that neither policy can tell apart."""
-        before, after, application = self._before, self._after, self._application
+        before, after = self._before, self._after
         own_before, own_after = before.for_application(self._name), after.for_application(self._name)
-        exempting = RuleIndex([Rule("", networks=application.exempt_networks)] * bool(application.exempt_networks))
-        addresses: dict[Hashable, tuple[bytes, bool]] = {}
-        for each in filter(any, edges_of([*self._own, *exempting.rules])) if application.has_address else ():
-            is_exempt = bool(exempting.for_address(each))
-            matching = before.for_address(each) & own_before, after.for_address(each) & own_after, is_exempt
-            addresses.setdefault(matching, (each, is_exempt))
+        networks = [each.exempt_networks if each else () for each in self._applications]
+        exempting = [RuleIndex([Rule("", networks=each)] * bool(each)) for each in networks]
+        edges = edges_of([*self._own, *(rule for each in exempting for rule in each.rules)])
+        addresses: dict[Hashable, tuple[bytes, tuple[bool, ...]]] = {}
+        for each in filter(any, edges) if any(one and one.has_address for one in self._applications) else ():
+            are_exempt = tuple(bool(one.for_address(self._seen(side, each))) for side, one in enumerate(exempting))
+            matching = before.for_address(each) & own_before, after.for_address(each) & own_after, are_exempt
+            addresses.setdefault(matching, (each, are_exempt))
             yield
         if not addresses or any(rule.networks for rule in self._own):
-            addresses[UNKNOWN] = UNKNOWN, False
+            addresses[UNKNOWN] = UNKNOWN, (False, False)
         schedules, hours = {rule.schedule for rule in self._own if rule.schedule}, set[tuple[int, int]]()
         for each_ms in {self._now_ms, *(edge for each in schedules for edge in each.edges_after(self._now_ms))}:
             hours.add((before.for_hours(each_ms) & own_before, after.for_hours(each_ms) & own_after))
@@ -155,20 +195,25 @@ class Comparison:
         for (as_member, user), each in product(enumerate(supposed), situations):
             rules = []
             for at_ms in self._moments:
-                old = self._verdict(self._users.before, before, each.address, at_ms, each.hours_before)
-                new = self._verdict(self._users.after, user, each.address, at_ms, each.hours_after)
+                old = self._verdict(_BEFORE, before, each.address, at_ms, each.hours_before)
+                new = self._verdict(_AFTER, user, each.address, at_ms, each.hours_after)
                 rules.append((self._number(old), self._number(new)))
                 if at_ms == self._now_ms:
                     overruled[as_member].update(self._overruled(user, new))
                 yield
-            cases.add(_Case(bool(as_member), each.is_exempt, tuple(rules)))
+            cases.add(_Case(bool(as_member), each.are_exempt, tuple(rules)))
         certain = set.intersection(*overruled)
         return frozenset(cases), [Overruling(*each, each not in certain) for each in set().union(*overruled)]
 
-    def _verdict(self, side: Side, user: UserFacts, address: bytes, at_ms: int, hours: int) -> Verdict:
-        if side.limit(self._name) & ~user.groups:
+    def _seen(self, number: int, address: bytes) -> bytes:
+        """The address as the application knows it on one side."""
+        return address if (application := self._applications[number]) and application.has_address else UNKNOWN
+
+    def _verdict(self, number: int, user: UserFacts, address: bytes, at_ms: int, hours: int) -> Verdict:
+        side, address = self._sides[number], self._seen(number, address)
+        if self._applications[number] is None or side.limit(self._name) & ~user.groups:
             return Verdict(permitted.NO_MEMBER)
-        lenient = self._lenient and not address
+        lenient = self._lenient[number] and not address
         return decide(side.index, self._name, user, address, at_ms, lenient=lenient, hours=hours)
 
     def _overruled(self, user: UserFacts, verdict: Verdict) -> Iterator[tuple[int, int]]:
@@ -192,34 +237,46 @@ class Comparison:
             self._rules.append(rule)
         return number
 
-    def _granted(self, number: int, devices: int, *, is_exempt: bool) -> Grant:
-        if (found := self._grants.get(key := (number, devices, is_exempt))) is None:
-            rule, user_id = self._rules[number], self._users.typical[devices]
-            found = granted(self._state, self._application, rule, user_id, self._now_ms, is_exempt=is_exempt)
-            self._grants[key] = found
+    def _terms_of(self, side: int, case: _Case, moment: int, devices: int) -> _Terms:
+        key = side, case.rules[moment][side], devices, case.are_exempt[side]
+        if (found := self._terms.get(key)) is None:
+            state, application = self._sides[side].state, self._applications[side]
+            rule, user_id = self._rules[key[1]], self._users.typical[devices]
+            found = _Terms()
+            if application is not None:
+                grant = granted(state, application, rule, user_id, self._now_ms, is_exempt=case.are_exempt[side])
+                rule = enforcement.narrowed(Verdict(rule), application.access).rule or Rule("")
+                allowed = frozenset(filter(rule.allows, _BY_STRENGTH))
+                accepted = (allowed & application.offers) - device_rules.refused_methods(state, rule, user_id.encode())
+                found = _Terms(grant, allowed, accepted, rule.remember_ms * (Grant.REMEMBER in grant))
+            self._terms[key] = found
         return found
 
     def _changes(self, cases: frozenset[_Case], devices: int) -> Iterator[Change]:
-        """Each gain and loss once, from the first moment at which it occurs."""
-        seen: set[tuple[Grant, bool]] = set()
+        """Each gain and loss, and each weaker method, once: from the first moment at which it occurs."""
+        seen, seen_methods = set[tuple[Grant, bool]](), set[Proof]()
         for moment, at_ms in enumerate(self._moments):
-            found: dict[bool, list[tuple[Grant, Grant]]] = defaultdict(list)
+            found: dict[bool, list[_Difference]] = defaultdict(list)
             for each in cases:
-                old, new = (self._granted(rule, devices, is_exempt=each.is_exempt) for rule in each.rules[moment])
-                found[each.as_member].append(differences(old, new))
-            if not any(map(any, (pair for pairs in found.values() for pair in pairs))):
+                old, new = (self._terms_of(side, each, moment, devices) for side in (_BEFORE, _AFTER))
+                found[each.as_member].append(_difference(old, new))
+            if not any(map(any, (one for own in found.values() for one in own))):
                 continue
+            if weaker := {method for own in found.values() for one in own for method in one.weaker} - seen_methods:
+                seen.discard((Grant.WEAKER_METHODS, True))
+                seen_methods |= weaker
             for grant, is_gain in product(Grant, (True, False)):
-                occurs = [[grant in pair[not is_gain] for pair in pairs] for pairs in found.values()]
+                occurs = [[grant in (one.gained if is_gain else one.lost) for one in own] for own in found.values()]
                 if any(map(any, occurs)) and (grant, is_gain) not in seen:
                     seen.add((grant, is_gain))
-                    is_partial = not all(map(all, filter(any, occurs)))
-                    yield Change(at_ms if moment else 0, grant, is_gain, is_partial, not all(map(any, occurs)))
+                    is_partial, is_unconfirmed = not all(map(all, filter(any, occurs))), not all(map(any, occurs))
+                    methods = tuple(filter(weaker.__contains__, _BY_STRENGTH)) if grant is Grant.WEAKER_METHODS else ()
+                    yield Change(at_ms if moment else 0, grant, is_gain, is_partial, is_unconfirmed, methods)
 
     def _strandings(self, cases: frozenset[_Case], devices: int) -> set[Stranding]:
         found = set()
         for each in cases:
-            grants = (self._granted(rule, devices, is_exempt=each.is_exempt) for _, rule in each.rules)
+            grants = (self._terms_of(_AFTER, each, moment, devices).grant for moment in range(len(self._moments)))
             for at_ms, (earlier, later) in zip(self._moments[1:], pairwise(grants), strict=True):
                 if not each.as_member and Grant.METHOD in differences(earlier, later)[1]:
                     found.add(Stranding(at_ms))

@@ -5,18 +5,20 @@ from collections.abc import Generator, Hashable, Iterator, Mapping, Sequence
 from itertools import chain, islice
 from typing import Final, NamedTuple
 
-from cluster.services.rules import population, review, totals, traits
-from cluster.services.rules.applications import Options, application_of, has_address
+from cluster.services.core.slices import at_once
+from cluster.services.rules import policies, population, review, totals, traits
+from cluster.services.rules.applications import Application, Options, application_of, has_address
 from cluster.services.rules.comparing import Change, Comparison, Finding, Overruling, Stranding
-from cluster.services.rules.population import Policy, Population, Sides, Users
+from cluster.services.rules.population import Population, Side, Sides, Users
 from cluster.services.rules.review import WARNINGS_MAX, counted, listed
 from cluster.services.rules.rule_file import last_day
 from cluster.services.site.file_facts import display_name_of
 from cluster.state.apply import State
 from cluster.state.rules import enforcement, permitted, revisions
 from cluster.state.rules.deciding import RuleIndex
-from cluster.state.site.permitted_option import Groups
+from cluster.state.rules.records import MEMBERSHIPS
 from cluster.state.site.records import Permission
+from watchword.methods import NAMES
 from watchword.v1.rules_pb2 import AccessChange, AccessReview, RuleWarning
 
 CHANGES_MAX: Final = 500
@@ -40,83 +42,96 @@ class _Counts(NamedTuple):
     tightened: tuple[int, int]
 
 
-class Proposal(NamedTuple):
-    """A change to try. `groups` are the permitted groups that change, and `applications` the site file's tables."""
-
-    sides: Sides
-    groups: Groups
-    applications: Mapping[str, Options]
-    at_once: bool = False
+def compared(before: State, after: State, now_ms: int) -> AccessReview:
+    """Who gains and who loses if `after` replaces `before`, which has the same users. It runs without a pause."""
+    sides = population.sides_of(policies.in_effect(before, now_ms), policies.coming(before, after, now_ms))
+    samples = traits.everyone(before, at_once(traits.apart(before, sides.after.state, sides.after.index, now_ms)))
+    return at_once(tried(sides, samples, now_ms)).review
 
 
-def policies(state: State, index: RuleIndex, groups: Groups) -> tuple[Policy, Policy]:
-    """What is in effect, and what would be. An application that the site doesn't have yet has nobody to lose."""
-    present = {name: each.active for name, each in permitted.by_application(state).items()}
-    changed = {name: each for name, each in groups.items() if permitted.is_of_site(state, name)}
-    return Policy(state.access_rules, present), Policy(index, present | changed)
-
-
-def tried(state: State, proposal: Proposal, samples: traits.Samples, now_ms: int) -> Generator[None, None, DryRun]:
-    """Work for `in_slices`. If the rules stay, only the applications with other permitted groups are examined."""
-    (before, after, _), applications = proposal.sides, proposal.applications
-    index, keeps_rules = after.index, after.index is before.index and bool(proposal.groups)
-    users = yield from population.sorted_into_kinds(state, proposal.sides, samples, now_ms)
-    warnings = [] if keeps_rules else (yield from review.of_list(state, index, applications, now_ms))
-    awaited, unread = _awaited(state, proposal, now_ms)
+def tried(sides: Sides, samples: traits.Samples, now_ms: int, *, waits: bool = True) -> Generator[None, None, DryRun]:
+    """Work for `in_slices`. Only new rules get warnings. `waits`: they wait until their groups have been read."""
+    before, after = sides
+    state, index, keeps_rules = after.state, after.index, after.index is before.index
+    warnings = [] if keeps_rules else (yield from review.of_list(state, index, after.applications, now_ms))
+    awaited, unread = _awaited(sides, now_ms, waits=waits and not keeps_rules)
     warnings += review.of_waiting(awaited)
-    named = {*before.index.applications.named, *index.applications.named, *applications, *proposal.groups}
-    names = sorted(proposal.groups) if keeps_rules else [*sorted(named), ""]
-    counts = yield from _by_application(state, users, names, applications, unread, now_ms)
+    names = _examined(sides)
+    users = yield from population.sorted_into_kinds(sides, samples if names else ())
+    counts = yield from _by_application(users, names, unread, now_ms)
     first = yield from _overruled(index, counts)
     changes, tightened = list[AccessChange](), list[RuleWarning]()
     for name, each in counts.items():
-        options = applications.get(name, {})
+        options = after.applications.get(name) or before.applications.get(name, {})
         for finding in sorted(one for one in each.findings if isinstance(one, Change)):
             changes.append(_change(name, options, finding, each.findings[finding]))
             yield
-        if keeps_rules:
+        if keeps_rules or (name in before.of_site and name not in after.of_site):
             continue
         first += _stranded(name, each.findings)
         warnings += _without_method(name, each.without_method, now_ms)
         warnings += review.of_application(state, index, name, options, now_ms)
         tightened += _tightened(index, name, options, *each.tightened)
         yield
-    compared = AccessReview(changes=changes[:CHANGES_MAX], omitted=len(changes[CHANGES_MAX:]))
-    return DryRun([*first, *warnings][:WARNINGS_MAX], tightened[:WARNINGS_MAX], compared)
+    found = AccessReview(
+        changes=changes[:CHANGES_MAX],
+        omitted=len(changes[CHANGES_MAX:]),
+        has_gains=any(each.gain for each in changes),
+        removed_applications=sorted(before.of_site - after.of_site),
+    )
+    return DryRun([*first, *warnings][:WARNINGS_MAX], tightened[:WARNINGS_MAX], found)
 
 
-def _awaited(state: State, proposal: Proposal, now_ms: int) -> tuple[list[str], int]:
+def _examined(sides: Sides) -> list[str]:
+    """The applications at which something may change. The empty name stands for all that nothing names."""
+    before, after = sides
+    names, old, new = before.of_site | after.of_site, before.policy, after.policy
+    is_alike = old.index is new.index and old.known is new.known and old.services.keys() == new.services.keys()
+    if not is_alike or after.state.supposed_keys(MEMBERSHIPS):
+        return [*sorted({*names, *before.index.applications.named, *after.index.applications.named}), ""]
+    own = [{name: (each.applications.get(name), each.permitted.get(name)) for name in each.of_site} for each in sides]
+    return sorted(name for name in names if own[0].get(name) != own[1].get(name))
+
+
+def _awaited(sides: Sides, now_ms: int, *, waits: bool) -> tuple[list[str], int]:
     """The groups for which the change would wait, and the new policy's bits that depend on them."""
-    before, after, _ = proposal.sides
-    waits = not proposal.at_once and after.index is not before.index
-    names = revisions.awaited_groups(state, after.index, now_ms) if waits else []
+    before, after = sides
+    names = revisions.awaited_groups(after.state, after.index, now_ms) if waits else []
     unread = after.index.for_groups(names)
-    for name, groups in proposal.groups.items():
-        if own := permitted.awaited(state, Permission(groups, before.permitted.get(name, ())), now_ms):
+    for name, groups in after.permitted.items():
+        if own := permitted.awaited(after.state, Permission(groups, before.permitted.get(name, ())), now_ms):
             names, unread = [*names, *map(str, own)], unread | after.limit(name)
     return list(dict.fromkeys(names)), unread
 
 
 def _by_application(
-    state: State, users: Population, names: Sequence[str], applications: Mapping[str, Options], unread: int, now_ms: int
+    users: Population, names: Sequence[str], unread: int, now_ms: int
 ) -> Generator[None, None, dict[str, _Counts]]:
     """Applications that are alike, and have the same rules and permitted groups, are examined once."""
-    lenient = enforcement.is_lenient(state)
+    before, after = users.before, users.after
+    state, lenient = after.state, enforcement.is_lenient(after.state)
     found, known = dict[str, _Counts](), dict[Hashable, _Counts]()
     for name in names:
-        application = application_of(state, name, applications.get(name, {}))
-        if (alike := (application, users.mask(name))) not in known:
+        applications = _application(before, after, name), _application(after, before, name)
+        if (alike := (applications, users.mask(name))) not in known:
             kinds = yield from users.at(name)
             # Where addresses are known, the totals are for users who are in none of the networks.
-            by_networks = lenient or application.has_address
+            by_networks = lenient or has_address(after.applications.get(name, {}))
             known[alike] = _Counts(
-                (yield from Comparison(state, users, name, application, unread, now_ms).findings(kinds)),
+                (yield from Comparison(users, name, applications, unread, now_ms).findings(kinds)),
                 (yield from totals.without_method(state, users, name, kinds, now_ms, lenient=by_networks)),
                 (yield from totals.tightened(users, name, kinds, now_ms)) if lenient else (0, 0),
             )
         found[name] = known[alike]
         yield
     return found
+
+
+def _application(side: Side, other: Side, name: str) -> Application | None:
+    """Nobody can sign in to an application before it is added to the site, or after it is removed."""
+    if name in other.of_site and name not in side.of_site:
+        return None
+    return application_of(side.state, name, side.applications.get(name, {}))
 
 
 def _change(name: str, options: Options, change: Change, users: Users) -> AccessChange:
@@ -131,6 +146,7 @@ def _change(name: str, options: Options, change: Change, users: Users) -> Access
         from_ms=change.from_ms,
         partial=change.is_partial,
         unconfirmed=change.is_unconfirmed,
+        methods=[NAMES[each.name] for each in change.methods],
     )
 
 

@@ -5,18 +5,19 @@ lists of permitted groups match the user. So a mask drops what an application do
 """
 
 from collections import defaultdict
-from collections.abc import Generator, Hashable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
-from itertools import islice
+from collections.abc import Generator, Hashable, Iterable, Sequence
+from itertools import chain, islice
 from typing import Final, NamedTuple
 
 from cluster.services.rules import traits
+from cluster.services.rules.policies import Policy
+from cluster.services.site.file_facts import applications_in
 from cluster.state.apply import State
 from cluster.state.rules import known_groups, named_users
 from cluster.state.rules.deciding import RuleIndex, UserFacts, folded
 from cluster.state.rules.known_groups import Account, KnownGroups
 from cluster.state.rules.permitted import groups_in
-from cluster.state.rules.records import CONSOLE, PORTAL, Rule
+from cluster.state.rules.records import CONSOLE, MEMBERSHIPS, PORTAL, Rule
 from cluster.state.staff import protection
 from cluster.state.staff.records import STAFF
 from cluster.state.users import resolver
@@ -31,14 +32,6 @@ _NO_NAMES: Final = frozenset[str]()
 Users = list[Sequence[bytes]]  # the keys of users, in lists that are shared and never changed
 
 
-@dataclass(frozen=True, slots=True)
-class Policy:
-    """A list of rules, and the permitted groups by application."""
-
-    index: RuleIndex
-    permitted: Mapping[str, tuple[str, ...]]
-
-
 class Side:
     """One policy, and the place of its bits in a kind: those of the rules, then one for each list of permitted groups.
 
@@ -46,6 +39,9 @@ class Side:
     """
 
     def __init__(self, policy: Policy, shift: int, watched: int = 0) -> None:
+        self.policy, self.state, self.applications = policy, policy.state, applications_in(policy.site_file)
+        own = (PORTAL, CONSOLE)
+        self.of_site = {*self.applications, *chain(*policy.services.values()), *policy.services.keys() & own}
         self.index = index = policy.index
         self.permitted, self.watched = policy.permitted, watched
         self.lists = list(dict.fromkeys(filter(None, policy.permitted.values())))
@@ -55,13 +51,22 @@ class Side:
         self.end = shift + 2 * self.width
         self._always = watched | self._of_lists | index.for_application(PORTAL) | index.for_application(CONSOLE)
         self._final = index.for_application("") & sum(
-            (not (rule.networks or rule.schedule or rule.until_ms or rule.report_only)) << place
+            (not (rule.networks or rule.schedule or rule.until_ms or rule.report_only or rule.continues)) << place
             for place, rule in enumerate(index.rules)
         )
+        lists = (*(rule.groups for rule in index.rules), *(_as_in_rule(policy.known, each) for each in self.lists))
+        self.conditions = RuleIndex([Rule("", groups=each) for each in lists])  # only the groups, for each bit
 
-    def bits(self, state: State, user_id: str, groups: int, unknown_groups: int) -> int:
+    def holding(self, account: Account) -> int:
+        """The conditions that hold for an account's groups, and after them those that may hold."""
+        certain, possible = self.policy.known.rules_of(self.conditions, account)
+        return (certain | possible << self.width) << self._shift
+
+    def bits(self, user_id: str, holding: int) -> int:
         """Rules are left out if an earlier one decides all sign-ins of this user."""
-        users = named_users.rules_for(state, self.index, user_id) | self._of_lists
+        groups = holding >> self._shift & self._all
+        unknown_groups = holding >> self._shift + self.width & self._all & ~groups
+        users = named_users.rules_for(self.state, self.index, user_id) | self._of_lists
         if final := users & groups & self._final:
             users &= (final ^ (final - 1)) | self._always
         return (users & groups | (users & unknown_groups) << self.width) << self._shift
@@ -80,25 +85,16 @@ class Side:
 
 
 class Sides(NamedTuple):
-    """`conditions` has only the groups of both sides, one after the other, so that a user's are looked up once."""
-
     before: Side
     after: Side
-    conditions: RuleIndex
 
 
-def sides_of(before: Policy, after: Policy, known: KnownGroups) -> Sides:
+def sides_of(before: Policy, after: Policy) -> Sides:
     """Prepare a comparison. It reads no state, and may take long for large lists."""
     present, index = set(before.index.rules), after.index
     new = sum((rule not in present) << place for place, rule in enumerate(index.rules))
     old = Side(before, _DEVICE_BITS)
-    sides = old, Side(after, old.end, watched=new & index.denying & ~index.reporting)
-    lists = (
-        each
-        for side in sides
-        for each in (*(rule.groups for rule in side.index.rules), *(_as_in_rule(known, one) for one in side.lists))
-    )
-    return Sides(*sides, RuleIndex([Rule("", groups=each) for each in lists]))
+    return Sides(old, Side(after, old.end, watched=new & index.denying & ~index.reporting))
 
 
 def _as_in_rule(known: KnownGroups, texts: tuple[str, ...]) -> tuple[str, ...]:
@@ -144,13 +140,13 @@ def count(users: Iterable[Sequence[bytes]]) -> int:
 
 
 class _Groups:
-    """Finds the conditions that hold for a user's groups, and after them the bits of those that may hold.
+    """Finds the conditions that hold for a user's groups, and those that may hold, in their places in a kind.
 
     A further group can only add to both. So the cluster's function is asked once for each group, not for each user.
     """
 
-    def __init__(self, state: State, conditions: RuleIndex, now_ms: int) -> None:
-        self._state, self._conditions, self._known = state, conditions, known_groups.of(state, now_ms)
+    def __init__(self, sides: Sides) -> None:
+        self._state, self._sides = sides.before.state, sides
         self._local: dict[Hashable, int] = {}
         self._stored: dict[Hashable, int] = {}
         self._single: dict[Hashable, int] = {}
@@ -175,43 +171,36 @@ class _Groups:
     def _asked(self, fields: tuple[frozenset[str], str, tuple[tuple[str, tuple[str, ...]], ...], bool]) -> int:
         """`fields` are those of an Account, which would take longer to make than to look up."""
         if (found := self._single.get(fields)) is None:
-            certain, possible = self._known.rules_of(self._conditions, Account(*fields))
-            found = self._single[fields] = certain | possible << len(self._conditions.rules)
+            found = self._single[fields] = sum(side.holding(Account(*fields)) for side in self._sides)
         return found
 
 
-def sorted_into_kinds(
-    state: State, sides: Sides, samples: traits.Samples, now_ms: int
-) -> Generator[None, None, Population]:
-    found = Population(sides.before, sides.after, defaultdict(list), [], set())
-    groups, kinds = _Groups(state, sides.conditions, now_ms), found.kinds
+def sorted_into_kinds(sides: Sides, samples: traits.Samples) -> Generator[None, None, Population]:
+    """The users and their devices are those of the first side."""
+    found = Population(*sides, defaultdict(list), [], set())
+    (before, after), groups, kinds = sides, _Groups(sides), found.kinds
+    moved = after.state.supposed_keys(MEMBERSHIPS)
     numbers: dict[Hashable, int | None] = {}
     known: dict[int, int] = {}  # the bits of the users whom no rule names, by their groups
     for batch in samples:
         for key, alike in batch:
             if alike is None or (devices := numbers.get(alike.devices, -1)) == -1:
-                devices, is_typical = _numbered(state, found, key)
+                devices, is_typical = _numbered(before.state, found, key)
                 if alike is not None and is_typical:
                     numbers[alike.devices] = devices
                 yield
             if devices is None:
                 continue
-            holding = groups.of(alike or traits.Traits(key, key, key), key)
-            if alike is None or (bits := known.get(holding)) is None:
-                bits = _bits(state, sides, key.decode(), holding)
-                if alike is not None:
-                    known[holding] = bits
+            if alike is None or key in moved:
+                own = ((side, side.holding(known_groups.account_of(side.state, key))) for side in sides)
+                bits = sum(side.bits(key.decode(), holding) for side, holding in own)
+                yield
+            elif (bits := known.get(holding := groups.of(alike, key), -1)) == -1:
+                bits = known[holding] = before.bits(key.decode(), holding) | after.bits(key.decode(), holding)
                 yield
             kinds[bits | devices].append(key)
         yield
     return found
-
-
-def _bits(state: State, sides: Sides, user_id: str, holding: int) -> int:
-    before, after, _ = sides
-    unknown = holding >> before.width + after.width & ~holding
-    own = after.bits(state, user_id, holding >> before.width, unknown >> before.width)
-    return before.bits(state, user_id, holding, unknown) | own
 
 
 def _numbered(state: State, population: Population, key: bytes) -> tuple[int | None, bool]:

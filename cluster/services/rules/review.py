@@ -159,7 +159,7 @@ def _never_matches(index: RuleIndex, place: int, now_ms: int) -> Iterator[RuleWa
         yield about(rule, "never_matches", f"never matches: it ended after {last_day(rule.until_ms)}", variant="ended")
         return
     # The earlier rules that match each application, group and user that this one matches.
-    earlier = ((1 << place) - 1) & ~index.reporting
+    earlier = ((1 << place) - 1) & ~index.reporting & ~index.continuing
     for application in rule.applications or ("",):
         earlier &= index.for_application(application)
     for group in rule.groups or ("",):

@@ -10,16 +10,14 @@ from grpc import aio
 from cluster.services import limits
 from cluster.services.core import fields
 from cluster.services.core.refusals import check
-from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
-from cluster.services.rules import dry_run, group_calls, group_checks, population, review, rule_file, time_zones, traits
+from cluster.services.rules import group_calls, group_checks, review, rule_file, time_zones, traits
 from cluster.services.rules.assessing import requirement_message
 from cluster.services.rules.current_file import with_names
+from cluster.services.rules.reviewing import Reviews
 from cluster.services.sign_in.hashing import HashPool
-from cluster.services.site import permitted_groups
-from cluster.services.site.file_facts import applications_in
 from cluster.state.apply import State
 from cluster.state.core import features
 from cluster.state.core.records import AccessContext
@@ -45,14 +43,10 @@ from cluster.state.rules.records import (
     GroupReport,
 )
 from cluster.state.rules.sourced_groups import SourcedGroup
-from cluster.state.site import revisions as site_revisions
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import (
-    APPLICATIONS_MAX,
     CONTENT_BYTES_MAX,
     PART_BYTES_MAX,
-    REVISIONS,
-    SECRET_NAME,
     Parts,
 )
 from cluster.state.users import blocks, resolver
@@ -78,7 +72,7 @@ class RulesService(group_calls.GroupCalls):
         wall_ms: Callable[[], int],
         samples: Callable[[set[bytes]], Awaitable[traits.Samples]],
     ) -> None:
-        self._samples = samples
+        self._reviews = Reviews(gateway, pool, samples)
         self._gateway = gateway
         self._pool = pool
         self._wall_ms = wall_ms
@@ -123,10 +117,10 @@ class RulesService(group_calls.GroupCalls):
         replaces = fields.within("replaces", request.replaces, 0, _REVISION_MAX)
         state = await self._gateway.fresh(context)
         refuse_newer(state, features.ACCESS_RULES)
-        if not request.dry_run and (request.keeps_rules or request.permitted_groups):
-            raise invalid("dry_run", "must be set with permitted_groups and keeps_rules")
+        if not request.dry_run and (request.keeps_rules or request.permitted_groups or request.HasField("site")):
+            raise invalid("dry_run", "must be set with permitted_groups, keeps_rules and site")
         if request.keeps_rules:
-            return await self._tried(request, state.access_rules, messages.ReplaceRulesResponse())
+            return await self._reviews.answer(request, None, messages.ReplaceRulesResponse())
         file = _content(state, tuple(request.parts)) + request.file
         if len(file) > CONTENT_BYTES_MAX:
             raise invalid("file", "must be at most 1 MiB")
@@ -145,37 +139,13 @@ class RulesService(group_calls.GroupCalls):
         if request.dry_run:
             if not awaited and revisions.shuts_out_operators(state, index, state.position.stamp_ms):
                 raise CallError(ErrorKind.RULES_SHUT_OUT)
-            return await self._tried(request, index, answer)
+            return await self._reviews.answer(request, index, answer)
         stored = (
             await self._stored(file, f"{request_id}/f", context),
             await self._stored(packed, f"{request_id}/r", context),
         )
         result = await self._gateway.change(ReplaceRules(replaces, *stored, request.at_once), request_id, context)
         answer.revision = ReplaceRules.ANSWER.of(result)
-        return answer
-
-    async def _tried(
-        self, request: messages.ReplaceRulesRequest, index: RuleIndex, answer: messages.ReplaceRulesResponse
-    ) -> messages.ReplaceRulesResponse:
-        """Add the results of a dry run to the answer."""
-        state = self._gateway.state
-        if len(request.permitted_groups) > 2 * APPLICATIONS_MAX or not all(
-            map(SECRET_NAME.fullmatch, request.permitted_groups)
-        ):
-            raise invalid("permitted_groups", "must have the names of applications")
-        groups = {name: tuple(each.names) for name, each in request.permitted_groups.items()}
-        permitted_groups.changed({}, groups)
-        permitted_groups.checked(state, groups)
-        site, now_ms = site_file(state), state.position.stamp_ms
-        compared = *dry_run.policies(state, index, groups), known_groups.of(state, now_ms)
-        proposal = await self._pool.run(
-            lambda: dry_run.Proposal(population.sides_of(*compared), groups, applications_in(site), request.at_once), 1
-        )
-        samples = await self._samples(await in_slices(traits.apart(self._gateway.state, index, now_ms)))
-        found = await in_slices(dry_run.tried(self._gateway.state, proposal, samples, now_ms))
-        answer.warnings.extend(found.warnings)
-        answer.tightened.extend(found.tightened)
-        answer.review.CopyFrom(found.review)
         return answer
 
     async def _stored(self, content: bytes, request_id: str, context: Context) -> Parts:
@@ -313,11 +283,6 @@ def _content(state: State, parts: Parts) -> bytes:
     except Refused as refused:
         check(refused.result)
         raise
-
-
-def site_file(state: State) -> bytes:
-    revision = state.read(REVISIONS, site_revisions.key_of(site_revisions.head_of(state).revision))
-    return content_of(state, revision.parts) if revision else b""
 
 
 def _group(group: GroupReport, lease: str) -> messages.RuleGroup:

@@ -68,10 +68,17 @@ def is_held_up(state: State, key: bytes, now_ms: int) -> bool:
     return blocks.is_blocked(state, key, now_ms) or now_ms < attempts.lockout_of(state, key).locked_until_ms
 
 
-def apart(state: State, index: RuleIndex, now_ms: int) -> Generator[None, None, set[bytes]]:
-    """Find the few users who differ by more than their traits: by name, role, bypass code, block or lockout."""
-    present = state.access_rules
-    named = (*index.users.named, *present.users.named, *named_users.current_names(state, present.revision).values())
+def apart(state: State, after: State, index: RuleIndex, now_ms: int) -> Generator[None, None, set[bytes]]:
+    """Find the few users who differ by more than their traits: by name, role, bypass code, block or lockout.
+
+    `index` has the rules of the state `after`, with which `state` is compared.
+    """
+    lists = (state, state.access_rules), (after, index)
+    named = (
+        name
+        for reads, rules in lists
+        for name in (*rules.users.named, *named_users.current_names(reads, rules.revision).values())
+    )
     found = {name.encode() for each in named for name in (each, each.removeprefix(DELETED))}
     for table in (STAFF, BYPASSES, BLOCKS, FAILURES):
         for piece in filter(None, state.pieces(table)):

@@ -107,10 +107,7 @@ class SiteService(AgentCalls):
     async def ActivateSite(
         self, request: messages.ActivateSiteRequest, context: Context
     ) -> messages.ActivateSiteResponse:
-        replaces = fields.within("replaces", request.replaces, 0, _VERSION_MAX)
-        kind = RevertSite if request.restore_kept else ActivateSite
-        command = kind(replaces, _parts("file", request.file), _parts("needs", request.needs))
-        facts = await _packed_facts(await self._gateway.fresh(context), command)
+        command, facts = await activation_of(await self._gateway.fresh(context), request)
         result = await self._gateway.change(command, request.request_id, context, facts)
         return messages.ActivateSiteResponse(revision=command.ANSWER.of(result))
 
@@ -333,6 +330,14 @@ class SiteService(AgentCalls):
                 if (machine := state.read(MACHINES, key))
             ],
         )
+
+
+async def activation_of(state: State, request: messages.ActivateSiteRequest) -> tuple[ActivateSite, bytes]:
+    """The command and its `generated` part, for the real change and for its dry run. Raises CallError."""
+    replaces = fields.within("replaces", request.replaces, 0, _VERSION_MAX)
+    kind = RevertSite if request.restore_kept else ActivateSite
+    command = kind(replaces, _parts("file", request.file), _parts("needs", request.needs))
+    return command, await _packed_facts(state, command)
 
 
 async def _packed_facts(state: State, command: ActivateSite) -> bytes:

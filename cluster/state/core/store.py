@@ -220,13 +220,17 @@ class Transaction:
 
     def has(self, table: Table[Any], term: bytes) -> bool:
         """Whether any record has this term. Unlike `find`, it takes no longer if there are many."""
+        return self.count_of(table, term) > 0
+
+    def count_of(self, table: Table[Any], term: bytes) -> int:
+        """The number of records that have this term."""
         assert table.terms is not None, "the table has an index"
         count = self._store.count_of(table, term)
         for (name, key), packed in self.writes.items():
             if name == table.name:
                 for sign, each in ((1, packed), (-1, self._store.packed(table, key))):
                     count += sign * (each is not None and term in table.terms(key, each))
-        return count > 0
+        return count
 
     def count_before(self, table: Table[Any], term: bytes) -> int:
         """The number of records that have this term, without this transaction's changes."""

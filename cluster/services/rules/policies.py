@@ -1,0 +1,49 @@
+"""Reads from a state all that decides who may enter, and how. A review compares two such policies. It is pure."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+
+from cluster.state.apply import State
+from cluster.state.rules import known_groups, permitted, revisions
+from cluster.state.rules.deciding import RuleIndex
+from cluster.state.rules.known_groups import KnownGroups
+from cluster.state.rules.records import RULE_LISTS, WAITING
+from cluster.state.site import revisions as site_revisions
+from cluster.state.site.contents import content_of
+from cluster.state.site.permitted_option import Groups
+from cluster.state.site.records import NEEDS, REVISIONS
+
+
+@dataclass(frozen=True, slots=True)
+class Policy:
+    """`known` has the bindings of group names, and `services` are those of the site, each with its applications."""
+
+    state: State
+    index: RuleIndex
+    permitted: Groups
+    known: KnownGroups
+    site_file: bytes
+    services: Mapping[str, tuple[str, ...]]
+
+    def proposing(self, index: RuleIndex | None, groups: Groups) -> "Policy":
+        """The policy with other rules, if any are given, and with other groups for some applications."""
+        return replace(self, index=index or self.index, permitted={**self.permitted, **groups})
+
+
+def in_effect(state: State, now_ms: int) -> Policy:
+    groups = {name: each.active for name, each in permitted.by_application(state).items()}
+    services = {key.decode(): need.applications for key in state.keys(NEEDS) if (need := state.read(NEEDS, key))}
+    return Policy(state, state.access_rules, groups, known_groups.of(state, now_ms), site_file(state), services)
+
+
+def coming(before: State, after: State, now_ms: int) -> Policy:
+    """The policy of `after` once its new rules and groups no longer wait. What has already waited before stays out."""
+    waiting, written = after.read(RULE_LISTS, WAITING), permitted.written(before)
+    is_new = waiting is not None and waiting != before.read(RULE_LISTS, WAITING)
+    groups = {name: each for name, each in permitted.written(after).items() if each != written.get(name)}
+    return in_effect(after, now_ms).proposing(revisions.index_of(after, waiting) if is_new else None, groups)
+
+
+def site_file(state: State) -> bytes:
+    revision = state.read(REVISIONS, site_revisions.key_of(site_revisions.head_of(state).revision))
+    return content_of(state, revision.parts) if revision else b""

@@ -1,0 +1,49 @@
+"""A store as it would be after a transaction, without a copy of its tables. Dry runs read it."""
+
+from collections.abc import Iterator, Sequence
+from typing import Any, TypeVar
+
+from cluster.state.core.store import SINGLE, Store, Table, Transaction
+
+R = TypeVar("R")
+
+
+class Overlay(Store):
+    """It can be neither changed nor frozen. Later changes of the real store show through."""
+
+    __slots__ = ("_below", "_transaction")
+
+    def __init__(self, below: Store, transaction: Transaction) -> None:
+        self._below, self._transaction = below, transaction
+
+    def read(self, table: Table[R], key: bytes) -> R | None:
+        return self._transaction.read(table, key)
+
+    def packed(self, table: Table[Any], key: bytes) -> bytes | None:
+        return self._transaction.packed(table, key)
+
+    def find(self, table: Table[Any], term: bytes) -> list[bytes]:
+        return self._transaction.find(table, term)
+
+    def count_of(self, table: Table[Any], term: bytes) -> int:
+        return self._transaction.count_of(table, term)
+
+    def single(self, table: Table[R]) -> R:
+        record = self.read(table, SINGLE)
+        assert record is not None, f"the state has a record {table.name}"
+        return record
+
+    def ordered(self, table: Table[Any]) -> Sequence[bytes]:
+        return self._transaction.keys(table) if self.written(table) else self._below.ordered(table)
+
+    def keys_from(self, table: Table[Any], key: bytes) -> Iterator[bytes]:
+        if self.written(table):
+            return (each for each in self.ordered(table) if each >= key)
+        return self._below.keys_from(table, key)
+
+    def count(self, table: Table[Any]) -> int:
+        return self._transaction.count(table)
+
+    def written(self, table: Table[Any]) -> set[bytes]:
+        """The keys that the transaction has written or deleted."""
+        return {key for name, key in self._transaction.writes if name == table.name}
