@@ -1,6 +1,6 @@
 """The client's calls for permanent IDs and claims, and for accounts at an identity provider."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from watchword.calls import Calls, newer_call
@@ -84,6 +84,16 @@ class IdentityCalls(Calls):
         )
         with newer_call():
             await self._call(lambda stubs: stubs.administration.SetLocal, request)
+
+    async def report_accounts(
+        self, lease: str, epoch: int, accounts: Mapping[str, identities.AccountState.ValueType]
+    ) -> None:
+        """Report the directory accounts of at most 100 unmatched users, by their names. Needs release 0.6.0."""
+        request = identities.ReportAccountsRequest(
+            request_id=self._request_id(None), lease=text("lease", lease), epoch=epoch, accounts=accounts
+        )
+        with newer_call():
+            await self._call(lambda stubs: stubs.administration.ReportAccounts, request)
 
     async def list_deleted_users(self, user_id: str = "", *, since_ms: int = 0) -> list[identities.DeletedUser]:
         """The users who can be restored, in the order of their deletion. Needs release 0.5.0."""

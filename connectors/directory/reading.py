@@ -79,6 +79,10 @@ class Reader(Protocol):
         """The base of all that the account can search."""
         ...
 
+    async def bases(self, *further: str) -> list[str]:
+        """The bases below which the directory has users, and `further`, without those that lie below another."""
+        ...
+
     async def selected(self, item: ItemOptions, newer: str = "") -> list[Entry]:
         """The entries that an item selects. `newer` is a filter for changed entries."""
         ...
@@ -245,11 +249,10 @@ class _Items(ABC):
     async def read(self, name: str, attributes: Sequence[str]) -> LdapEntry | None:
         return await self._connection.read(name, attributes)
 
-    async def _bases(self) -> list[str]:
-        """The bases below which the directory has users, without those that lie below another."""
+    async def bases(self, *further: str) -> list[str]:
         bases = {
             canonical_name(base): base
-            for base in (await self.base(), *(item.base for item in self.options.items))
+            for base in (await self.base(), *further, *(item.base for item in self.options.items))
             if base
         }
         return [base for form, base in bases.items() if not any(form.endswith(f",{other}") for other in bases)]
@@ -319,7 +322,7 @@ class ActiveDirectory(_Items):
     async def members(self, group: str) -> GroupMembers | None:
         if await self._connection.read(group, ["objectClass"]) is None:
             return None
-        found = [await self._users(ItemOptions(group, (group,), base), "") for base in await self._bases()]
+        found = [await self._users(ItemOptions(group, (group,), base), "") for base in await self.bases()]
         entries = {entry.id: entry for entries in found for entry in entries}
         return GroupMembers([*entries.values()], (await self._missed_in((group,))).problems)
 
@@ -332,7 +335,7 @@ class ActiveDirectory(_Items):
         names = [each for each in members if "=" in each and domain_of(each) == domain_of(top)]
         entries, groups = list[Entry](), list[GroupMembers]()
         for any_of in (*filters_for(active_directory.SID, sids), *filters_for("distinguishedName", names)):
-            for base in await self._bases():
+            for base in await self.bases():
                 entries += await self._users(ItemOptions(base, base=base), any_of)
             for group in await self.find_groups(any_of, ["objectClass"]):
                 groups += filter(None, [await self.members(group.name)])
@@ -434,7 +437,7 @@ class Ldap(_Items):
             return None
         if self._everyone is None:
             users = f"(|{LDAP_USERS}{''.join(item.filter for item in self.options.items)})"
-            found = [await self._search(ItemOptions(group), base, users) for base in await self._bases()]
+            found = [await self._search(ItemOptions(group), base, users) for base in await self.bases()]
             self._everyone = [entry for entries in found for entry in entries]
         members = await members_of(self._connection, await self._groups(), [group], run_searches=True)
         return GroupMembers(_ldap_entries(filter(members.has, self._everyone)), _problems_of(members))

@@ -39,6 +39,7 @@ from connectors.directory.run_state import (
     some_of,
     unpacked,
 )
+from connectors.directory.unmatched import watch_accounts
 from connectors.directory.users import Problem, Trouble
 from connectors.errors import DirectoryRefused
 from connectors.lease import under_lease
@@ -212,10 +213,14 @@ class Run:
             if waiting is not None:
                 compared = _without_late(compared, waiting)
                 if not compared.put_off:
+                    unread = await watch_accounts(self._client, self._configuration, self._lease)
+                    memory = memory.with_problems(tuple(unread), anew=False)
                     await self._report_policy(compared)
                     await self._remember(msgspec.structs.replace(memory, waiting=waiting, error="", refusals=0))
                     return compared
             refused = await self._apply(compared.changes, memory)
+            # Afterward, since most unmatched users of a first run have been adopted by then.
+            refused += await watch_accounts(self._client, self._configuration, self._lease)
             await self._report_policy(compared)  # afterward, since it covers only the users who exist
             if compared.people:  # otherwise the account may have lost the right to read any group
                 await count_misses(self._client, self._lease, missing)

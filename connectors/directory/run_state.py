@@ -19,7 +19,7 @@ ERROR_MAX = 500
 SERVERS_MAX = 4
 BACKOFF_S_MAX = 3600
 CLOCKS_MS = 60_000  # allowed difference between the clocks of the connectors' machines
-_HIDDEN = frozenset({Trouble.HIDDEN_STATE, Trouble.HIDDEN_MEMBERS, Trouble.MISSING_GROUP})
+_HIDDEN = frozenset({Trouble.HIDDEN_STATE, Trouble.HIDDEN_MEMBERS, Trouble.MISSING_GROUP, Trouble.UNWATCHED})
 _URGENT = _HIDDEN | {Trouble.REFUSED, Trouble.STAYS, Trouble.NEW_ID}
 
 

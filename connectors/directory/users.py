@@ -102,6 +102,7 @@ class Trouble(StrEnum):
     NOWHERE = "nowhere"  # an attribute of the configuration
     REFUSED = "refused"
     STAYS = "stays"  # the user has left the directory, but an operator has enabled the user again
+    UNWATCHED = "unwatched"  # the accounts of unmatched users can't be looked up
 
 
 @dataclass(frozen=True, slots=True)

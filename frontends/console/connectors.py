@@ -39,6 +39,7 @@ TROUBLES: Final = {
     "many_groups": said("is in too many groups, so only the first one counts"),
     "refused": said("was rejected by the cluster"),
     "stays": said("has left the directory, but can still sign in"),
+    "unwatched": said("could not be checked for disabled accounts"),
 }
 
 

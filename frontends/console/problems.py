@@ -131,6 +131,17 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("The directory %(subject)s hides whether users are disabled, so they are neither added nor disabled."),
         said("Let Watchword’s account read userAccountControl and accountExpires."),
     ),
+    "directory_unwatched": Plain(
+        said("The directory %(subject)s can’t be searched for the accounts of unmatched users."),
+        said("Until it can, a disabled account doesn’t disable such a user."),
+        said("Review"),
+        "/directory",
+    ),
+    "account_disabled": Plain(said("Users who can sign in although their directory account is disabled: %(count)s.")),
+    "account_overridden": Plain(
+        said("Users whom an operator has enabled although their directory account is disabled: %(count)s.")
+    ),
+    "staff_unmatched": Plain(said("Staff who are neither synchronized nor local: %(count)s.")),
     "directory_hidden_members": Plain(
         said("The directory %(subject)s hides members of a group, so the group keeps its last ones."),
         said("Let Watchword’s account read all of them."),

@@ -77,6 +77,7 @@ HINTS: Final = {
         "Leave it on only if one directory supplies the users and another checks their passwords."
     ),
     "lenient_directory": said("The command “watchword tighten” shows the affected users, and turns this off."),
+    "follow_disabled_accounts": said("The command “watchword tighten” shows the affected users, and turns this on."),
     "access_without_passkey": said("Turn this off once your operators have passkeys."),
     "subject_by_name": said("This applies to the command line. The console always uses the permanent ID."),
     "follow_directory_lockout": said(

@@ -5,6 +5,7 @@ import re
 from tests.mutants import (
     access,
     access_changes,
+    accounts,
     alerts,
     api,
     audit_trail,
@@ -66,6 +67,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *credentials.CREDENTIALS,
     *access.MUTANTS,
     *access_changes.MUTANTS,
+    *accounts.MUTANTS,
     *claims.MUTANTS,
     *web_applications.MUTANTS,
     *api.API,

@@ -55,7 +55,7 @@ TABLES_BY_FATE = {
         group_names identity invited last_backup last_drill last_offsite_drill leases locations lockout_notices
         lockout_policies logon_names members notice_mails origins passkeys password_changes password_tries
         recent_addresses refusal_events refusals revoked_sign_ins self_enrolled serial_numbers site_head spraying
-        tallies trial unwelcomed user_mails waiting_changes wrong_passwords""",
+        tallies trial unwelcomed user_mails waiting_changes watched_accounts wrong_passwords""",
 }
 # The generated secrets, without their prefix. One that an application trusts must be in `signing_keys`.
 TRUSTED = {"entra-key", "oidc-key", "saml-key.gate"}

@@ -167,6 +167,11 @@ async def _operators_without_passkey(client: Client, _output: Output) -> list[Af
     return _named(text, await client.select_users(identities.USER_SELECTION_OPERATOR_WITHOUT_PASSKEY))
 
 
+async def _users_with_disabled_account(client: Client, _output: Output) -> list[Affected]:
+    text = "These users can sign in, although the last synchronization found the account with their name disabled:"
+    return _named(text, await client.select_users(identities.USER_SELECTION_WITH_DISABLED_ACCOUNT))
+
+
 PREVIEWS: Final[Mapping[str, Callable[[Client, Output], Awaitable[list[Affected]]]]] = {
     "self_code_alone": _users_with_one_proof,
     "acr_any_method": _applications_with_acr,
@@ -179,4 +184,5 @@ PREVIEWS: Final[Mapping[str, Callable[[Client, Output], Awaitable[list[Affected]
     "subject_by_name": _only_later_commands,
     "lenient_directory": _users_and_groups,
     "access_without_passkey": _operators_without_passkey,
+    "follow_disabled_accounts": _users_with_disabled_account,
 }

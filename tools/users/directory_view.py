@@ -37,6 +37,7 @@ TROUBLES = {
     "nowhere": "is in no entry; correct it, or let the account read it:",
     "refused": "is refused by the cluster:",
     "stays": "has left the directory, and is still enabled in the cluster",
+    "unwatched": "are not checked for disabled accounts:",
 }
 _IN_DIRECTORY = {True: "enabled", False: "disabled or expired", None: "its state can't be read"}
 _RESULTS = {

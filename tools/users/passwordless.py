@@ -30,7 +30,8 @@ async def local(
     """Mark a user who has no directory account.
 
     A local user signs in with a passkey, or with a PIN and code. The user is never synchronized, and gets no
-    directory's groups. The command asks the directories first, so run it on a machine with the service `directory`.
+    directory's groups. A user who was disabled only because of a disabled account is enabled again. The command asks
+    the directories first, so run it on a machine with the service `directory`.
 
     Exit codes: 1 if an account has this name, even a disabled one.
 

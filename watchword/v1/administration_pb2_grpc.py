@@ -89,6 +89,11 @@ class AdministrationStub:
                 request_serializer=watchword_dot_v1_dot_identities__pb2.SetLocalRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_identities__pb2.SetLocalResponse.FromString,
                 _registered_method=True)
+        self.ReportAccounts = channel.unary_unary(
+                '/watchword.v1.Administration/ReportAccounts',
+                request_serializer=watchword_dot_v1_dot_identities__pb2.ReportAccountsRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_identities__pb2.ReportAccountsResponse.FromString,
+                _registered_method=True)
         self.ListDeletedUsers = channel.unary_unary(
                 '/watchword.v1.Administration/ListDeletedUsers',
                 request_serializer=watchword_dot_v1_dot_identities__pb2.ListDeletedUsersRequest.SerializeToString,
@@ -331,6 +336,14 @@ class AdministrationServicer:
     def SetLocal(self, request, context):
         """Marks a user as one without a directory account, or removes the mark. Nodes can't reach the directory, so ask it
         first whether an account has the name. FAILED_PRECONDITION with the reason SYNCHRONIZED_USER.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ReportAccounts(self, request, context):
+        """Reports the directory accounts that have the names of unmatched users. With the setting follow_disabled_accounts,
+        such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason LEASE_LOST.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -641,6 +654,11 @@ def add_AdministrationServicer_to_server(servicer, server):
                     servicer.SetLocal,
                     request_deserializer=watchword_dot_v1_dot_identities__pb2.SetLocalRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_identities__pb2.SetLocalResponse.SerializeToString,
+            ),
+            'ReportAccounts': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReportAccounts,
+                    request_deserializer=watchword_dot_v1_dot_identities__pb2.ReportAccountsRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_identities__pb2.ReportAccountsResponse.SerializeToString,
             ),
             'ListDeletedUsers': grpc.unary_unary_rpc_method_handler(
                     servicer.ListDeletedUsers,
@@ -1088,6 +1106,33 @@ class Administration:
             '/watchword.v1.Administration/SetLocal',
             watchword_dot_v1_dot_identities__pb2.SetLocalRequest.SerializeToString,
             watchword_dot_v1_dot_identities__pb2.SetLocalResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReportAccounts(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Administration/ReportAccounts',
+            watchword_dot_v1_dot_identities__pb2.ReportAccountsRequest.SerializeToString,
+            watchword_dot_v1_dot_identities__pb2.ReportAccountsResponse.FromString,
             options,
             channel_credentials,
             insecure,

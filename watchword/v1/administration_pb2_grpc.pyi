@@ -58,6 +58,10 @@ class AdministrationStub:
     """Marks a user as one without a directory account, or removes the mark. Nodes can't reach the directory, so ask it
     first whether an account has the name. FAILED_PRECONDITION with the reason SYNCHRONIZED_USER.
     """
+    ReportAccounts: _grpc.UnaryUnaryMultiCallable[_identities_pb2.ReportAccountsRequest, _identities_pb2.ReportAccountsResponse]
+    """Reports the directory accounts that have the names of unmatched users. With the setting follow_disabled_accounts,
+    such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason LEASE_LOST.
+    """
     ListDeletedUsers: _grpc.UnaryUnaryMultiCallable[_identities_pb2.ListDeletedUsersRequest, _identities_pb2.ListDeletedUsersResponse]
     """Lists the deleted users who can still be restored, in the order of their deletion."""
     RestoreUser: _grpc.UnaryUnaryMultiCallable[_identities_pb2.RestoreUserRequest, _identities_pb2.RestoreUserResponse]
@@ -169,6 +173,10 @@ class AdministrationAsyncStub(AdministrationStub):
     SetLocal: _aio.UnaryUnaryMultiCallable[_identities_pb2.SetLocalRequest, _identities_pb2.SetLocalResponse]  # type: ignore[assignment]
     """Marks a user as one without a directory account, or removes the mark. Nodes can't reach the directory, so ask it
     first whether an account has the name. FAILED_PRECONDITION with the reason SYNCHRONIZED_USER.
+    """
+    ReportAccounts: _aio.UnaryUnaryMultiCallable[_identities_pb2.ReportAccountsRequest, _identities_pb2.ReportAccountsResponse]  # type: ignore[assignment]
+    """Reports the directory accounts that have the names of unmatched users. With the setting follow_disabled_accounts,
+    such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason LEASE_LOST.
     """
     ListDeletedUsers: _aio.UnaryUnaryMultiCallable[_identities_pb2.ListDeletedUsersRequest, _identities_pb2.ListDeletedUsersResponse]  # type: ignore[assignment]
     """Lists the deleted users who can still be restored, in the order of their deletion."""
@@ -338,6 +346,16 @@ class AdministrationServicer(metaclass=_abc_1.ABCMeta):
     ) -> _typing.Union[_identities_pb2.SetLocalResponse, _abc.Awaitable[_identities_pb2.SetLocalResponse]]:
         """Marks a user as one without a directory account, or removes the mark. Nodes can't reach the directory, so ask it
         first whether an account has the name. FAILED_PRECONDITION with the reason SYNCHRONIZED_USER.
+        """
+
+    @_abc_1.abstractmethod
+    def ReportAccounts(
+        self,
+        request: _identities_pb2.ReportAccountsRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_identities_pb2.ReportAccountsResponse, _abc.Awaitable[_identities_pb2.ReportAccountsResponse]]:
+        """Reports the directory accounts that have the names of unmatched users. With the setting follow_disabled_accounts,
+        such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason LEASE_LOST.
         """
 
     @_abc_1.abstractmethod

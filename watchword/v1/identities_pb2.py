@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dwatchword/v1/identities.proto\x12\x0cwatchword.v1\"@\n\x12\x46indAccountRequest\x12\x14\n\x07\x61\x63\x63ount\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\":\n\x13\x46indAccountResponse\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\r\n\x05\x62ound\x18\x02 \x01(\x08\"T\n\x12\x42indAccountRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07\x61\x63\x63ount\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x07user_id\x18\x03 \x01(\tB\x03\x80\x01\x01\"\x15\n\x13\x42indAccountResponse\"-\n\x15GetPermanentIdRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\".\n\x16GetPermanentIdResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\"8\n\x10GetClaimsRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x0e\n\x06groups\x18\x02 \x03(\t\"\xbe\x01\n\x11GetClaimsResponse\x12\x11\n\tsigned_in\x18\x01 \x01(\x08\x12\x14\n\x0cpermanent_id\x18\x02 \x01(\t\x12\x11\n\x04name\x18\x03 \x01(\tB\x03\x80\x01\x01\x12\x12\n\x05\x65mail\x18\x04 \x01(\tB\x03\x80\x01\x01\x12\x0e\n\x06groups\x18\x05 \x03(\t\x12\x16\n\x0eunknown_groups\x18\x06 \x03(\t\x12\x17\n\ngiven_name\x18\x07 \x01(\tB\x03\x80\x01\x01\x12\x18\n\x0b\x66\x61mily_name\x18\x08 \x01(\tB\x03\x80\x01\x01\"U\n\x13IsUserActiveRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0cpermanent_id\x18\x02 \x01(\t\x12\x12\n\ngeneration\x18\x03 \x01(\x03\"&\n\x14IsUserActiveResponse\x12\x0e\n\x06\x61\x63tive\x18\x01 \x01(\x08\"\x14\n\x12GetAcrRulesRequest\")\n\x13GetAcrRulesResponse\x12\x12\n\nany_method\x18\x01 \x01(\x08\"*\n\x12GetIdentityRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\"S\n\x13GetIdentityResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\x12\x14\n\x07\x61\x63\x63ount\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x10\n\x08\x62ound_ms\x18\x03 \x01(\x03\"A\n\x15ReleaseAccountRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\"\x18\n\x16ReleaseAccountResponse\"J\n\x0fSetLocalRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\r\n\x05local\x18\x03 \x01(\x08\"\x12\n\x10SetLocalResponse\"P\n\x17ListDeletedUsersRequest\x12\x10\n\x08since_ms\x18\x01 \x01(\x03\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\r\n\x05\x61\x66ter\x18\x03 \x01(\x0c\"\xca\x01\n\x0b\x44\x65letedUser\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x19\n\x0c\x64isplay_name\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0cpermanent_id\x18\x03 \x01(\t\x12\x12\n\ndeleted_ms\x18\x04 \x01(\x03\x12\x10\n\x08until_ms\x18\x05 \x01(\x03\x12\x0f\n\x02\x62y\x18\x06 \x01(\tB\x03\x80\x01\x01\x12\x1a\n\x12\x62y_synchronization\x18\x07 \x01(\x08\x12\x0f\n\x07\x64\x65vices\x18\x08 \x01(\r\x12\x10\n\x08replaced\x18\t \x01(\x08\"X\n\x18ListDeletedUsersResponse\x12(\n\x05users\x18\x01 \x03(\x0b\x32\x19.watchword.v1.DeletedUser\x12\x12\n\nnext_after\x18\x02 \x01(\x0c\"T\n\x12RestoreUserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0cpermanent_id\x18\x03 \x01(\t\"_\n\x13RestoreUserResponse\x12\x0f\n\x07\x65nabled\x18\x01 \x01(\x08\x12\x18\n\x10\x61waits_directory\x18\x02 \x01(\x08\x12\x0f\n\x07\x64\x65vices\x18\x03 \x01(\r\x12\x0c\n\x04lost\x18\x04 \x03(\t\":\n\x12LinkPasskeyRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x10\n\x08token_id\x18\x02 \x01(\t\"\x15\n\x13LinkPasskeyResponse\"X\n\x12SelectUsersRequest\x12.\n\tselection\x18\x01 \x01(\x0e\x32\x1b.watchword.v1.UserSelection\x12\x12\n\x05\x61\x66ter\x18\x02 \x01(\tB\x03\x80\x01\x01\"E\n\x13SelectUsersResponse\x12\x15\n\x08user_ids\x18\x01 \x03(\tB\x03\x80\x01\x01\x12\x17\n\nnext_after\x18\x02 \x01(\tB\x03\x80\x01\x01*k\n\x08Standing\x12\x18\n\x14STANDING_UNSPECIFIED\x10\x00\x12\x19\n\x15STANDING_SYNCHRONIZED\x10\x01\x12\x12\n\x0eSTANDING_LOCAL\x10\x02\x12\x16\n\x12STANDING_UNMATCHED\x10\x03*\xe3\x02\n\rUserSelection\x12\x1e\n\x1aUSER_SELECTION_UNSPECIFIED\x10\x00\x12\x1c\n\x18USER_SELECTION_UNMATCHED\x10\x01\x12)\n%USER_SELECTION_UNMATCHED_PASSWORDLESS\x10\x02\x12#\n\x1fUSER_SELECTION_UNLINKED_PASSKEY\x10\x03\x12(\n$USER_SELECTION_SYNCHRONIZED_WITH_PIN\x10\x04\x12\'\n#USER_SELECTION_WITHOUT_SECOND_PROOF\x10\x05\x12#\n\x1fUSER_SELECTION_IN_FOREIGN_GROUP\x10\x06\x12+\n\'USER_SELECTION_OPERATOR_WITHOUT_PASSKEY\x10\x07\x12\x1f\n\x1bUSER_SELECTION_WITH_PASSKEY\x10\x08\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dwatchword/v1/identities.proto\x12\x0cwatchword.v1\"@\n\x12\x46indAccountRequest\x12\x14\n\x07\x61\x63\x63ount\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\":\n\x13\x46indAccountResponse\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\r\n\x05\x62ound\x18\x02 \x01(\x08\"T\n\x12\x42indAccountRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07\x61\x63\x63ount\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x07user_id\x18\x03 \x01(\tB\x03\x80\x01\x01\"\x15\n\x13\x42indAccountResponse\"-\n\x15GetPermanentIdRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\".\n\x16GetPermanentIdResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\"8\n\x10GetClaimsRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x0e\n\x06groups\x18\x02 \x03(\t\"\xbe\x01\n\x11GetClaimsResponse\x12\x11\n\tsigned_in\x18\x01 \x01(\x08\x12\x14\n\x0cpermanent_id\x18\x02 \x01(\t\x12\x11\n\x04name\x18\x03 \x01(\tB\x03\x80\x01\x01\x12\x12\n\x05\x65mail\x18\x04 \x01(\tB\x03\x80\x01\x01\x12\x0e\n\x06groups\x18\x05 \x03(\t\x12\x16\n\x0eunknown_groups\x18\x06 \x03(\t\x12\x17\n\ngiven_name\x18\x07 \x01(\tB\x03\x80\x01\x01\x12\x18\n\x0b\x66\x61mily_name\x18\x08 \x01(\tB\x03\x80\x01\x01\"U\n\x13IsUserActiveRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0cpermanent_id\x18\x02 \x01(\t\x12\x12\n\ngeneration\x18\x03 \x01(\x03\"&\n\x14IsUserActiveResponse\x12\x0e\n\x06\x61\x63tive\x18\x01 \x01(\x08\"\x14\n\x12GetAcrRulesRequest\")\n\x13GetAcrRulesResponse\x12\x12\n\nany_method\x18\x01 \x01(\x08\"*\n\x12GetIdentityRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\"S\n\x13GetIdentityResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\x12\x14\n\x07\x61\x63\x63ount\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x10\n\x08\x62ound_ms\x18\x03 \x01(\x03\"A\n\x15ReleaseAccountRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\"\x18\n\x16ReleaseAccountResponse\"J\n\x0fSetLocalRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\r\n\x05local\x18\x03 \x01(\x08\"\x12\n\x10SetLocalResponse\"\xe0\x01\n\x15ReportAccountsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05lease\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12H\n\x08\x61\x63\x63ounts\x18\x04 \x03(\x0b\x32\x31.watchword.v1.ReportAccountsRequest.AccountsEntryB\x03\x80\x01\x01\x1aK\n\rAccountsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12)\n\x05value\x18\x02 \x01(\x0e\x32\x1a.watchword.v1.AccountState:\x02\x38\x01\"\x18\n\x16ReportAccountsResponse\"P\n\x17ListDeletedUsersRequest\x12\x10\n\x08since_ms\x18\x01 \x01(\x03\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\r\n\x05\x61\x66ter\x18\x03 \x01(\x0c\"\xca\x01\n\x0b\x44\x65letedUser\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x19\n\x0c\x64isplay_name\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0cpermanent_id\x18\x03 \x01(\t\x12\x12\n\ndeleted_ms\x18\x04 \x01(\x03\x12\x10\n\x08until_ms\x18\x05 \x01(\x03\x12\x0f\n\x02\x62y\x18\x06 \x01(\tB\x03\x80\x01\x01\x12\x1a\n\x12\x62y_synchronization\x18\x07 \x01(\x08\x12\x0f\n\x07\x64\x65vices\x18\x08 \x01(\r\x12\x10\n\x08replaced\x18\t \x01(\x08\"X\n\x18ListDeletedUsersResponse\x12(\n\x05users\x18\x01 \x03(\x0b\x32\x19.watchword.v1.DeletedUser\x12\x12\n\nnext_after\x18\x02 \x01(\x0c\"T\n\x12RestoreUserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0cpermanent_id\x18\x03 \x01(\t\"_\n\x13RestoreUserResponse\x12\x0f\n\x07\x65nabled\x18\x01 \x01(\x08\x12\x18\n\x10\x61waits_directory\x18\x02 \x01(\x08\x12\x0f\n\x07\x64\x65vices\x18\x03 \x01(\r\x12\x0c\n\x04lost\x18\x04 \x03(\t\":\n\x12LinkPasskeyRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x10\n\x08token_id\x18\x02 \x01(\t\"\x15\n\x13LinkPasskeyResponse\"X\n\x12SelectUsersRequest\x12.\n\tselection\x18\x01 \x01(\x0e\x32\x1b.watchword.v1.UserSelection\x12\x12\n\x05\x61\x66ter\x18\x02 \x01(\tB\x03\x80\x01\x01\"E\n\x13SelectUsersResponse\x12\x15\n\x08user_ids\x18\x01 \x03(\tB\x03\x80\x01\x01\x12\x17\n\nnext_after\x18\x02 \x01(\tB\x03\x80\x01\x01*k\n\x08Standing\x12\x18\n\x14STANDING_UNSPECIFIED\x10\x00\x12\x19\n\x15STANDING_SYNCHRONIZED\x10\x01\x12\x12\n\x0eSTANDING_LOCAL\x10\x02\x12\x16\n\x12STANDING_UNMATCHED\x10\x03*\x7f\n\x0c\x41\x63\x63ountState\x12\x1d\n\x19\x41\x43\x43OUNT_STATE_UNSPECIFIED\x10\x00\x12\x19\n\x15\x41\x43\x43OUNT_STATE_MISSING\x10\x01\x12\x19\n\x15\x41\x43\x43OUNT_STATE_ENABLED\x10\x02\x12\x1a\n\x16\x41\x43\x43OUNT_STATE_DISABLED\x10\x03*\x8d\x03\n\rUserSelection\x12\x1e\n\x1aUSER_SELECTION_UNSPECIFIED\x10\x00\x12\x1c\n\x18USER_SELECTION_UNMATCHED\x10\x01\x12)\n%USER_SELECTION_UNMATCHED_PASSWORDLESS\x10\x02\x12#\n\x1fUSER_SELECTION_UNLINKED_PASSKEY\x10\x03\x12(\n$USER_SELECTION_SYNCHRONIZED_WITH_PIN\x10\x04\x12\'\n#USER_SELECTION_WITHOUT_SECOND_PROOF\x10\x05\x12#\n\x1fUSER_SELECTION_IN_FOREIGN_GROUP\x10\x06\x12+\n\'USER_SELECTION_OPERATOR_WITHOUT_PASSKEY\x10\x07\x12\x1f\n\x1bUSER_SELECTION_WITH_PASSKEY\x10\x08\x12(\n$USER_SELECTION_WITH_DISABLED_ACCOUNT\x10\tb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -63,6 +63,10 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_RELEASEACCOUNTREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
   _globals['_SETLOCALREQUEST'].fields_by_name['user_id']._loaded_options = None
   _globals['_SETLOCALREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
+  _globals['_REPORTACCOUNTSREQUEST_ACCOUNTSENTRY']._loaded_options = None
+  _globals['_REPORTACCOUNTSREQUEST_ACCOUNTSENTRY']._serialized_options = b'8\001'
+  _globals['_REPORTACCOUNTSREQUEST'].fields_by_name['accounts']._loaded_options = None
+  _globals['_REPORTACCOUNTSREQUEST'].fields_by_name['accounts']._serialized_options = b'\200\001\001'
   _globals['_LISTDELETEDUSERSREQUEST'].fields_by_name['user_id']._loaded_options = None
   _globals['_LISTDELETEDUSERSREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
   _globals['_DELETEDUSER'].fields_by_name['user_id']._loaded_options = None
@@ -79,10 +83,12 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_SELECTUSERSRESPONSE'].fields_by_name['user_ids']._serialized_options = b'\200\001\001'
   _globals['_SELECTUSERSRESPONSE'].fields_by_name['next_after']._loaded_options = None
   _globals['_SELECTUSERSRESPONSE'].fields_by_name['next_after']._serialized_options = b'\200\001\001'
-  _globals['_STANDING']._serialized_start=1942
-  _globals['_STANDING']._serialized_end=2049
-  _globals['_USERSELECTION']._serialized_start=2052
-  _globals['_USERSELECTION']._serialized_end=2407
+  _globals['_STANDING']._serialized_start=2195
+  _globals['_STANDING']._serialized_end=2302
+  _globals['_ACCOUNTSTATE']._serialized_start=2304
+  _globals['_ACCOUNTSTATE']._serialized_end=2431
+  _globals['_USERSELECTION']._serialized_start=2434
+  _globals['_USERSELECTION']._serialized_end=2831
   _globals['_FINDACCOUNTREQUEST']._serialized_start=47
   _globals['_FINDACCOUNTREQUEST']._serialized_end=111
   _globals['_FINDACCOUNTRESPONSE']._serialized_start=113
@@ -119,22 +125,28 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_SETLOCALREQUEST']._serialized_end=1116
   _globals['_SETLOCALRESPONSE']._serialized_start=1118
   _globals['_SETLOCALRESPONSE']._serialized_end=1136
-  _globals['_LISTDELETEDUSERSREQUEST']._serialized_start=1138
-  _globals['_LISTDELETEDUSERSREQUEST']._serialized_end=1218
-  _globals['_DELETEDUSER']._serialized_start=1221
-  _globals['_DELETEDUSER']._serialized_end=1423
-  _globals['_LISTDELETEDUSERSRESPONSE']._serialized_start=1425
-  _globals['_LISTDELETEDUSERSRESPONSE']._serialized_end=1513
-  _globals['_RESTOREUSERREQUEST']._serialized_start=1515
-  _globals['_RESTOREUSERREQUEST']._serialized_end=1599
-  _globals['_RESTOREUSERRESPONSE']._serialized_start=1601
-  _globals['_RESTOREUSERRESPONSE']._serialized_end=1696
-  _globals['_LINKPASSKEYREQUEST']._serialized_start=1698
-  _globals['_LINKPASSKEYREQUEST']._serialized_end=1756
-  _globals['_LINKPASSKEYRESPONSE']._serialized_start=1758
-  _globals['_LINKPASSKEYRESPONSE']._serialized_end=1779
-  _globals['_SELECTUSERSREQUEST']._serialized_start=1781
-  _globals['_SELECTUSERSREQUEST']._serialized_end=1869
-  _globals['_SELECTUSERSRESPONSE']._serialized_start=1871
-  _globals['_SELECTUSERSRESPONSE']._serialized_end=1940
+  _globals['_REPORTACCOUNTSREQUEST']._serialized_start=1139
+  _globals['_REPORTACCOUNTSREQUEST']._serialized_end=1363
+  _globals['_REPORTACCOUNTSREQUEST_ACCOUNTSENTRY']._serialized_start=1288
+  _globals['_REPORTACCOUNTSREQUEST_ACCOUNTSENTRY']._serialized_end=1363
+  _globals['_REPORTACCOUNTSRESPONSE']._serialized_start=1365
+  _globals['_REPORTACCOUNTSRESPONSE']._serialized_end=1389
+  _globals['_LISTDELETEDUSERSREQUEST']._serialized_start=1391
+  _globals['_LISTDELETEDUSERSREQUEST']._serialized_end=1471
+  _globals['_DELETEDUSER']._serialized_start=1474
+  _globals['_DELETEDUSER']._serialized_end=1676
+  _globals['_LISTDELETEDUSERSRESPONSE']._serialized_start=1678
+  _globals['_LISTDELETEDUSERSRESPONSE']._serialized_end=1766
+  _globals['_RESTOREUSERREQUEST']._serialized_start=1768
+  _globals['_RESTOREUSERREQUEST']._serialized_end=1852
+  _globals['_RESTOREUSERRESPONSE']._serialized_start=1854
+  _globals['_RESTOREUSERRESPONSE']._serialized_end=1949
+  _globals['_LINKPASSKEYREQUEST']._serialized_start=1951
+  _globals['_LINKPASSKEYREQUEST']._serialized_end=2009
+  _globals['_LINKPASSKEYRESPONSE']._serialized_start=2011
+  _globals['_LINKPASSKEYRESPONSE']._serialized_end=2032
+  _globals['_SELECTUSERSREQUEST']._serialized_start=2034
+  _globals['_SELECTUSERSREQUEST']._serialized_end=2122
+  _globals['_SELECTUSERSRESPONSE']._serialized_start=2124
+  _globals['_SELECTUSERSRESPONSE']._serialized_end=2193
 # @@protoc_insertion_point(module_scope)

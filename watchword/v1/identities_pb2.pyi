@@ -45,6 +45,32 @@ STANDING_LOCAL: Standing.ValueType  # 2
 STANDING_UNMATCHED: Standing.ValueType  # 3
 Global___Standing: _TypeAlias = Standing  # noqa: Y015
 
+class _AccountState:
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
+
+class _AccountStateEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_AccountState.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
+    ACCOUNT_STATE_UNSPECIFIED: _AccountState.ValueType  # 0
+    """The directory hides whether one of them is enabled."""
+    ACCOUNT_STATE_MISSING: _AccountState.ValueType  # 1
+    ACCOUNT_STATE_ENABLED: _AccountState.ValueType  # 2
+    """At least one of them is enabled."""
+    ACCOUNT_STATE_DISABLED: _AccountState.ValueType  # 3
+    """Each of them is disabled or has expired."""
+
+class AccountState(_AccountState, metaclass=_AccountStateEnumTypeWrapper):
+    """What a directory says about the accounts with one name."""
+
+ACCOUNT_STATE_UNSPECIFIED: AccountState.ValueType  # 0
+"""The directory hides whether one of them is enabled."""
+ACCOUNT_STATE_MISSING: AccountState.ValueType  # 1
+ACCOUNT_STATE_ENABLED: AccountState.ValueType  # 2
+"""At least one of them is enabled."""
+ACCOUNT_STATE_DISABLED: AccountState.ValueType  # 3
+"""Each of them is disabled or has expired."""
+Global___AccountState: _TypeAlias = AccountState  # noqa: Y015
+
 class _UserSelection:
     ValueType = _typing.NewType("ValueType", _builtins.int)
     V: _TypeAlias = ValueType  # noqa: Y015
@@ -65,6 +91,8 @@ class _UserSelectionEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_UserSel
     USER_SELECTION_OPERATOR_WITHOUT_PASSKEY: _UserSelection.ValueType  # 7
     """Operators of the console who have no passkey."""
     USER_SELECTION_WITH_PASSKEY: _UserSelection.ValueType  # 8
+    USER_SELECTION_WITH_DISABLED_ACCOUNT: _UserSelection.ValueType  # 9
+    """Unmatched users who are enabled, although the account with their name is disabled or has expired."""
 
 class UserSelection(_UserSelection, metaclass=_UserSelectionEnumTypeWrapper): ...
 
@@ -82,6 +110,8 @@ USER_SELECTION_IN_FOREIGN_GROUP: UserSelection.ValueType  # 6
 USER_SELECTION_OPERATOR_WITHOUT_PASSKEY: UserSelection.ValueType  # 7
 """Operators of the console who have no passkey."""
 USER_SELECTION_WITH_PASSKEY: UserSelection.ValueType  # 8
+USER_SELECTION_WITH_DISABLED_ACCOUNT: UserSelection.ValueType  # 9
+"""Unmatched users who are enabled, although the account with their name is disabled or has expired."""
 Global___UserSelection: _TypeAlias = UserSelection  # noqa: Y015
 
 @_typing.final
@@ -494,6 +524,73 @@ class SetLocalResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___SetLocalResponse: _TypeAlias = SetLocalResponse  # noqa: Y015
+
+@_typing.final
+class ReportAccountsRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class AccountsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: Global___AccountState.ValueType
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: Global___AccountState.ValueType = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    LEASE_FIELD_NUMBER: _builtins.int
+    EPOCH_FIELD_NUMBER: _builtins.int
+    ACCOUNTS_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    lease: _builtins.str
+    """The lease of the directory's connector."""
+    epoch: _builtins.int
+    @_builtins.property
+    def accounts(self) -> _containers.ScalarMap[_builtins.str, Global___AccountState.ValueType]:
+        """By the names of unmatched users; at most 100. Other names are ignored."""
+
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        lease: _builtins.str = ...,
+        epoch: _builtins.int = ...,
+        accounts: _abc.Mapping[_builtins.str, Global___AccountState.ValueType] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accounts", b"accounts", "epoch", b"epoch", "lease", b"lease", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReportAccountsRequest: _TypeAlias = ReportAccountsRequest  # noqa: Y015
+
+@_typing.final
+class ReportAccountsResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReportAccountsResponse: _TypeAlias = ReportAccountsResponse  # noqa: Y015
 
 @_typing.final
 class ListDeletedUsersRequest(_message.Message):

@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from cluster.services.challenges.phone_operations import routes_of
-from cluster.services.problems import groups
+from cluster.services.problems import groups, unmatched
 from cluster.services.rules import review
 from cluster.state.apply import State
 from cluster.state.challenges import reads as challenge_reads
@@ -43,6 +43,7 @@ _TROUBLES: Final = {
         "item's groups with `watchword site edit`"
     ),
     "other_domain": "selects users by a group with members from other domains, who are skipped: use one group for each",
+    "unwatched": "can't be searched for the accounts of unmatched users, so disabled ones aren't noticed",
 }
 
 
@@ -68,6 +69,7 @@ def of_state(state: State, now_ms: int) -> Iterator[SiteProblem]:
     yield from _of_connectors(state, now_ms)
     yield from _of_mail(state, now_ms)
     yield from _of_directories(state)
+    yield from unmatched.problems(state)
     yield from islice(groups.problems(state, now_ms), review.WARNINGS_MAX)
     yield from _of_phones(state)
     yield from _of_sign_ins(state, now_ms)

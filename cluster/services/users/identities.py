@@ -19,10 +19,10 @@ from cluster.state.core.names import SOURCED_GROUPS_BYTES_MAX, client_prefix
 from cluster.state.rules.known_groups import Membership, Purpose, membership
 from cluster.state.rules.sourced_groups import SourcedGroup, is_spelling
 from cluster.state.tokens.commands import LinkPasskey
-from cluster.state.users import claims, identities
-from cluster.state.users.commands import BindAccount, ReleaseAccount, SetLocal
+from cluster.state.users import claims, identities, watched_accounts
+from cluster.state.users.commands import AccountState, BindAccount, ReleaseAccount, ReportAccounts, SetLocal
 from cluster.state.users.reads import USERS_SCANNED_MAX, get_details
-from cluster.state.users.records import ACCOUNT_CHARACTERS_MAX, BINDINGS, BOUND_USERS, USERS
+from cluster.state.users.records import ACCOUNT_CHARACTERS_MAX, ACCOUNTS_REPORTED_MAX, BINDINGS, BOUND_USERS, USERS
 from cluster.state.users.selections import SELECTIONS
 from watchword.v1 import administration_pb2_grpc, authentication_pb2_grpc
 from watchword.v1 import identities_pb2 as messages
@@ -119,6 +119,28 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
             SetLocal(fields.user_id(request.user_id), request.local), request.request_id, context
         )
         return messages.SetLocalResponse()
+
+    async def ReportAccounts(
+        self, request: messages.ReportAccountsRequest, context: Context
+    ) -> messages.ReportAccountsResponse:
+        """A connector reports all unmatched users in each run, so only those for whom something changes are logged."""
+        lease, epoch = (
+            fields.lease_name(request.lease),
+            fields.within("epoch", request.epoch, 1, limits.LEASE_EPOCH_MAX),
+        )
+        if len(request.accounts) > ACCOUNTS_REPORTED_MAX or not set(request.accounts.values()) <= set(AccountState):
+            raise invalid("accounts", f"must have at most {ACCOUNTS_REPORTED_MAX} entries, with values of AccountState")
+        accounts = sorted((fields.user_id(name), AccountState(found)) for name, found in request.accounts.items())
+        state = await self._gateway.fresh(context)
+        refuse_newer(state, ReportAccounts.SINCE)
+        changing = tuple(
+            (name, found)
+            for name, found in accounts
+            if watched_accounts.after_report(state, name, lease, found, state.position.stamp_ms) is not None
+        )
+        if changing:
+            await self._gateway.change(ReportAccounts(lease, epoch, changing), request.request_id, context)
+        return messages.ReportAccountsResponse()
 
     async def LinkPasskey(self, request: messages.LinkPasskeyRequest, context: Context) -> messages.LinkPasskeyResponse:
         await self._gateway.change(LinkPasskey(fields.token_id(request.token_id)), request.request_id, context)

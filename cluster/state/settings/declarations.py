@@ -794,6 +794,22 @@ class Settings(Record, frozen=True):
         since=9,
         initial=30,
     )
+    follow_disabled_accounts: int = _declare(
+        0,
+        SWITCH,
+        Group.SECURITY,
+        Needs.CERTIFICATE,
+        said("Disable unmatched users whose directory account is disabled"),
+        meaning="Whether a user who is not synchronized is disabled while"
+        " [the account with that name](first-factor.md#disabled-accounts-of-unmatched-users) is disabled or has"
+        " expired. It is off in a cluster that was upgraded from 0.5.0 or earlier.",
+        since=10,
+        initial=1,
+        affects="The next synchronization disables each unmatched user whose directory account is disabled or has"
+        " expired.",
+        risk=said("a user who was never synchronized can sign in although the directory account is disabled"),
+        remedy="tighten",
+    )
 
     @property
     def pin_rules(self) -> pins.Rules:

@@ -25,7 +25,7 @@ from cluster.state.sign_in.authentication import is_due
 from cluster.state.sign_in.records import ATTEMPTS, BYPASSES, PINS, Attempt
 from cluster.state.staff.records import WAITING_CHANGES
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
-from cluster.state.users import blocks
+from cluster.state.users import blocks, watched_accounts
 from cluster.state.users.fields import BY_PHONE_NUMBER
 from cluster.state.users.fraud_reports import REPORTED
 from cluster.state.users.group_methods import methods_of
@@ -235,7 +235,7 @@ def _namesake(state: State, user_id: str) -> str:
 def _barred(case: _Case) -> Iterator[Problem]:
     state, key, now_ms = case.state, case.key, case.now_ms
     if not case.user.enabled:
-        yield _disabled(case.person)
+        yield _disabled(case)
     if blocks.is_blocked(state, key, now_ms):
         block = state.read(BLOCKS, key)
         assert block is not None, "the user is blocked"
@@ -264,7 +264,10 @@ def _without_pin(case: _Case) -> Iterator[Problem]:
         yield from _of_link(case)
 
 
-def _disabled(details: UserDetails) -> Problem:
+def _disabled(case: _Case) -> Problem:
+    details, watched = case.person, watched_accounts.of(case.state, case.key)
+    if watched_accounts.bars(case.state, watched):
+        return Problem(Kind.DISABLED, (Remedy.CHANGE_DIRECTORY, Remedy.ENABLE), detail=watched.disabled_in[0])
     if details.left_ms:
         remedies = (Remedy.CHANGE_DIRECTORY, Remedy.ENABLE)
         return Problem(Kind.LEFT_DIRECTORY, remedies, details.left_ms, detail=details.source)

@@ -10,7 +10,7 @@ from cluster.state.core import features
 from cluster.state.core.context import Context
 from cluster.state.core.names import is_user_id
 from cluster.state.core.records import Role
-from cluster.state.core.results import Code, Event, Refused, Result
+from cluster.state.core.results import RESULT_OK, Code, Event, Refused, Result
 from cluster.state.core.store import OF_A_USER, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.first_factor import allowance
@@ -23,7 +23,7 @@ from cluster.state.sign_in.records import FAILED_CONFIRMATIONS, FAILURES, FAILUR
 from cluster.state.tokens import deleted_tokens
 from cluster.state.tokens.lifecycle import existing_token, forget_token
 from cluster.state.tokens.records import TOKENS
-from cluster.state.users import deleted_users, former_users, identities, resolver
+from cluster.state.users import deleted_users, former_users, identities, resolver, watched_accounts
 from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, EnableUser, UnlockUser
 from cluster.state.users.fields import ENABLED
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, User, UserDetails, existing_user
@@ -51,7 +51,10 @@ def enable_user(transaction: Transaction, command: EnableUser, context: Context)
         transaction.write(USER_DETAILS, command.user_id.encode(), replace(details, overrides=left))
     elif not user.enabled:
         override(transaction, command.user_id, ENABLED, context)
-    transaction.write(USERS, command.user_id.encode(), replace(user, enabled=True))
+    key, is_staff = command.user_id.encode(), Role.CONNECTOR not in context.roles
+    if not user.enabled and not watched_accounts.follow_decision(transaction, key, enabled=True, overrides=is_staff):
+        return RESULT_OK
+    transaction.write(USERS, key, replace(user, enabled=True))
     return context.done("user_enabled", command.user_id)
 
 
@@ -67,6 +70,7 @@ def is_disabled_here(details: UserDetails) -> bool:
 def disable_user(transaction: Transaction, command: DisableUser, context: Context) -> Result:
     user = existing_user(transaction, command.user_id)
     override(transaction, command.user_id, ENABLED, context)
+    watched_accounts.follow_decision(transaction, command.user_id.encode(), enabled=False)
     details = transaction.read(USER_DETAILS, command.user_id.encode())
     if details is not None and is_enabled_after_leaving(user, details):
         transaction.write(USER_DETAILS, command.user_id.encode(), replace(details, left_ms=context.now_ms))

@@ -2,6 +2,7 @@
 
 from enum import IntEnum
 
+from cluster.state.clients.commands import UnderLease
 from cluster.state.core import answers
 from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Record, Role
@@ -207,3 +208,22 @@ class SetLocal(Command, frozen=True):
     ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.ALWAYS, effect=Effect.FACTORS)
     user_id: str
     local: bool
+
+
+class AccountState(IntEnum):
+    """What a directory says about the accounts with a name. The numbers match the gRPC API."""
+
+    UNKNOWN = 0  # it hides whether one of them is enabled
+    MISSING = 1
+    ENABLED = 2  # at least one of them
+    DISABLED = 3  # each of them is disabled or has expired
+
+
+class ReportAccounts(UnderLease, frozen=True):
+    """Reports the accounts that have the names of unmatched users in this connector's directory."""
+
+    KIND = 1160
+    SINCE = 10
+    ACCESS = allow(Role.CONNECTOR)
+    COST = 100
+    accounts: tuple[tuple[str, AccountState], ...]

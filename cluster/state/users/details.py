@@ -27,7 +27,7 @@ from cluster.state.sign_in import pins, working_factors
 from cluster.state.sign_in.records import PINS
 from cluster.state.staff import protection as staff_protection
 from cluster.state.tokens import account_links
-from cluster.state.users import former_users, identities, resolver
+from cluster.state.users import former_users, identities, resolver, watched_accounts
 from cluster.state.users.accounts import is_disabled_here, is_enabled_after_leaving, remove_user, rename_user
 from cluster.state.users.commands import InitialPin, MoveUser, Presence, PutUser
 from cluster.state.users.fields import (
@@ -87,7 +87,8 @@ def put_user(transaction: Transaction, command: PutUser, context: Context) -> Re
     events: list[Event] = []
     if command.lease and command.source_id and not resolver.bound_account(transaction, command.user_id):
         _adopt(transaction, key, context)
-        events = former_users.follow_return(transaction, command.user_id, command.source_id, context)
+        events = watched_accounts.end(transaction, command.user_id, context)
+        events += former_users.follow_return(transaction, command.user_id, command.source_id, context)
         user, before = existing_user(transaction, command.user_id), transaction.read(USER_DETAILS, key) or NOBODY
     result = _changed(transaction, command, context, values, user, before)
     return replace(result, events=(*events, *result.events))
@@ -219,7 +220,7 @@ def _changed(
 ) -> Result:
     """Change an existing user. `own`: the user makes the change in the portal. `is_known`: it needs no notice."""
     key = command.user_id.encode()
-    before = _taken_over(user, before, command)
+    before = _taken_over(transaction, user, before, command)
     overrides = () if command.follow_source else before.overrides
     if command.lease and user.enabled and values.get(ENABLED) and context.command_version >= features.ENDED_OVERRIDES:
         # The source agrees with the operator now. The override would only keep the user enabled after leaving.
@@ -237,6 +238,8 @@ def _changed(
         overrides = tuple(sorted(new))
     if command.follow_source and is_enabled_after_leaving(user, before) and not command.lease:
         values = {ENABLED: False, **values}  # the user has left the source, so following it disables the user
+    if ENABLED in values and not (values[ENABLED] and user.enabled):
+        values = {**values, ENABLED: watched_accounts.follow_decision(transaction, key, enabled=values[ENABLED])}
     enabled = values.pop(ENABLED, user.enabled)
     after = replace(before, **values, overrides=overrides)
     if not enabled and is_enabled_after_leaving(user, before):
@@ -352,20 +355,24 @@ def changed_fields(source: Reads, command: PutUser) -> list[str]:
     key = command.user_id.encode()
     user, before = source.read(USERS, key), source.read(USER_DETAILS, key) or NOBODY
     assert user is not None, "the user exists"
-    values = _not_overridden(_values_of(command, key, COMMAND_VERSION_MAX), command, _taken_over(user, before, command))
+    taken_over = _taken_over(source, user, before, command)
+    values = _not_overridden(_values_of(command, key, COMMAND_VERSION_MAX), command, taken_over)
+    if values.get(ENABLED) and watched_accounts.is_held(source, key):
+        del values[ENABLED]
     return [name for name, value in values.items() if value != _value(user, before, name)]
 
 
-def _taken_over(user: User, details: UserDetails, command: PutUser) -> UserDetails:
+def _taken_over(reads: Reads, user: User, details: UserDetails, command: PutUser) -> UserDetails:
     """A user whom an operator has disabled stays disabled when a connector begins to manage the user.
 
     If an operator has enabled a restored user ahead of the connector, the connector decides again from now on.
     """
     if command.lease and details.awaits_source and user.enabled:
         return replace(details, overrides=tuple(name for name in details.overrides if name != ENABLED))
-    return (
-        replace(details, overrides=(ENABLED,)) if command.lease and not details.source and not user.enabled else details
-    )
+    is_taken_disabled = command.lease and not details.source and not user.enabled
+    if is_taken_disabled and not watched_accounts.is_held(reads, command.user_id.encode()):
+        return replace(details, overrides=(ENABLED,))
+    return details
 
 
 def _value(user: User, details: UserDetails, name: str) -> object:

@@ -14,7 +14,7 @@ from cluster.state.core.store import SINGLE, Store, Table, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.settings.records import SETTINGS, Settings
 from cluster.state.sign_in import working_factors
-from cluster.state.users import resolver, standing
+from cluster.state.users import resolver, standing, watched_accounts
 from cluster.state.users.commands import ForgetUser
 from cluster.state.users.deleted_users import DAY_MS
 from cluster.state.users.fields import ENABLED
@@ -48,9 +48,10 @@ def _keep_restrictions(transaction: Transaction, user_id: str, now_ms: int) -> N
     key = user_id.encode()
     had_enrolled, block = working_factors.has_enrolled(transaction, key), transaction.read(BLOCKS, key)
     details = transaction.read(USER_DETAILS, key) or NOBODY
-    is_disabled = (ENABLED in details.overrides or not details.source) and not existing_user(
-        transaction, user_id
-    ).enabled
+    is_by_staff = (ENABLED in details.overrides or not details.source) and not watched_accounts.is_held(
+        transaction, key
+    )
+    is_disabled = is_by_staff and not existing_user(transaction, user_id).enabled
     if had_enrolled or block or details.barred or is_disabled:
         former = FormerAccount(user_id, now_ms, had_enrolled, block, details.barred, is_disabled)
         place = _key(user_id, resolver.bound_account(transaction, user_id))

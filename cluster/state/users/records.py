@@ -1,6 +1,6 @@
 """The records and tables of users. The rules in `core.records` apply."""
 
-from enum import StrEnum
+from enum import IntEnum, StrEnum
 from functools import lru_cache
 from typing import Final
 from unicodedata import combining, normalize
@@ -18,6 +18,7 @@ PHONE_DELAY_MS: Final = 24 * 3600 * 1000
 BLOCK_SECONDS_MIN: Final = 60
 BLOCK_SECONDS_MAX: Final = 3650 * 24 * 3600
 ACCOUNT_CHARACTERS_MAX: Final = 128
+ACCOUNTS_REPORTED_MAX: Final = 100  # in one command
 DELETED_USERS_MAX: Final = 1_000_000  # further deletions are final
 
 
@@ -149,6 +150,23 @@ class FormerAccount(Record, frozen=True):
     was_disabled: bool  # by staff
 
 
+class Hold(IntEnum):
+    """What a disabled account has done to an unmatched user."""
+
+    NONE = 0
+    DISABLED = 1  # nothing else keeps the user disabled
+    OVERRIDDEN = 2  # an operator has enabled the user all the same
+
+
+class WatchedAccounts(Record, frozen=True):
+    """The directories that have an account with the name of an unmatched user. See `watched_accounts`."""
+
+    enabled_in: tuple[str, ...] = ()  # the connectors' leases, sorted
+    disabled_in: tuple[str, ...] = ()
+    since_ms: int = 0  # when `disabled_in` got its first entry
+    hold: Hold = Hold.NONE
+
+
 class Lost(StrEnum):
     """What a restored user no longer has. The gRPC API has the same words."""
 
@@ -244,6 +262,12 @@ def _former_short_names(_key: bytes, packed: bytes) -> set[bytes]:
     return {split_name(each.encode())[0] for each in FORMER_NAMES.decode(packed)}
 
 
+def _unheld(_key: bytes, packed: bytes) -> list[bytes]:
+    watched = WATCHED_ACCOUNTS.decode(packed)
+    return [UNHELD] if watched.disabled_in and watched.hold is not Hold.DISABLED else []
+
+
+UNHELD: Final = b"unheld"  # the index term of the users with a disabled account that has not disabled them
 _USER_FIELDS_AT_FIRST: Final = 12  # in release 0.1.0
 
 USERS: Final = Table("users", User, later_fields=3, of_user=RESTORED, in_order=True, terms=_short_name)
@@ -267,6 +291,7 @@ PERMANENT_IDS: Final = Table(
 )  # of users who were renamed, by user id: see `identities`
 LOCAL_USERS: Final = Table("local_users", bool, of_user=RESTORED)  # see `standing`
 ADOPTED: Final = Table("adopted_users", bool, of_user=RESTORED)  # existed before a directory had the user
+WATCHED_ACCOUNTS: Final = Table("watched_accounts", WatchedAccounts, of_user=RESTORED, terms=_unheld)
 BINDINGS: Final = Table("bindings", Binding, of_user=RESTORED)
 BOUND_USERS: Final = Table("bound_users", str)  # the user ids of all bindings, by account
 

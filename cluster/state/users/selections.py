@@ -10,7 +10,7 @@ from cluster.state.sessions import second_proof
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import PINS
 from cluster.state.staff.records import STAFF
-from cluster.state.users import standing
+from cluster.state.users import standing, watched_accounts
 from cluster.state.users.fields import FOREIGN, POSSIBLY
 from cluster.state.users.resolver import bound_account
 
@@ -57,4 +57,5 @@ SELECTIONS: Final[Mapping[str, Callable[[Reads, bytes], bool]]] = {
     "IN_FOREIGN_GROUP": _is_in_foreign_group,
     "OPERATOR_WITHOUT_PASSKEY": _is_operator_without_passkey,
     "WITH_PASSKEY": working_factors.has_passkey,
+    "WITH_DISABLED_ACCOUNT": watched_accounts.is_ignored,
 }

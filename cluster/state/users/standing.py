@@ -6,6 +6,8 @@ synchronization. So only an operator's mark says that there is none.
 
 from enum import IntEnum
 
+from msgspec.structs import replace
+
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
@@ -13,6 +15,7 @@ from cluster.state.core.vocabulary import handles
 from cluster.state.rules.records import DIRECTORY_REPORTS
 from cluster.state.settings.records import SETTINGS
 from cluster.state.site.records import NEEDS
+from cluster.state.users import watched_accounts
 from cluster.state.users.commands import SetLocal
 from cluster.state.users.records import LOCAL_USERS, existing_user
 from cluster.state.users.resolver import bound_account, is_local
@@ -66,4 +69,5 @@ def set_local(transaction: Transaction, command: SetLocal, context: Context) -> 
     if bound_account(transaction, command.user_id):
         raise Refused(Code.FAILED_PRECONDITION, "synchronized_user")
     transaction.write(LOCAL_USERS, key, True)
-    return context.done("user_marked_local", command.user_id)
+    done = context.done("user_marked_local", command.user_id)
+    return replace(done, events=(*done.events, *watched_accounts.end(transaction, command.user_id, context)))

@@ -20,12 +20,14 @@ def binary(name, attribute, value):
 
 
 class Connector:
+    departures_max = 100
+
     def __init__(self, org, folder, password, text):
         self.org, self.file, self.text = org, folder / "directory.toml", text
         written(folder / "password", password)
 
     async def sync(self, *, full=True, by_names=False):
-        self.file.write_text(f'profile = "unused"\ndepartures_max = 100\n{self.text}')
+        self.file.write_text(f'profile = "unused"\ndepartures_max = {self.departures_max}\n{self.text}')
         return await synchronise(
             self.org.role("connector"), load_configuration(self.file), lambda *_: None, full=full, by_names=by_names
         )

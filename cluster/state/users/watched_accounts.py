@@ -1,0 +1,132 @@
+"""Disables an unmatched user while the directory account with that name is disabled or has expired.
+
+A name is no proof of identity, so a report grants nothing: it only ever enables a user whom a report has disabled. An
+account that disappears keeps its last word if that was "disabled", because leavers are often deleted later.
+"""
+
+from msgspec.structs import replace
+
+from cluster.state.clients.leases import check_lease
+from cluster.state.core.context import Context, Reads
+from cluster.state.core.results import Code, Event, Refused, Result
+from cluster.state.core.store import SINGLE, Transaction
+from cluster.state.core.vocabulary import handles
+from cluster.state.rules.records import DIRECTORY_REPORTS
+from cluster.state.settings.records import SETTINGS
+from cluster.state.users import resolver
+from cluster.state.users.commands import AccountState, ReportAccounts
+from cluster.state.users.records import (
+    ACCOUNTS_REPORTED_MAX,
+    NOBODY,
+    USER_DETAILS,
+    USERS,
+    WATCHED_ACCOUNTS,
+    Hold,
+    WatchedAccounts,
+    existing_user,
+)
+
+
+def of(reads: Reads, key: bytes) -> WatchedAccounts:
+    return reads.read(WATCHED_ACCOUNTS, key) or WatchedAccounts()
+
+
+def is_disabled(reads: Reads, watched: WatchedAccounts) -> bool:
+    """Whether every account with the name is disabled. An enabled one in a directory that was removed doesn't count."""
+    reports = (reads.read(DIRECTORY_REPORTS, lease.encode()) for lease in watched.enabled_in)
+    return bool(watched.disabled_in) and all(each is not None and not each.at_ms for each in reports)
+
+
+def bars(reads: Reads, watched: WatchedAccounts) -> bool:
+    """Whether the account is disabled, and the cluster's setting lets that disable the user."""
+    settings = reads.read(SETTINGS, SINGLE)
+    assert settings is not None, "every state has settings"
+    return bool(settings.follow_disabled_accounts) and is_disabled(reads, watched)
+
+
+def is_held(reads: Reads, key: bytes) -> bool:
+    """Whether the user is disabled only because the account is."""
+    return of(reads, key).hold is Hold.DISABLED
+
+
+def is_ignored(reads: Reads, key: bytes) -> bool:
+    """Whether a user is enabled although the account is disabled."""
+    user = reads.read(USERS, key)
+    return user is not None and user.enabled and is_disabled(reads, of(reads, key))
+
+
+def after_report(reads: Reads, user_id: str, lease: str, found: AccountState, now_ms: int) -> WatchedAccounts | None:
+    """The user's record after a report. None if the report changes nothing, as for all users who are not unmatched."""
+    key = user_id.encode()
+    user = reads.read(USERS, key)
+    if user is None or resolver.bound_account(reads, user_id) or resolver.is_local(reads, key):
+        return None
+    before = of(reads, key)
+    after = _with_finding(before, lease, found, now_ms)
+    if not bars(reads, after):
+        after = replace(after, hold=Hold.NONE)
+    elif user.enabled and after.hold is not Hold.OVERRIDDEN:
+        return replace(after, hold=Hold.DISABLED)
+    return None if after == before else after
+
+
+def _with_finding(watched: WatchedAccounts, lease: str, found: AccountState, now_ms: int) -> WatchedAccounts:
+    enabled_in, disabled_in = {*watched.enabled_in} - {lease}, {*watched.disabled_in}
+    if found is AccountState.UNKNOWN:
+        return watched
+    if found is AccountState.ENABLED:
+        enabled_in.add(lease)
+        disabled_in.discard(lease)
+    elif found is AccountState.DISABLED:
+        disabled_in.add(lease)
+    since_ms = (watched.since_ms or now_ms) if disabled_in else 0
+    return WatchedAccounts(tuple(sorted(enabled_in)), tuple(sorted(disabled_in)), since_ms, watched.hold)
+
+
+@handles(ReportAccounts)
+def report_accounts(transaction: Transaction, command: ReportAccounts, context: Context) -> Result:
+    """FAILED_PRECONDITION: `lease_lost`."""
+    check_lease(transaction, command.lease, command.epoch, context)
+    if len(command.accounts) > ACCOUNTS_REPORTED_MAX:
+        raise Refused(Code.INVALID_ARGUMENT, "accounts")
+    events: list[Event] = []
+    for user_id, found in command.accounts:
+        if (after := after_report(transaction, user_id, command.lease, found, context.now_ms)) is not None:
+            events += _store(transaction, user_id, after, context)
+    return Result(Code.OK, events=tuple(events))
+
+
+def end(transaction: Transaction, user_id: str, context: Context) -> list[Event]:
+    """Stop watching for a user who becomes synchronized or local."""
+    is_watched = transaction.packed(WATCHED_ACCOUNTS, user_id.encode()) is not None
+    return _store(transaction, user_id, WatchedAccounts(), context) if is_watched else []
+
+
+def _store(transaction: Transaction, user_id: str, after: WatchedAccounts, context: Context) -> list[Event]:
+    """Write the record, and disable or enable the user if its hold begins or ends."""
+    key, user = user_id.encode(), existing_user(transaction, user_id)
+    has_left = (transaction.read(USER_DETAILS, key) or NOBODY).left_ms  # an import no longer lists the user
+    is_released = is_held(transaction, key) and not has_left
+    enabled = after.hold is not Hold.DISABLED and (user.enabled or is_released)
+    if after == WatchedAccounts():
+        transaction.delete(WATCHED_ACCOUNTS, key)
+    else:
+        transaction.write(WATCHED_ACCOUNTS, key, after)
+    if enabled == user.enabled:
+        return []
+    transaction.write(USERS, key, replace(user, enabled=enabled))
+    return [context.event("user_enabled" if enabled else "user_disabled", user_id)]
+
+
+def follow_decision(transaction: Transaction, key: bytes, *, enabled: bool, overrides: bool = False) -> bool:
+    """Record that staff or an import enable a disabled user, or disable any. Returns whether the user is then enabled.
+
+    Only a decision that `overrides` enables a user against the account. Any other takes effect when that is enabled.
+    """
+    watched = of(transaction, key)
+    hold = Hold.NONE
+    if enabled and bars(transaction, watched):
+        hold = Hold.OVERRIDDEN if overrides else Hold.DISABLED
+    if hold is not watched.hold:
+        transaction.write(WATCHED_ACCOUNTS, key, replace(watched, hold=hold))
+    return enabled and hold is not Hold.DISABLED

@@ -1,0 +1,135 @@
+"""Synchronization watches the accounts of users whom it has never adopted. With OpenLDAP and Samba."""
+
+import asyncio
+import json
+from contextlib import asynccontextmanager, closing
+
+import pytest
+
+from connectors.directory.unmatched import states_of
+from connectors.directory.users import Entry
+from tests.support.directory import examples, openldap, samba
+from tests.support.directory.examples import PEOPLE, STAFF
+from tests.support.directory.hidden import Connector, domain
+from tests.support.directory.servers import ldif, modification
+from tests.support.rules.organization import organization, problems
+from watchword.errors import InvalidArgument
+from watchword.v1.administration_pb2 import ROLE_OPERATOR
+from watchword.v1.identities_pb2 import AccountState
+from watchword.v1.settings_pb2 import Settings
+
+__all__ = ["domain"]  # fixtures
+
+pytestmark = pytest.mark.timeout(300)
+FORMER = f"ou=former,{openldap.BASE}"
+LEAVER = "a leaver is enabled"
+
+
+def leaver(name):
+    entry = ldif(f"uid={name},{FORMER}", "inetOrgPerson", uid=name, cn=name, sn=name, nsAccountLock="TRUE")
+    return entry.replace("\n\n", "\nobjectClass: extensibleObject\n\n")
+
+
+@asynccontextmanager
+async def with_leavers(folder, names, most=500):
+    """The item selects only Anna. The leavers have tokens, and disabled accounts outside the base."""
+    units = (ldif(each, "organizationalUnit") for each in (PEOPLE, FORMER))
+    entries = "".join((*units, examples.entry("anna"), *map(leaver, names)))
+    with closing(await asyncio.to_thread(openldap.Slapd, folder, entries, most)) as slapd:
+        async with organization(folder) as org:
+            for name in (*names, "anna", "guest"):
+                await org.add(name)
+            text = examples.ldap(slapd).partition("[[items]]")[0] + f'base = "{PEOPLE}"\n[[items]]\nname = "all"'
+            yield org, slapd, Connector(org, folder, openldap.READER_PASSWORD, text)
+
+
+async def test_status_names_a_leaver_and_after_tighten_a_run_disables_the_leaver(tmp_path, capsys):
+    async with with_leavers(tmp_path, ["lena", "otto"]) as (org, slapd, connector):
+        await org.operator.set_user_role("lena", ROLE_OPERATOR)
+        await connector.sync()
+        assert await org.verify("lena", "vpn") == "ACCEPTED"
+        assert problems(org) == ["account_disabled", "staff_unmatched"]
+        assert "are disabled (lena, otto): run `watchword tighten`" in connector.status()
+        assert "nor local (lena)" in connector.status()
+
+        assert await org.command("tighten", "follow_disabled_accounts", "--yes", "--json") == 0
+        assert json.loads(capsys.readouterr().out)["settings"][0]["affected"][0]["names"] == ["lena", "otto"]
+        await connector.sync(full=False)
+        assert await org.verify("lena", "vpn") == "DISABLED", LEAVER
+        assert await connector.enabled() == {"anna", "guest"}
+        assert problems(org) == ["staff_unmatched"]
+
+        # Nothing is logged while nothing changes.
+        index, found = org.node.state.changed_index, {"lena": AccountState.ACCOUNT_STATE_DISABLED}
+        await org.role("connector").report_accounts("directory", 1, found)
+        assert org.node.state.changed_index == index
+        for wrong in ({"lena": 9}, dict.fromkeys(map(str, range(101)), 1)):
+            with pytest.raises(InvalidArgument, match="at most 100"):
+                await org.role("connector").report_accounts("directory", 1, wrong)
+
+        slapd.change(modification(f"uid=lena,{FORMER}", "nsAccountLock") + f"dn: uid=otto,{FORMER}\nchangetype: delete")
+        await connector.sync(full=False)
+        assert await org.verify("lena", "vpn") == "ACCEPTED"
+        assert await connector.enabled() == {"anna", "guest", "lena"}, LEAVER
+        await org.operator.enable_user("otto")
+        await org.operator.set_local("lena")
+        await connector.sync(full=False)
+        assert problems(org) == ["account_overridden"]
+
+
+async def test_leavers_neither_need_an_approval_nor_wait_for_one(tmp_path):
+    names = [f"leaver{number}" for number in range(105)]
+    async with with_leavers(tmp_path, names) as (org, slapd, connector):
+        connector.departures_max = 0
+        slapd.change(examples.entry("berta"))
+        await connector.sync()
+        await org.operator.set_settings(Settings(follow_disabled_accounts=True))
+        assert (await connector.sync()).waiting is None
+        assert await connector.enabled() == {"anna", "berta", "guest"}, LEAVER
+
+        slapd.change(f"dn: uid=berta,{PEOPLE}\nchangetype: delete\n\n" + leaver("guest"))
+        assert (await connector.sync()).waiting is not None
+        assert await connector.enabled() == {"anna", "berta"}, LEAVER
+
+
+async def test_a_refused_search_is_a_problem_and_does_not_stop_the_run(tmp_path):
+    async with with_leavers(tmp_path, ["lena", "otto", "paul"], most=2) as (org, _, connector):
+        assert examples.done(await connector.sync()) == {"add": ["anna"]}
+        assert problems(org) == ["directory_unwatched"]
+
+
+@pytest.mark.long
+async def test_active_directory_finds_disabled_and_expired_accounts_under_each_spelling(domain, tmp_path):
+    async with organization(tmp_path) as org:
+        await org.operator.set_settings(Settings(follow_disabled_accounts=True))
+        for name in ("carl", "carl@example.test", "example\\carl", "other\\carl", "dora"):
+            await org.add(name, token=False)
+        connector = Connector(org, tmp_path, samba.READER_PASSWORD, examples.active_directory(domain))
+        await connector.sync()
+        assert {each for each in await connector.enabled() if "carl" in each or each == "dora"} == {
+            "other\\carl",
+            "dora",
+        }
+        domain.change(modification(f"CN=Dora,{STAFF}", "accountExpires", "131000000000000000"))
+        await connector.sync(full=False)
+        assert "dora" not in await connector.enabled()
+
+
+@pytest.mark.parametrize(
+    ("name", "accounts", "expected"),
+    [
+        ("anna", [False], "DISABLED"),
+        ("anna@corp.example", [False], "DISABLED"),
+        ("corp\\anna", [False], "DISABLED"),
+        ("anna@other.example", [False], "MISSING"),
+        ("private@example.org", [False], "MISSING"),
+        ("anna", [False, False], "DISABLED"),
+        ("anna", [False, True], "ENABLED"),
+        ("anna", [False, None], "UNSPECIFIED"),
+        ("anna", [], "MISSING"),
+    ],
+)
+def test_a_name_is_disabled_only_if_every_account_that_has_it_is(name, accounts, expected):
+    values = {"uid": ("Anna",), "mail": ("private@example.org",)}
+    entries = [Entry("id", values, enabled, "uid=Anna,dc=corp,dc=example") for enabled in accounts]
+    assert states_of([name], entries, ["uid"]) == {name: AccountState.Value(f"ACCOUNT_STATE_{expected}")}
