@@ -51,6 +51,7 @@ class FirstFactorCalls(Calls):
         user_address: str = "",
         passkey_user_id: str = "",
         familiar: bool = False,
+        logon: bool = False,
     ) -> messages.ReservePasswordTryResponse:
         """Count one bind at the directory. Send it only if the response has `allowed` set."""
         request = messages.ReservePasswordTryRequest(
@@ -60,6 +61,7 @@ class FirstFactorCalls(Calls):
             user_address=text("user_address", user_address),
             passkey_user_id=text("passkey_user_id", passkey_user_id),
             familiar=familiar,
+            logon=logon,
         )
         with newer_call():
             return await self._call(lambda stubs: stubs.authentication.ReservePasswordTry, request)

@@ -306,6 +306,9 @@ WITH_DETAIL: Final[Mapping[str, Plain]] = {
         said("No password tries left until %(until)s, except from familiar IP addresses."),
         said("Elsewhere, the user can verify the second factor first. Unlocking restores the tries."),
     ),
+    "NO_PASSWORD_TRIES logon": Plain(
+        said("No password tries left at Windows logon until %(until)s."), said("Unlocking restores the tries.")
+    ),
     "NO_PASSWORD_TRIES renamed": Plain(
         said("The new user name needs approval."),
         said("The portal and the console refuse the password until an operator runs “watchword user approve”."),

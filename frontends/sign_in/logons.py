@@ -45,7 +45,9 @@ class Logons:
         except AmbiguousName:
             sign_in.refuse("ambiguous_name")
             return None
-        found = await self._passwords.check(replace(sign_in, user=""), sign_in.user, password, "", familiar=True)
+        found = await self._passwords.check(
+            replace(sign_in, user=""), sign_in.user, password, "", familiar=True, logon=True
+        )
         if isinstance(found, RefusedPassword) or found.directory_id != account.directory_id:
             return None
         dialog.sign_in = replace(sign_in, user=found.user, proved=Proved.PASSWORD)

@@ -50,14 +50,14 @@ class PagePasswords:
             return None
 
     async def check(
-        self, sign_in: SignIn, name: str, password: str, typed: str, *, familiar: bool
+        self, sign_in: SignIn, name: str, password: str, typed: str, *, familiar: bool, logon: bool = False
     ) -> Checked | RefusedPassword:
         """The sign-in has a user only after a passkey or a code. Raises NoDecision and WatchwordError.
 
-        `familiar` opens the tries that are kept for familiar addresses.
+        `familiar` opens the tries that are kept for familiar addresses. `logon` uses the count of Windows logon.
         """
         began_s = asyncio.get_running_loop().time()
-        own = _Allowance(self._shared.cluster, sign_in, name, familiar=familiar)
+        own = _Allowance(self._shared.cluster, sign_in, name, familiar=familiar, logon=logon)
         try:
             found = await try_password(self.directories, own, name, password, typed)
         except BindUnanswered as error:
@@ -80,9 +80,9 @@ class PagePasswords:
 class _Allowance:
     """A front end's calls for one password. They also name the account's `user`, and that user's `permanent_id`."""
 
-    def __init__(self, cluster: Client, sign_in: SignIn, name: str, *, familiar: bool) -> None:
+    def __init__(self, cluster: Client, sign_in: SignIn, name: str, *, familiar: bool, logon: bool) -> None:
         self._cluster, self._sign_in, self._name = cluster, sign_in, name
-        self._familiar = familiar
+        self._familiar, self._logon = familiar, logon
         self.user = self.permanent_id = ""
 
     async def reserve(self, account: RightPassword, request_id: str) -> str:
@@ -94,6 +94,7 @@ class _Allowance:
             user_address=self._sign_in.address.trusted,
             passkey_user_id=self._sign_in.user,
             familiar=self._familiar,
+            logon=self._logon,
         )
         self.user = answer.user_id
         return "" if answer.allowed else "no_tries_left" if self.user else "account_not_synchronized"

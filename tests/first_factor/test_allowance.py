@@ -1,5 +1,6 @@
 """All pages share one allowance of password tries for each directory account."""
 
+from functools import partial
 from random import Random
 from uuid import uuid4
 
@@ -163,3 +164,32 @@ async def test_the_settings_apply_to_later_users_and_once_a_threshold_is_set(org
     assert await tries_of_ben(org, CAFE) == 2, LET_IN
     await org.operator.set_settings(Settings(directory_lockout_threshold=3))
     assert await tries(org, CAFE) == 1, LET_IN
+
+
+async def at_logon(org, times):
+    """The request IDs of the tries that Windows logon gets."""
+    ids = [uuid4().hex for _ in range(times)]
+    reserving = partial(org.frontend.reserve_password_try, "anna", "1", familiar=True, logon=True)
+    return [each for each in ids if (await reserving(request_id=each)).allowed]
+
+
+@pytest.mark.parametrize(("threshold", "allowed"), [(None, 10), (0, 10), (5, 14)])
+async def test_windows_logon_has_its_own_count_and_a_limit_only_without_a_known_lockout(org, anna, threshold, allowed):
+    policy = None if threshold is None else LockoutPolicy(threshold=threshold, window_ms=HOUR_MS)
+    await org.role("connector").report_lockout_policy(anna.lease, policy)
+    assert [await tries(org, CAFE), await tries(org, HOME), await tries(org, CAFE, "anna")] == [2, 1, 1]
+    assert len(await at_logon(org, 14)) == allowed, "Windows logon has the wrong number of tries"
+    details = [each.detail for each in (await org.operator.explain_person("anna")).hindrances]
+    assert ("logon" in details) == (allowed == 10)
+    await org.operator.unlock_user("anna")
+    assert len(await at_logon(org, 14)) == allowed
+    assert await tries(org, HOME) == 3, "Windows logon has used the tries of the pages"
+    org.node.now_ms += HOUR_MS // 4
+    assert len(await at_logon(org, 14)) == allowed
+
+
+async def test_a_correct_password_at_windows_logon_ends_the_users_mistakes_but_not_those_of_strangers(org):
+    assert [await tries(org, CAFE), await tries(org, HOME)] == [2, 1]
+    org.node.now_ms += 1
+    await org.frontend.release_password_try("anna", (await at_logon(org, 10))[-1], accepted=True)
+    assert [len(await at_logon(org, 11)), await tries(org, CAFE), await tries(org, HOME)] == [10, 0, 1]

@@ -1,7 +1,9 @@
 """Mutants for disabled accounts, returning users, Watchword's own account and the tries of Windows logon."""
 
+from cluster.state.first_factor import policies
 from cluster.state.users import watched_accounts
 from connectors.directory import run, unmatched
+from frontends.sign_in.logons import Logons
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 
@@ -15,6 +17,26 @@ def _of(promise, file, *rows):
 DISABLED, LEAVER = "a disabled account ends access, also for an unmatched user", "a leaver is enabled"
 
 MUTANTS = (
+    *_of(
+        "no page can use up the tries of Windows logon",
+        "tests/sign_in/test_plugins.py",
+        (
+            "logon_shares_the_allowance",
+            editing(Logons.check, "logon=True", "logon=False"),
+            "wrong_passwords_at_a_page_and_a_typo_do_not_keep_a_user_from_the_pc",
+            "has used up the tries",
+        ),
+    ),
+    *_of(
+        "passwords can't be guessed without limit at Windows logon",
+        "tests/first_factor/test_allowance.py",
+        (
+            "logon_without_limit",
+            editing(policies.has_lockout, "policy.threshold > 0", "True"),
+            "windows_logon_has_its_own_count_and_a_limit_only_without_a_known_lockout",
+            "wrong number of tries",
+        ),
+    ),
     *_of(
         DISABLED,
         "tests/state/test_watched_accounts.py",

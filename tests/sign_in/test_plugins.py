@@ -12,7 +12,7 @@ from tests.support.rules.permitting import permit
 from tests.support.sign_in.attempts import Attempt
 from tests.support.sign_in.company import company
 from tests.support.sign_in.directory import DOMAIN, Account
-from tests.support.sign_in.paths import provider_of, sign_in
+from tests.support.sign_in.paths import provider_of, saml_page, sign_in
 from tests.support.sign_in.servers import ORIGINS
 from watchword import errors
 from watchword.access import AccessContext
@@ -53,10 +53,20 @@ async def test_a_typo_at_windows_logon_costs_one_bind_and_no_code_replaces_the_p
     assert await provider.send(attempt.password()) == PROMPTS.code
     assert await provider.send(attempt.passcode()) is True
     guesser = provider_of("windows", attempt)
-    for _ in range(10):
+    for _ in range(12):
         await guesser.send("a guess")
         await guesser.send("")
-    assert attempt.person.account.wrong_passwords == 2 + 4
+    assert attempt.person.account.wrong_passwords == 2 + 10
+
+
+async def test_wrong_passwords_at_a_page_and_a_typo_do_not_keep_a_user_from_the_pc(firm):
+    attempt, provider = await at_windows(firm, PASSKEY)
+    for _ in range(3):
+        tab = await saml_page("saml", attempt)
+        await tab.enter(user=attempt.name, password="a guess")
+    assert attempt.person.account.wrong_passwords == 2
+    assert PROMPTS.incorrect in await provider.send("a typo")
+    assert await sign_in("windows", attempt), "a page has used up the tries of Windows logon"
 
 
 async def test_a_phone_is_asked_only_after_the_password(firm):

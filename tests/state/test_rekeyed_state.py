@@ -53,7 +53,8 @@ TABLES_BY_FATE = {
         finished_sign_ins foreign_entries former_accounts former_members former_names former_users forwarded
         fraud_reports group_lists
         group_names identity invited last_backup last_drill last_offsite_drill leases locations lockout_notices
-        lockout_policies logon_names members notice_mails origins passkeys password_changes password_tries
+        lockout_policies logon_names logon_tries
+        members notice_mails origins passkeys password_changes password_tries
         recent_addresses refusal_events refusals revoked_sign_ins self_enrolled serial_numbers site_head spraying
         tallies trial unwelcomed user_mails waiting_changes watched_accounts wrong_passwords""",
 }

@@ -86,6 +86,7 @@ class ReservePasswordTryRequest(_message.Message):
     USER_ADDRESS_FIELD_NUMBER: _builtins.int
     PASSKEY_USER_ID_FIELD_NUMBER: _builtins.int
     FAMILIAR_FIELD_NUMBER: _builtins.int
+    LOGON_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     """Use a new one for each bind, also if a form arrives twice."""
     user_id: _builtins.str
@@ -99,6 +100,8 @@ class ReservePasswordTryRequest(_message.Message):
     """Open the tries of a familiar address, but not the one that is kept for a passkey. Set it if that user comes from
     IdentifyByCode instead, or if only the organization's own computers can reach the caller.
     """
+    logon: _builtins.bool
+    """Use the count of Windows logon instead of the pages' allowance. Before command version 10, only `familiar` counts."""
     def __init__(
         self,
         *,
@@ -108,10 +111,11 @@ class ReservePasswordTryRequest(_message.Message):
         user_address: _builtins.str = ...,
         passkey_user_id: _builtins.str = ...,
         familiar: _builtins.bool = ...,
+        logon: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["directory_id", b"directory_id", "familiar", b"familiar", "passkey_user_id", b"passkey_user_id", "request_id", b"request_id", "user_address", b"user_address", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["directory_id", b"directory_id", "familiar", b"familiar", "logon", b"logon", "passkey_user_id", b"passkey_user_id", "request_id", b"request_id", "user_address", b"user_address", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -19,6 +19,7 @@ from cluster.state.first_factor.commands import (
     PasskeyWorth,
     ReleasePasswordTry,
     ReserveFamiliarTry,
+    ReserveLogonTry,
     ReservePasswordTry,
 )
 from cluster.state.first_factor.records import PasswordChange
@@ -49,7 +50,8 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
     async def ReservePasswordTry(
         self, request: messages.ReservePasswordTryRequest, context: Context
     ) -> messages.ReservePasswordTryResponse:
-        command = (ReserveFamiliarTry if request.familiar else ReservePasswordTry)(
+        is_logon = request.logon and self._gateway.state.identity.command_version >= ReserveLogonTry.SINCE
+        command = (ReserveLogonTry if is_logon else ReserveFamiliarTry if request.familiar else ReservePasswordTry)(
             fields.user_id(request.user_id),
             fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX),
             fields.bounded("user_address", request.user_address, limits.ADDRESS_BYTES_MAX),

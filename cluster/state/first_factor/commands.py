@@ -40,6 +40,14 @@ class ReserveFamiliarTry(ReservePasswordTry, frozen=True):
     ACCESS = ReservePasswordTry.ACCESS
 
 
+class ReserveLogonTry(ReservePasswordTry, frozen=True):
+    """For Windows logon, which has its own count."""
+
+    KIND = 1161
+    SINCE = 10
+    ACCESS = ReservePasswordTry.ACCESS
+
+
 class ReleasePasswordTry(Command, frozen=True):
     """Gives back the try of the request `reserved`, because its password was correct."""
 

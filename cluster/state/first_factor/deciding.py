@@ -13,6 +13,7 @@ from cluster.state.first_factor.commands import (
     PasskeyWorth,
     ReleasePasswordTry,
     ReserveFamiliarTry,
+    ReserveLogonTry,
     ReservePasswordTry,
 )
 from cluster.state.first_factor.records import Source
@@ -24,7 +25,7 @@ from cluster.state.tokens.records import TOKENS
 from cluster.state.users import identities, resolver, standing
 
 
-@handles(ReservePasswordTry, ReserveFamiliarTry)
+@handles(ReservePasswordTry, ReserveFamiliarTry, ReserveLogonTry)
 def reserve_password_try(transaction: Transaction, command: ReservePasswordTry, context: Context) -> Result:
     """An account that is bound to no user gets no try, since its password would prove nothing."""
     user_id = resolver.resolve(transaction, command.user_id, command.directory_id).user_id
@@ -34,6 +35,8 @@ def reserve_password_try(transaction: Transaction, command: ReservePasswordTry, 
     source = allowance.source_of(transaction, user_id, command.user_address, context.now_ms)
     if isinstance(command, ReserveFamiliarTry):
         source = Source.FAMILIAR
+    elif isinstance(command, ReserveLogonTry):
+        source = Source.LOGON
     elif command.passkey_user:
         source = Source.PASSKEY
     holder = allowance.holder_of(transaction, user_id, command.directory_id)

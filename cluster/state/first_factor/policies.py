@@ -56,6 +56,12 @@ def limit_of(reads: Reads, key: bytes) -> Limit:
     return Limit(min(max(1, policy.threshold - 1), TRIES_MAX), policy.window_ms + MINUTE_MS)
 
 
+def has_lockout(reads: Reads, key: bytes) -> bool:
+    """Whether the directory is known to lock the account after wrong passwords."""
+    policy = _policy_of(reads, key)
+    return policy is not None and policy.threshold > 0
+
+
 def _policy_of(reads: Reads, key: bytes) -> LockoutPolicy | None:
     """A user who was added after the report may have a fine-grained policy that it doesn't list."""
     user, details = reads.read(USERS, key), reads.read(USER_DETAILS, key) or NOBODY

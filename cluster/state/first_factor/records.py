@@ -16,8 +16,9 @@ class Source(IntEnum):
     """What is known about the sender of a password. It decides which part of the allowance is open."""
 
     UNKNOWN = 0
-    FAMILIAR = 1  # an IP address from which the user has signed in, a session, or a plug-in
+    FAMILIAR = 1  # an IP address from which the user has signed in, or a session
     PASSKEY = 2
+    LOGON = 3  # Windows logon, which has its own count: see `logon_tries`
 
 
 class PasswordTry(Record, frozen=True):
@@ -80,4 +81,5 @@ class LockoutPolicy(Record, frozen=True):
 LOCKOUT_POLICIES: Final = Table("lockout_policies", LockoutPolicy)  # by the connector's lease
 # By `allowance.holder_of`, oldest first.
 TRIES: Final = Table("password_tries", tuple[PasswordTry, ...], of_user=RESTORED)
+LOGON_TRIES: Final = Table("logon_tries", tuple[PasswordTry, ...], of_user=RESTORED)  # likewise
 PASSWORD_CHANGES: Final = Table("password_changes", PasswordChanges, of_user=RESTORED)  # by user id

@@ -286,6 +286,8 @@ _OF_THE_PRESENT: Final = frozenset({Reason.NO_TRIES_LEFT, Reason.LOCKED, Reason.
 def _of_allowance(case: _Case) -> Iterator[Problem]:
     if (waiting := case.state.read(WAITING_CHANGES, case.key)) is not None and waiting.renamed:
         yield Problem(Kind.NO_PASSWORD_TRIES, detail="renamed")
+    if until_ms := allowance.refused_until_ms(case.state, case.key.decode(), Source.LOGON, case.now_ms):
+        yield Problem(Kind.NO_PASSWORD_TRIES, (Remedy.UNLOCK, Remedy.TRY_AGAIN), until_ms=until_ms, detail="logon")
     for source, detail in ((Source.FAMILIAR, ""), (Source.UNKNOWN, "unfamiliar")):
         if until_ms := allowance.refused_until_ms(case.state, case.key.decode(), source, case.now_ms):
             yield Problem(Kind.NO_PASSWORD_TRIES, (Remedy.UNLOCK, Remedy.TRY_AGAIN), until_ms=until_ms, detail=detail)
