@@ -40,8 +40,9 @@ from connectors.directory.run_state import (
     unpacked,
 )
 from connectors.directory.unmatched import watch_accounts
-from connectors.directory.users import Problem, Trouble
+from connectors.directory.users import DesiredUsers, Problem, Trouble
 from connectors.errors import DirectoryRefused
+from connectors.ldap_entries import canonical_name
 from connectors.lease import under_lease
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, WatchwordError
@@ -67,6 +68,7 @@ class Comparison:
     waiting: Waiting | None = None  # set if an approval is needed
     put_off: int = 0  # the number of changes that wait for the approval while the others are applied
     policy: LockoutPolicy | None = None  # only a full comparison reads it
+    own_user: str = ""  # the user whose entry has the distinguished name in `bind_name`
 
     @property
     def departures(self) -> tuple[str, ...]:
@@ -135,7 +137,15 @@ async def compare(
         problems += missing_attributes(found, options.attributes)
     problems += replaced_users(changes)
     problems += (*desired.problems, *(still_enabled(desired.people, known) if examined is None else ()))
-    return Comparison(changes, tuple(problems), len(desired.people), allowed, examined is None, mark, policy=policy)
+    compared = Comparison(changes, tuple(problems), len(desired.people), allowed, examined is None, mark, policy=policy)
+    return replace(compared, own_user=await asyncio.to_thread(_own_user, options.directory.bind_name, found, desired))
+
+
+def _own_user(bind_name: str, found: Selection, desired: DesiredUsers) -> str:
+    """Nodes recognize a logon name in `bind_name` themselves, but a distinguished name may not contain the user's."""
+    own = canonical_name(bind_name)
+    entries = (each for _, selected in found for each in selected if "=" in bind_name and each.id in desired.people)
+    return next((desired.people[each.id].user_id for each in entries if canonical_name(each.name) == own), "")
 
 
 async def _read(
@@ -271,7 +281,9 @@ class Run:
             refusals=0,
         )
         if compared.full:
-            memory = msgspec.structs.replace(memory, full_ms=memory.begun_ms, people=compared.people)
+            memory = msgspec.structs.replace(
+                memory, full_ms=memory.begun_ms, people=compared.people, own_user=compared.own_user
+            )
         return memory.with_problems(compared.problems, anew=compared.full)
 
     async def _remember(self, memory: Memory) -> None:

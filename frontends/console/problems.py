@@ -141,6 +141,10 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     "account_overridden": Plain(
         said("Users whom an operator has enabled although their directory account is disabled: %(count)s.")
     ),
+    "bind_account_shared": Plain(
+        said("Wrong passwords can lock Watchword’s own account in the directory %(subject)s."),
+        said("A user or an LDAP application shares it. Give Watchword a separate account."),
+    ),
     "staff_unmatched": Plain(said("Staff who are neither synchronized nor local: %(count)s.")),
     "directory_hidden_members": Plain(
         said("The directory %(subject)s hides members of a group, so the group keeps its last ones."),

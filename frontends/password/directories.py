@@ -1,6 +1,7 @@
 """Sends each password to one directory only: the one that is responsible for the user's domain."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 
 from structlog.typing import FilteringBoundLogger
@@ -10,6 +11,7 @@ from frontends.password.access import LdapAccess
 from frontends.password.directory import Directory
 from frontends.password.domains import responsible
 from frontends.password.options import LdapOptions
+from frontends.password.own_accounts import OwnAccounts
 from frontends.password.results import BeforeBind, RefusedPassword, RightPassword
 from watchword.password_change import PasswordChange
 
@@ -22,10 +24,27 @@ class Directories:
     """
 
     def __init__(
-        self, tables: Sequence[LdapOptions], accesses: Sequence[LdapAccess], log: FilteringBoundLogger | None = None
+        self,
+        tables: Sequence[LdapOptions],
+        accesses: Sequence[LdapAccess],
+        log: FilteringBoundLogger | None = None,
+        own: OwnAccounts | None = None,
     ) -> None:
         self._tables = tables
-        self._directories = [Directory(*each, log) for each in zip(tables, accesses, strict=True)]
+        self._own = OwnAccounts() if own is None else own
+        self._own.add(each.bind_name for each in tables)
+        self._directories = [Directory(*each, log, self._own) for each in zip(tables, accesses, strict=True)]
+        self._read: set[int] = set()
+
+    async def read_own_names(self, user: str) -> None:
+        """Learn all names of the own account in the user's directory, once, before another server checks a password.
+
+        A directory that doesn't answer is asked again the next time. Its users can't be looked up meanwhile either.
+        """
+        if (index := responsible(self._tables, user)) is not None and index not in self._read:
+            with suppress(NoDecision):
+                self._own.add(await self._directories[index].own_names())
+                self._read.add(index)
 
     async def check(
         self, user: str, password: str, typed: str = "", *, before_bind: BeforeBind | None = None

@@ -34,7 +34,8 @@ from frontends.names import spelt
 from frontends.password.access import LdapAccess
 from frontends.password.connections import AccountRefused, Connections
 from frontends.password.domains import split_domain
-from frontends.password.options import BIND_S, LdapOptions
+from frontends.password.options import BIND_ATTRIBUTES, BIND_S, LdapOptions
+from frontends.password.own_accounts import OWN_ACCOUNT, OwnAccounts
 from frontends.password.refusals import is_barred, refusal_of, refusal_of_change
 from frontends.password.results import BeforeBind, RefusedPassword, RightPassword
 from watchword.names import normalised_name
@@ -55,9 +56,19 @@ T = TypeVar("T")
 
 
 class Directory:
-    """The servers of one directory. Server failures and recoveries are logged to `log`."""
+    """The servers of one directory. Server failures and recoveries are logged to `log`.
 
-    def __init__(self, options: LdapOptions, access: LdapAccess, log: FilteringBoundLogger | None = None) -> None:
+    `own` has the accounts of all directories of the program, since one may be in another's domain.
+    """
+
+    def __init__(
+        self,
+        options: LdapOptions,
+        access: LdapAccess,
+        log: FilteringBoundLogger | None = None,
+        own: OwnAccounts | None = None,
+    ) -> None:
+        self._own = OwnAccounts([options.bind_name]) if own is None else own
         self._options = options
         self._access = access
         self._log = log
@@ -65,7 +76,8 @@ class Directory:
         self._logged: dict[str, str] = {}
         named = (*options.login_attributes, *options.name_attributes)
         self._attributes = tuple(dict.fromkeys(filter(None, named)))
-        self._wanted = (*self._attributes, "objectClass", _UUID, _GUID, account_marks.PASSWORD_EXPIRES)
+        further = (*BIND_ATTRIBUTES, "objectClass", _UUID, _GUID, account_marks.PASSWORD_EXPIRES)
+        self._wanted = tuple(dict.fromkeys((*self._attributes, *further)))
         self._binds = asyncio.Semaphore(options.binds_max)
         self._connections = Connections(self._session, options.bind_name, access.password)
         self._domain = domain_of(options.base)
@@ -78,6 +90,8 @@ class Directory:
         self, user: str, password: str, typed: str = "", *, before_bind: BeforeBind | None = None
     ) -> RightPassword | RefusedPassword:
         """Check a password. `typed` is the name before `[domains]` changed it; an account that has it comes first.
+
+        A password for Watchword's own account is sent only if that is a user's, which `before_bind` decides if given.
 
         Raises:
             BindUnanswered: the password was sent, and the result is unknown.
@@ -92,6 +106,8 @@ class Directory:
             raise NoDecision("the directory has not answered the latest passwords")
         if self._options.bind_name:
             return await self._ask(lambda server: self._find_and_bind(server, (typed, user), password, before_bind))
+        if not before_bind and self._own.has(user) and not await self._own.is_user(user):
+            return RefusedPassword(OWN_ACCOUNT)
         return await self._ask(lambda server: self._bind(server, user, password, before_bind))
 
     async def look_up(self, user: str, typed: str = "") -> RightPassword:
@@ -130,6 +146,26 @@ class Directory:
             return (entry.name, self._right(entry)) if namesakes == [entry.name] else None  # None: outside of `base`
 
         return await self._ask(find)
+
+    async def own_names(self) -> list[str]:
+        """All names of the account in `bind_name`, which may be outside `base`. Raises NoDecision."""
+        name, parts = self._options.bind_name, filter(None, self._domain.split("."))
+        top = ",".join(f"DC={escaped_in_name(each)}" for each in parts) or self._options.base
+
+        async def find(server: str) -> list[str]:
+            async with self._service_session(server) as session:
+                try:
+                    if "=" in name:
+                        entries = await session.find(name, Scope.BASE, "(objectClass=*)", BIND_ATTRIBUTES)
+                    else:
+                        entries = await self._search(session, BIND_ATTRIBUTES, [name, split_domain(name)[0]], top)
+                except LdapError as error:
+                    if error.code in {Code.BUSY, Code.UNAVAILABLE}:
+                        raise
+                    return []  # the account may not read its own entry, and the server has not failed
+            return [each for entry in entries for each in _bind_names(entry)]
+
+        return await self._ask(find) if name else []
 
     async def is_enabled(self, directory_id: str, now_s: float) -> bool:
         """Whether the account with this permanent ID exists, and is neither disabled nor expired.
@@ -283,6 +319,8 @@ class Directory:
             account = self._right(entry)
             if before_bind and (because := await before_bind(account)):
                 return RefusedPassword(because, account=account)
+            if account.is_own and not before_bind and not await self._own.is_user(account.name or names[-1]):
+                return RefusedPassword(OWN_ACCOUNT, account=account)
 
             async def find() -> list[LdapEntry]:
                 return [entry]
@@ -379,7 +417,8 @@ class Directory:
         domains = {own, *(name.rpartition("@")[2] for name in names if "@" in name)} - {""}
         names += [f"{name}@{domain}" for name in names if "@" not in name for domain in sorted(domains)]
         directory_id = entry.text(_UUID) or entry.value(_GUID).hex()
-        return RightPassword(self._name_in(entry), tuple(filter(None, dict.fromkeys(names))), directory_id)
+        is_own = self._own.has(*_bind_names(entry))
+        return RightPassword(self._name_in(entry), tuple(filter(None, dict.fromkeys(names))), directory_id, is_own)
 
     def _name_in(self, entry: LdapEntry) -> str:
         """The user's name in the cluster, as the directory connector reads it; empty if the entry has none.
@@ -391,7 +430,9 @@ class Directory:
         domain = next(iter(self._options.domains), "") if self._options.base else domain_of(entry.name)
         return f"{name}@{domain}" if name and domain and not split_domain(name)[1] else name
 
-    async def _search(self, session: Session, attributes: Sequence[str], values: Sequence[str]) -> list[LdapEntry]:
+    async def _search(
+        self, session: Session, attributes: Sequence[str], values: Sequence[str], base: str = ""
+    ) -> list[LdapEntry]:
         """The accounts that have one of the values in one of the attributes."""
         conditions = "".join(
             f"({name}={_PREFIXES.get(name.lower(), '')}{escaped(value)})"
@@ -400,7 +441,7 @@ class Directory:
         )
         if not conditions:
             return []
-        entries = await session.find(self._options.base, Scope.SUBTREE, f"(|{conditions})", self._wanted)
+        entries = await session.find(base or self._options.base, Scope.SUBTREE, f"(|{conditions})", self._wanted)
         return [each for each in entries if _NO_ACCOUNTS.isdisjoint(each.values.get("objectclass", ()))]
 
     @asynccontextmanager
@@ -445,6 +486,10 @@ def _refusal(error: Exception) -> RefusedPassword | None:
     if isinstance(error, LdapError) and (because := refusal_of(error.code, error.diagnosis, error.policy)):
         return RefusedPassword(because, is_barred(error.diagnosis))
     return None
+
+
+def _bind_names(entry: LdapEntry) -> list[str]:
+    return [entry.name, *(name for attribute in BIND_ATTRIBUTES for name in _texts(entry, attribute))]
 
 
 def _quoted(password: str) -> bytes:

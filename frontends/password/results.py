@@ -11,12 +11,14 @@ class RightPassword:
     """A correct password. `name` is the user's cluster name as the directory spells it, or empty if not looked up.
 
     `others` holds the user's other names in the directory, one of which the cluster may still use. `directory_id` is
-    the entry's permanent ID, in the form that the directory connector stores.
+    the entry's permanent ID, in the form that the directory connector stores. `is_own`: it may be an account in
+    `bind_name`; see `own_accounts`.
     """
 
     name: str = ""
     others: tuple[str, ...] = field(default=(), compare=False)
     directory_id: str = field(default="", compare=False)
+    is_own: bool = field(default=False, compare=False)
 
 
 NO_ACCOUNT = RightPassword()

@@ -83,6 +83,8 @@ class Forwarding:
         return await self._sign_in.dialog(attempt).forwarded(name, purpose, unknown_names=self._unknown_names)
 
     async def _relay(self, attempt: Attempt, granted: Accept, progress: Progress | None) -> Answer:
+        if why := await self._sign_in.dialog(attempt).refuse_own_account(attempt.name):
+            return Rejected(why)
         request = attempt.request
         typed = replace(attempt.typed, raw=(request.password() or b"") if request.value(Type.USER_PASSWORD) else b"")
         challenge = UpstreamChallenge(progress.server, tuple(attributes_of(progress.attributes))) if progress else None

@@ -143,6 +143,7 @@ class Options(Struct, frozen=True, forbid_unknown_fields=True):
     domain_aliases: DomainAliases = field(default_factory=dict)
     prompts: Prompts = field(default_factory=Prompts)
     ldap: LdapTables = None
+    bind_names: Annotated[tuple[Annotated[str, Meta(max_length=1024)], ...], Meta(max_length=64)] = ()
     upstream: UpstreamOptions | None = None
     forward: ForwardOptions | None = None
     accounting: AccountingOptions | None = None

@@ -54,7 +54,7 @@ def sign_in_of(
     """Build the request handler."""
     options, state_key = configuration.options, configuration.state_key
     domains = Domains(options.domains, options.domain_aliases)
-    shared = Gateways.of(cluster, domains, tables_of(options.ldap), configuration.ldap, log)
+    shared = Gateways.of(cluster, domains, tables_of(options.ldap), configuration.ldap, log, options.bind_names)
     sign_in = AccessRequests(shared, state_key, options, first_factors_of(configuration, log))
     handler = EapSignIn(sign_in, state_key, options.challenge_s, options.prompts.password)
     if options.forward is None or configuration.forward is None:

@@ -200,6 +200,8 @@ class AccessRequests:
 
     async def _check(self, attempt: Attempt, challenge: UpstreamChallenge | None) -> Answer:
         dialog, by = self.dialog(attempt), attempt.client.options.password
+        if why := await dialog.refuse_own_account(attempt.name):
+            return Rejected(why)
         exchange = partial(self._upstreams[by].check, attempt.user, attempt.typed, attempt.request, challenge)
         match await dialog.ask_upstream(exchange):
             case Refused() as refused:

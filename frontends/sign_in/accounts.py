@@ -4,6 +4,7 @@ from typing import Protocol
 
 from frontends.errors import AmbiguousDomain
 from frontends.names import Domains, spellings
+from frontends.password.own_accounts import OwnAccounts
 from frontends.password.results import RefusedPassword, RightPassword
 from watchword.password_change import PasswordChange
 
@@ -12,6 +13,8 @@ class UserLookup(Protocol):
     """A directory in which a user's name in the cluster can be looked up. See `Directory.look_up`."""
 
     async def look_up(self, user: str, typed: str) -> RightPassword: ...
+
+    async def read_own_names(self, user: str) -> None: ...
 
 
 class PasswordCheck(Protocol):
@@ -25,7 +28,8 @@ class PasswordCheck(Protocol):
 class Accounts:
     """Resolves names by the option `domains`, and in the directory if there is one to look them up in."""
 
-    def __init__(self, domains: Domains, lookup: UserLookup | None) -> None:
+    def __init__(self, domains: Domains, lookup: UserLookup | None, own: OwnAccounts | None = None) -> None:
+        self._own = own
         self.domains = domains
         self._lookup = lookup
 
@@ -45,6 +49,15 @@ class Accounts:
         if self.domains.is_ambiguous(name) and not (await find(name)).name:
             raise AmbiguousDomain
         return await find(self.domains.full_name(name))
+
+    async def is_only_own(self, typed: str) -> bool:
+        """Whether the name may be that of Watchword's own account, and is no user's. Raises as `look_up` does."""
+        if not self._own:
+            return False
+        user = self.domains.full_name(typed)
+        if self._lookup:
+            await self._lookup.read_own_names(user)
+        return self._own.has(typed, user) and not await self._own.is_user((await self.look_up(typed)).name or user)
 
     async def identify(self, typed: str, checked: RightPassword, *, by_directory: bool) -> RightPassword:
         """Complete the result of a password check. The name stays empty if only the typed one is known.

@@ -24,6 +24,7 @@ from frontends.password.access import LdapAccess
 from frontends.password.directory import Directory
 from frontends.password.domains import responsible
 from frontends.password.options import BIND_ATTRIBUTES, LdapOptions
+from frontends.password.own_accounts import OWN_ACCOUNT, OwnAccounts
 from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPassword
 from frontends.sign_in import steps
 from frontends.sign_in.admission import Admission
@@ -57,8 +58,9 @@ class BindDirectory:
         def owns(index: int, name: str) -> bool:
             return responsible(tables, name) == index
 
+        own = OwnAccounts(each.bind_name for each in tables)
         return [
-            cls(Directory(with_fields(table, login_attributes=BIND_ATTRIBUTES), access, log), partial(owns, index))
+            cls(Directory(with_fields(table, login_attributes=BIND_ATTRIBUTES), access, log, own), partial(owns, index))
             for index, (table, access) in enumerate(zip(tables, accesses, strict=True))
         ]
 
@@ -124,6 +126,8 @@ class Binds:
         except UnknownUser as unknown:
             sign_in.refuse(str(unknown))
             raise
+        if account.is_own and not await self._cluster.is_user_active(account.name):
+            raise UnknownUser(sign_in.refuse(OWN_ACCOUNT).because)
         if why := await sign_in.from_directory(attempt.send_password(entry), account):
             sign_in.refuse(why, account)
             return RefusedPassword(why)

@@ -69,6 +69,7 @@ class WatchwordCluster:
 
     def __init__(self, client: Client, verifier: CoalescingVerifier) -> None:
         self.assess = client.assess
+        self.is_user_active = client.is_user_active
         self.verify = verifier.verify
         self.verify_ms_chap = client.verify_ms_chap
         self.change_pin = client.change_pin

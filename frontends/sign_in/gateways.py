@@ -25,6 +25,7 @@ from frontends.names import Domains
 from frontends.password.access import LdapAccess
 from frontends.password.directories import Directories
 from frontends.password.options import LdapOptions
+from frontends.password.own_accounts import OWN_ACCOUNT, OwnAccounts
 from frontends.password.results import RefusedPassword, RightPassword
 from frontends.pins import may_be_passcode, without_separators
 from frontends.sign_in.accounts import Accounts, PasswordCheck
@@ -130,13 +131,22 @@ class Gateways(SignIns):
         tables: Sequence[LdapOptions],
         accesses: Sequence[LdapAccess],
         log: FilteringBoundLogger | None,
+        bind_names: Sequence[str] = (),
     ) -> "Gateways":
-        """A directory with a service account also looks up the users whose passwords it doesn't check."""
-        directories = Directories(tables, accesses, log)
+        """A directory with a service account also looks up the users whose passwords it doesn't check.
+
+        `bind_names` are Watchword's own accounts in further directories.
+        """
+
+        async def is_user(name: str) -> bool:
+            return await cluster.is_user_active(name)
+
+        own = OwnAccounts(bind_names, is_user)
+        directories = Directories(tables, accesses, log, own)
         # With several directories, `[domains]` must not turn a name from one of them into that of another one's user.
         looks_up = len(tables) > 1 or any(each.bind_name for each in tables)
         return cls(
-            cluster, Accounts(domains, directories if looks_up else None), directories, log, Admission(log, tables)
+            cluster, Accounts(domains, directories if looks_up else None, own), directories, log, Admission(log, tables)
         )
 
     def dialog(self, sign_in: SignIn, gateway: Gateway, phones: Phones, *, change_pin: bool) -> "GatewayDialog":
@@ -176,6 +186,11 @@ class GatewayDialog(Dialog):
         if isinstance(found, RefusedPassword):
             self.sign_in.refuse(found.because, found.account)
         return found
+
+    async def refuse_own_account(self, typed: str) -> str:
+        """Call this before `ask_upstream`. Returns the reason if the password must not be sent, or an empty string."""
+        is_barred = await self.sign_in.from_directory(self.accounts.is_only_own(typed))
+        return self.sign_in.refuse(OWN_ACCOUNT).because if is_barred else ""
 
     async def ask_upstream(self, exchange: Callable[[], Awaitable[T]], *, is_forwarded: bool = False) -> T:
         """Have another RADIUS server check the user. The protocol's `exchange` may return a RefusedPassword."""

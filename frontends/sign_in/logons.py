@@ -8,6 +8,7 @@ from msgspec.structs import replace as with_fields
 
 from frontends.errors import AmbiguousName
 from frontends.password.options import BIND_ATTRIBUTES, LdapTables, tables_of
+from frontends.password.own_accounts import OWN_ACCOUNT
 from frontends.password.results import RefusedPassword, RightPassword
 from frontends.sign_in.browser import WebSignIns
 from frontends.sign_in.dialog import Dialog
@@ -44,6 +45,9 @@ class Logons:
             account = await sign_in.from_directory(self._passwords.directories.look_up(sign_in.user))
         except AmbiguousName:
             sign_in.refuse("ambiguous_name")
+            return None
+        if account.is_own and not await self._cluster.is_user_active(account.name):  # its tries may have no limit
+            sign_in.refuse(OWN_ACCOUNT, account)
             return None
         found = await self._passwords.check(
             replace(sign_in, user=""), sign_in.user, password, "", familiar=True, logon=True

@@ -304,8 +304,11 @@ def _organization(tables: Tables) -> Tables:
 
 def _radius(tables: Tables, machine: MachineOptions) -> Tables:
     clients = [{"name": name, **each} for name, each in _applications(tables, "radius")]
+    own, bind_names = tables.get("radius", {}), {each.get("bind_name", "") for each in directories_in(tables).values()}
+    passes_on = {"upstream", "forward"} & own.keys() and any(bind_names)  # other servers may ask the same directory
     return {
-        **tables.get("radius", {}),
+        **own,
+        **({"bind_names": sorted(filter(None, bind_names))} if passes_on else {}),
         "listen": list(machine.radius_listen),
         "state_key": Reference(RADIUS_STATE, "secret", (RADIUS_STATE,)),
         "clients": clients,

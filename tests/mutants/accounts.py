@@ -3,6 +3,11 @@
 from cluster.state.first_factor import policies
 from cluster.state.users import watched_accounts
 from connectors.directory import run, unmatched
+from frontends.password.directory import Directory
+from frontends.radius.forwarding import Forwarding
+from frontends.radius.sign_in import AccessRequests
+from frontends.sign_in.accounts import Accounts
+from frontends.sign_in.binds import Binds
 from frontends.sign_in.logons import Logons
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
@@ -16,7 +21,33 @@ def _of(promise, file, *rows):
 
 DISABLED, LEAVER = "a disabled account ends access, also for an unmatched user", "a leaver is enabled"
 
+OWN, _SENT = "strangers can't lock Watchword's own account", "password has reached"
+_FRONT_ENDS = "no_front_end_sends_a_password_for_the_own_account"
+
 MUTANTS = (
+    *_of(
+        OWN,
+        "tests/sign_in/test_own_account.py",
+        (
+            "own_account_at_radius",
+            editing(Directory._find_and_bind, "account.is_own and", "False and"),
+            _FRONT_ENDS,
+            _SENT,
+        ),
+        ("own_account_at_the_proxy", editing(Binds.sign_in, "account.is_own and", "False and"), _FRONT_ENDS, _SENT),
+    ),
+    *_of(
+        OWN,
+        "tests/radius/test_own_account.py",
+        *(
+            (name, editing(function, old, new), "no_other_radius_server_gets_a_password_for_the_own_account", _SENT)
+            for name, function, old, new in (
+                ("own_account_upstream", AccessRequests._check, "if why := ", "if why := False and "),
+                ("own_account_forwarded", Forwarding._relay, "if why := ", "if why := False and "),
+                ("own_account_under_another_name", Accounts.is_only_own, "if self._lookup:", "if False:"),
+            )
+        ),
+    ),
     *_of(
         "no page can use up the tries of Windows logon",
         "tests/sign_in/test_plugins.py",

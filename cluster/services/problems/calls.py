@@ -10,7 +10,7 @@ from cluster.services.core.ports import StatusSource
 from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
-from cluster.services.problems import destinations, floating, front_ends, host_name
+from cluster.services.problems import destinations, floating, front_ends, host_name, own_accounts
 from cluster.services.problems.applications import without_password
 from cluster.services.problems.listing import Listing, all_problems
 from cluster.services.site.file_facts import WebFacts, web_facts_in
@@ -41,6 +41,7 @@ class SiteWithProblems(SiteService):
         self._reported: dict[str, list[messages.SiteProblem]] = {}
         self._file: Parts = ()
         self._of_file: list[messages.SiteProblem] = []
+        self._own_accounts: list[own_accounts.OwnAccount] = []
         self._web, self._holders = WebFacts(), floating.Holders()
         self._front_ends = front_ends.FrontEnds()
 
@@ -54,6 +55,7 @@ class SiteWithProblems(SiteService):
             self._of_file, self._web = await asyncio.to_thread(
                 lambda: ([*without_password(file), *destinations.unconfirmed(file)], web_facts_in(file))
             )
+            self._own_accounts = await asyncio.to_thread(own_accounts.own_accounts_in, file)
             self._file = parts
 
     def _lasting(self, found: ListMachinesResponse) -> list[messages.SiteProblem]:
@@ -70,6 +72,7 @@ class SiteWithProblems(SiteService):
         reported = [each for report in self._reported.values() for each in report]
         status, state, of_file = self._source.cluster_status(), self._gateway.state, [*self._of_file]
         of_file += host_name.problems(self._web.address, state.settings, found)
+        of_file += own_accounts.problems(self._own_accounts, state)
         if status.quorum:  # otherwise this node may be the one that is cut off from the machines
             of_file += self._lasting(found)
         if upgrades.takes_options_of_0_5(state):  # until then, there is no fix

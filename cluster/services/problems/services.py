@@ -60,6 +60,7 @@ class _Memory(msgspec.Struct):
     troubles: tuple[str, ...] = ()
     begun_ms: int = 0
     pause_s: int | None = None
+    own_user: str = ""
 
 
 _memory: Final = msgspec.msgpack.Decoder(_Memory)
@@ -108,6 +109,11 @@ def _memory_of(state: State, name: str) -> _Memory:
         return _Memory() if connector is None else _memory.decode(connector.memory)
     except (msgspec.DecodeError, UnicodeDecodeError):
         return _Memory()
+
+
+def own_user_of(state: State, lease: str) -> str:
+    """The user who was synchronized from the account in `bind_name`, as far as the connector has noticed one."""
+    return _memory_of(state, lease).own_user
 
 
 def _is_mail_paced(state: State, now_ms: int) -> bool:

@@ -62,7 +62,11 @@ CONFIRMABLE: Final = {"offsite": "backups.offsite", "syslog": "syslog"}
 # Of the services with a `path`, the first one that a machine runs also gets the requests for all other paths.
 SERVICES: Final[Mapping[str, Service]] = {
     "radius": Service(
-        ("frontend", "exemptions"), "radius", "frontends.radius", probe="front_end", supplied=_OF_GATEWAYS
+        ("frontend", "exemptions"),
+        "radius",
+        "frontends.radius",
+        probe="front_end",
+        supplied=(*_OF_GATEWAYS, "bind_names"),
     ),
     "ldap": Service(("frontend",), "ldap", "frontends.ldap_proxy", probe="front_end", supplied=_OF_GATEWAYS),
     "portal": _web("portal", ""),
