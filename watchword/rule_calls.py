@@ -16,6 +16,7 @@ from watchword.site_calls import CONTENT_BYTES_MAX, PART_BYTES
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1 import rules_pb2 as rules
+from watchword.v1.groups_pb2 import GroupBindings
 from watchword.v1.site_pb2 import PermittedGroups
 from watchword.verification import describe_client, name_of, text
 
@@ -33,6 +34,7 @@ class ProposedSite:
     needs: bytes
     replaces: int
     restore_kept: bool = False
+    reverts: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,12 +42,15 @@ class ProposedChange:
     """What a review compares with the present state: a rule file, a site file, or both.
 
     `permitted_groups` are those that change, by application. With `site`, only nodes before release 0.6.0 use them.
+    `bindings` and `replaces`, the present revision of the rules, are for `repeat_access`.
     """
 
     rules: bytes | None = None
     site: ProposedSite | None = None
     permitted_groups: Mapping[str, Iterable[str]] = field(default_factory=dict)
     at_once: bool = False
+    bindings: GroupBindings | None = None
+    replaces: int = 0
 
 
 class RuleCalls(Calls):
@@ -135,14 +140,20 @@ class RuleCalls(Calls):
 
         The answer has no `review` if a node of an earlier release has compared nothing, or too little to find anybody.
         """
-        checked = await self._replace_rules(await self._dry_run_of(change))
+        checked = await self._replace_rules(await self._request_for(change, dry_run=True))
         if change.site is not None and not (checked.review.with_site or checked.review.changes):
             checked.ClearField("review")
         return checked
 
-    async def _dry_run_of(self, change: ProposedChange) -> rules.ReplaceRulesRequest:
+    async def repeat_access(self, change: ProposedChange) -> None:
+        """Change the rules, the site file and the bindings of group names in one step, as `watchword rejoin` does."""
+        await self._replace_rules(await self._request_for(change, dry_run=False))
+
+    async def _request_for(self, change: ProposedChange, *, dry_run: bool) -> rules.ReplaceRulesRequest:
         request = rules.ReplaceRulesRequest(
-            dry_run=True,
+            dry_run=dry_run,
+            replaces=change.replaces,
+            bindings=change.bindings,
             at_once=change.at_once,
             keeps_rules=change.rules is None,
             permitted_groups=_permitted(change.permitted_groups),
@@ -150,8 +161,9 @@ class RuleCalls(Calls):
         await self._attach_rules(request, change.rules or b"")
         if (site := change.site) is not None:
             request.site.replaces, request.site.restore_kept = site.replaces, site.restore_kept
+            request.site.reverts = site.reverts
             for digests, content in ((request.site.file, site.file), (request.site.needs, site.needs)):
-                if content and request.ByteSize() + len(content) <= PART_BYTES:  # then the dry run stores nothing
+                if dry_run and content and request.ByteSize() + len(content) <= PART_BYTES:  # so it stores nothing
                     request.site_parts.append(content)
                     digests.append(sha256(content).digest())
                 else:

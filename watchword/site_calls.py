@@ -27,7 +27,9 @@ class SiteCalls(Calls):
         with newer_call():
             return await self._call(lambda stubs: stubs.site.GetSite, site.GetSiteRequest(revision=revision))
 
-    async def activate_site(self, file: bytes, needs: bytes, replaces: int, *, restore_kept: bool = False) -> int:
+    async def activate_site(
+        self, file: bytes, needs: bytes, replaces: int, *, restore_kept: bool = False, reverts: int = 0
+    ) -> int:
         """Store the next revision after `replaces`, and return its number. site.proto describes the arguments.
 
         Raises:
@@ -36,7 +38,7 @@ class SiteCalls(Calls):
         request = site.ActivateSiteRequest(
             file=await self._upload(file), needs=await self._upload(needs), replaces=replaces, restore_kept=restore_kept
         )
-        request.request_id = self._request_id(None)
+        request.request_id, request.reverts = self._request_id(None), reverts
         return (await self._call(lambda stubs: stubs.site.ActivateSite, request)).revision
 
     async def change_application(

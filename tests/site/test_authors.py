@@ -5,7 +5,7 @@ import pytest
 from cluster.state.invariants import violations
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import SECRETS
-from tests.site.console_origins import operator_with_passkey
+from tests.support.rules.consoles import console_of, operator_with_passkey
 from tests.support.rules.fixtures import org
 from tests.support.state.fixtures import reloaded
 from tests.support.state.site import needs_of
@@ -52,9 +52,7 @@ async def test_site_apply_shows_destinations_in_their_own_section(org, tmp_path,
 async def console(org):
     """An operator's console session, after a certificate has written revision 1 with the application vpn."""
     assert await org.command("application", "add", "vpn", "--radius", "192.0.2.1") == 0
-    signed = (await operator_with_passkey(org)).get(await org.role("console").begin_passkey())
-    org.node.now_ms += 1_000
-    return org.role("console").with_session((await org.role("console").sign_in_staff(passkey=signed)).session)
+    return await console_of(org, await operator_with_passkey(org))
 
 
 def secret_of(org):

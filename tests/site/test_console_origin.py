@@ -7,7 +7,8 @@ import pytest
 from agent.renewal import served_of
 from cluster.services.tokens import passkeys
 from cluster.state.settings.declarations import unsafe_settings
-from tests.site.console_origins import ADMIN, APART, SHARED, WEB, operator_with_passkey
+from tests.site.console_origins import ADMIN, APART, SHARED, WEB
+from tests.support.rules.consoles import operator_with_passkey
 from tests.support.rules.fixtures import org
 from tests.support.site.documents import WHOLE, changed, delivery, needs, options_of, refusal
 from tests.support.site.web import ACME, BEHIND, TEMPORARY, behind_haproxy

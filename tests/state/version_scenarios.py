@@ -11,8 +11,8 @@ from cluster.state.clients.leases import ALERTS
 from cluster.state.core.codec import pack
 from cluster.state.core.records import AccessContext, Role
 from cluster.state.core.results import Reason
-from cluster.state.rules.commands import Assess, PutMemberships, ReplaceRules
-from cluster.state.rules.records import Action, Rule, Unenrolled
+from cluster.state.rules.commands import Assess, BindGroups, PutMemberships, ReplaceRules
+from cluster.state.rules.records import MISSES_UNTIL_GONE, Action, BoundGroup, Rule, Unenrolled
 from cluster.state.rules.revisions import packed
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import continuations, tallies
@@ -186,6 +186,12 @@ def a_site_file_has_permitted_groups(site):
     site.run(ActivateSite(0, site.upload(b"# site"), site.upload(needs_of())), generated=facts)
 
 
+def a_gone_group_is_bound_anew(site):
+    site.ok(ActivateSite(0, site.upload(b"# site"), site.upload(needs_of())))
+    for group in (BoundGroup("vpn", "first", misses=MISSES_UNTIL_GONE), BoundGroup("vpn", "second")):
+        site.ok(BindGroups("directory", site.network.epochs["directory"], (group,)), client=CLIENTS[Role.CONNECTOR])
+
+
 def _load_more(site, table, records):
     more = [(table.name, key, table.encode(record)) for key, record in records]
     site.state, site.log = State.load(site.state.position, sorted([*site.state.records(), *more])), None
@@ -242,7 +248,10 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_user_is_enabled_ahead_of_the_directory,
         a_rule_names_a_group_with_its_source,
     ),
-    9: (a_rule_continues,),
+    9: (
+        a_rule_continues,
+        a_gone_group_is_bound_anew,
+    ),
 }
 
 

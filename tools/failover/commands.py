@@ -91,12 +91,13 @@ async def rejoin(
     """Let this machine join the cluster that a failover has made.
 
     The node's old files are kept. It then lists the revocations that only the old side has seen: disabled and blocked
-    users, removed devices and roles, revoked certificates and API keys, and changed secrets and rules. It offers to
-    repeat them in the new cluster. Every other record that differs, such as a PIN or a setting, is listed for you to
-    change by hand. With --dir, an operator's profile takes the place of HOST and CODE.
+    users, removed devices and roles, revoked certificates and API keys, and changed secrets, rules and permitted
+    groups. It offers to repeat them in the new cluster. A change by which somebody gains is repeated only if you
+    confirm it at a terminal, never by --yes. Every other record that differs, such as a PIN or a setting, is listed for
+    you to change by hand. With --dir, an operator's profile takes the place of HOST and CODE.
 
-    With --json: {"name", "config", "kept", "compared_until", "revocations": [{"kind", "subject", "text",
-    "repeated", "file"}]}
+    With --json: {"name", "config", "kept", "compared_until", "changes", "revocations": [{"kind", "subject", "text",
+    "repeated", "gains", "file"}]}; changes are as in `rules apply`
     """
     from tools.failover import rejoining
     from tools.prompt import secret_argument

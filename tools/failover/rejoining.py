@@ -28,20 +28,21 @@ from datastore.private_files import replace_file
 from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
 from tools.backup import creation
 from tools.backup.receiving import target_of
+from tools.failover import repeating
 from tools.failover.folder_side import folder_side
 from tools.failover.place import Place
 from tools.install import starting
 from tools.nodes import joining
 from tools.nodes.join_codes import redeem
 from tools.output import ExitCode, Output, command_line
-from tools.prompt import confirmed, is_interactive
 from tools.restore.differences import differences
 from tools.restore.revocations import Revocation
 from tools.session import Session
+from tools.site.reviews import changes_document
 from tools.times import moment
 from watchword import join_token
 from watchword.client import Client
-from watchword.errors import FailedPrecondition, InvalidArgument, NotFound, WatchwordError
+from watchword.errors import FailedPrecondition, InvalidArgument
 
 INVITATION_S: Final = 600
 
@@ -189,21 +190,24 @@ async def offer_revocations(
         heading = "The old side differs from the new cluster:" if found else "The old side has no other revocations."
         if not output.as_json:
             output.answer({}, heading, *lines, *_limits(recovered))
-        count = sum(each.repeat is not None for each in found)
-        asks = is_interactive() and not output.as_json
-        repeats = count and (repeat or (asks and confirmed(f"Repeat {count} of them in the new cluster?", yes=False)))
-        done = [bool(repeats) and await _repeated(client, each, output) for each in found]
+        done, gains, review = await repeating.offer(client, found, output, yes=repeat)
     rows = [
         {"kind": each.kind, "subject": each.subject, "text": each.text, "repeated": is_done, "file": file or None}
-        for each, is_done, file in zip(found, done, files, strict=True)
+        | {"gains": is_gain}
+        for each, is_done, is_gain, file in zip(found, done, gains, files, strict=True)
     ]
     left = len(found) - sum(done)
     again = "watchword rejoin --compare" + f" --dir {place.node.directory}" * (place.host is None)
     lines = [f"Repeated {sum(done)}."] * any(done)
     lines += [
+        f"Not repeated, because somebody gains by it: {each['text']}"
+        for each in rows
+        if each["gains"] and not each["repeated"]
+    ]
+    lines += [
         f"{left} not repeated: review these, and change them by hand. To see the list again, run: {again}"
     ] * bool(left)
-    return {"revocations": rows, "compared_until": old.position.stamp_ms}, lines
+    return {"revocations": rows, "changes": changes_document(review), "compared_until": old.position.stamp_ms}, lines
 
 
 def _saved(revocation: Revocation, kept: Path) -> str:
@@ -211,16 +215,3 @@ def _saved(revocation: Revocation, kept: Path) -> str:
         return ""
     replace_file(kept / revocation.file[0], revocation.file[1])
     return str(kept / revocation.file[0])
-
-
-async def _repeated(client: Client, revocation: Revocation, output: Output) -> bool:
-    if revocation.repeat is None:
-        return False
-    try:
-        await revocation.repeat(client)
-    except NotFound:
-        pass  # an earlier one has removed it
-    except WatchwordError as error:
-        output.note(f"warning: {revocation.text}, and this could not be repeated: {error}")
-        return False
-    return True

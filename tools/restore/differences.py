@@ -37,8 +37,8 @@ _IRRELEVANT_BECAUSE: Final = {
         last_drill last_offsite_drill leases lockout_policies machine_reports watched_accounts""",
     "they follow from users, devices and rules": """bound_names bound_users deleted_tokens passkeys rule_entries
         serial_numbers""",
-    "`revocations` compares the site file itself": """application_index site_head site_kept_secrets site_parts
-        site_revisions site_uploads""",
+    "`revocations` compares the site file itself, and who may enter": """access_changed application_index
+        permitted_groups revision_bindings site_head site_kept_secrets site_parts site_revisions site_uploads""",
 }
 IRRELEVANT_TABLES: Final = frozenset(" ".join(_IRRELEVANT_BECAUSE.values()).split())
 # Counters, timestamps and authors, and lists of records that are compared themselves.
@@ -53,7 +53,7 @@ IRRELEVANT_FIELDS: Final[Mapping[str, str]] = {
     "people": "phones_changed_ms awaits_source",
     "pins": "changed_ms earlier imported",
     "roles": "revoked_by certificates",
-    "rule_lists": "revision at_ms by",
+    "rule_lists": "revision at_ms by together",
     "site_secrets": "version set_ms set_by previous is_fresh",
     "staff": "since_ms by",
     "tokens": "counter last_step drift_steps last_used_ms closed hidden",

@@ -10,23 +10,24 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
-from cluster.services.rules.current_file import with_names
+from cluster.services.rules.policies import site_file
+from cluster.services.site.file_facts import tables_in
 from cluster.state.api_keys.records import API_KEYS
 from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
 from cluster.state.core.names import client_name
+from cluster.state.core.records import Role as StaffRole
 from cluster.state.core.store import SINGLE
 from cluster.state.members.origins import origins_of
 from cluster.state.members.records import FAILOVER
-from cluster.state.rules.named_users import current_names
-from cluster.state.rules.records import ACTIVE, RULE_LISTS, WAITING, RuleList
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import HEAD, MACHINES, REVISIONS, SECRETS, Revision
 from cluster.state.site.revisions import head_of
 from cluster.state.staff.records import STAFF
 from cluster.state.staff.scopes import protected_groups
 from cluster.state.tokens.records import TOKENS, TokenStatus
-from cluster.state.users.records import BLOCKS, NOBODY, USER_DETAILS, USERS
+from cluster.state.users.records import BLOCKS, DELETED_USERS, NOBODY, USER_DETAILS, USERS
+from tools.restore import access
 from watchword.client import Client
 from watchword.v1.administration_pb2 import Role
 from watchword.v1.settings_pb2 import Settings
@@ -37,13 +38,17 @@ BLOCK_S_MIN: Final = 60
 
 @dataclass(frozen=True, slots=True)
 class Revocation:
-    """`repeat` is None if an administrator must merge the change. `file`: its name and the old side's contents."""
+    """`repeat` is None if an administrator must merge the change. `file`: its name and the old side's contents.
+
+    `gains`: somebody gets more by it. For a Repetition, only the review can tell.
+    """
 
     kind: str
     subject: str
     text: str
-    repeat: Repeat | None = None
+    repeat: Repeat | access.Repetition | None = None
     file: tuple[str, bytes] | None = None
+    gains: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +73,7 @@ def parted_ms(old: State, new: State) -> int:
 
 def revocations(old: State, new: State, now_ms: int, parted: int | None = None) -> list[Revocation]:
     sides = _Sides(old, new, parted or parted_ms(old, new), now_ms)
-    finders = (_users, _tokens, _staff, _protected_groups, _clients, _machines, _secrets, _documents)
+    finders = (_users, _tokens, _staff, _protected_groups, _clients, _machines, _secrets, _access)
     return [each for find in finders for each in find(sides)]
 
 
@@ -120,13 +125,20 @@ def _phones(sides: _Sides, key: bytes, token_ids: tuple[str, ...]) -> Iterator[R
 
 
 def _tokens(sides: _Sides) -> Iterator[Revocation]:
+    """A device that the old side keeps with a deleted user is at most disabled, since it could be restored there."""
+    deleted = (sides.old.read(DELETED_USERS, key) for key in sides.old.keys(DELETED_USERS))
+    restorable = {device.token_id for each in deleted if each for device in each.devices}
     for key in sides.new.keys(TOKENS):
         token, there, token_id = sides.new.read(TOKENS, key), sides.old.read(TOKENS, key), key.decode()
         if token is None or not token.user_id or token.status is TokenStatus.DISABLED:
             continue
         what = f"the device {token_id} of {token.user_id}"
         is_kept = sides.old.packed(USERS, token.user_id.encode()) is not None  # else the user is listed
-        if there is None and token.created_ms <= sides.parted_ms:
+        if there is None and token_id in restorable:
+            if is_kept:
+                text = f"{what} was deleted with its user (to be disabled)"
+                yield Revocation("token_deleted", token_id, text, partial(Client.disable_token, token_id=token_id))
+        elif there is None and token.created_ms <= sides.parted_ms:
             yield Revocation(
                 "token_deleted", token_id, f"{what} was removed", partial(Client.delete_token, token_id=token_id)
             )
@@ -148,11 +160,12 @@ def _staff(sides: _Sides) -> Iterator[Revocation]:
         repeat = partial(Client.set_user_role, user_id=name, role=role, scope=there.scope if there else ())
         if there is None or there.role != staff.role:
             text = f"the role {staff.role} of {name} was {f'changed to {there.role}' if there else 'removed'}"
-            yield Revocation("role_removed", name, text, repeat)
+            gains = there is not None and staff.role is not StaffRole.OPERATOR
+            yield Revocation("role_removed", name, text, repeat, gains=gains)
         elif there.scope and not (staff.scope and set(staff.scope) <= set(there.scope)):
-            yield Revocation(
-                "scope_limited", name, f"the helpdesk {name} was limited to {'; '.join(there.scope)}", repeat
-            )
+            text = f"the helpdesk {name} was limited to {'; '.join(there.scope)}"
+            gains = bool(staff.scope) and not set(there.scope) <= set(staff.scope)
+            yield Revocation("scope_limited", name, text, repeat, gains=gains)
 
 
 def _protected_groups(sides: _Sides) -> Iterator[Revocation]:
@@ -212,23 +225,26 @@ def _secrets(sides: _Sides) -> Iterator[Revocation]:
             yield Revocation("secret_changed", name, f"the secret {name} was changed on both sides")
 
 
-def _documents(sides: _Sides) -> Iterator[Revocation]:
-    """The rules, and the site file, which may have lost an application."""
-    rules, there = _rules_of(sides.new), _rules_of(sides.old)
-    is_changed_here = rules is not None and rules.at_ms > sides.parted_ms
-    if there and (rules is None or rules.file != there.file) and (there.at_ms > sides.parted_ms or not is_changed_here):
-        file = with_names(content_of(sides.old, there.file), current_names(sides.old, there.revision))
-        repeat = partial(Client.replace_rules, file=file, replaces=rules.revision if rules else 0)
-        text = f"the rules were changed{' on both sides' * is_changed_here}"
-        yield Revocation("rules_changed", "rules", text, None if is_changed_here else repeat, ("rules.toml", file))
-    site, theirs = _site_of(sides.new), _site_of(sides.old)
-    if site and theirs and site.parts != theirs.parts and not theirs.at_ms <= sides.parted_ms < site.at_ms:
-        file = content_of(sides.old, theirs.parts)
-        yield Revocation("site_changed", "site", "the site file was changed", None, ("site.toml", file))
+def _access(sides: _Sides) -> Iterator[Revocation]:
+    """The rules, the permitted groups and their bindings. The rest of the site file may have lost an application."""
+    old, new = sides.old, sides.new
+    is_changed_there, is_changed_here = (access.changed_ms(each) > sides.parted_ms for each in (old, new))
+    found, site = access.old_access(old, new, sides.now_ms), site_file(new)
+    if found and (is_changed_there or not is_changed_here):
+        repeat = None if is_changed_here else access.repetition_of(found, new)
+        site = repeat.site if repeat and repeat.site else site
+        text = found.text + ", but the new cluster has changed its own rules or groups too" * is_changed_here
+        if found.rules is None:
+            yield Revocation("groups_changed", "permitted_groups", text, repeat)
+        else:
+            yield Revocation("rules_changed", "rules", text, repeat, ("rules.toml", found.rules))
+    ours, theirs = _site_of(new), _site_of(old)
+    if ours and theirs and not theirs.at_ms <= sides.parted_ms < ours.at_ms and _differ(site, site_file(old)):
+        yield Revocation("site_changed", "site", "the site file was changed", None, ("site.toml", site_file(old)))
 
 
-def _rules_of(state: State) -> RuleList | None:
-    return state.read(RULE_LISTS, WAITING) or state.read(RULE_LISTS, ACTIVE)
+def _differ(one: bytes, other: bytes) -> bool:
+    return one != other and (not (tables := tables_in(one)) or tables != tables_in(other))
 
 
 def _site_of(state: State) -> Revision | None:

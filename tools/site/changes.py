@@ -98,11 +98,14 @@ async def activate(client: Client, text: str, replaces: int, kept: KeptWithRevis
         except FailedPrecondition as error:
             if error.reason != "SECRET_CHANGED":  # another operator has generated it
                 raise
+    needs, reverts = await needs_for(client, text, tables), kept.revision if kept else 0
+    return await client.activate_site(text.encode(), needs, replaces, restore_kept=kept is not None, reverts=reverts)
+
+
+async def needs_for(client: Client, text: str, tables: Tables) -> bytes:
+    """What a valid site file needs, as `activate_site` takes it."""
     index = APPLICATION_INDEX.encode(await index_for(client, text, tables))  # this omits what older nodes would refuse
-    needs = {**await _needs(client, tables), "applications": msgspec.msgpack.decode(index)}
-    return await client.activate_site(
-        text.encode(), msgspec.json.encode(needs), replaces, restore_kept=kept is not None
-    )
+    return msgspec.json.encode({**await _needs(client, tables), "applications": msgspec.msgpack.decode(index)})
 
 
 async def _needs(client: Client, tables: Tables) -> dict[str, Any]:
@@ -121,7 +124,9 @@ async def proposed(
     text, present = texts.repaired(text) if kept is None else text, await client.get_site()
     # Secrets decide nobody's access, and some are generated only by the real change.
     needs = await _needs(client, services.validated(text.encode())) | {"secrets": {}, "uses": {}}
-    site = ProposedSite(text.encode(), msgspec.json.encode(needs), present.revision, restore_kept=kept is not None)
+    site = ProposedSite(
+        text.encode(), msgspec.json.encode(needs), present.revision, kept is not None, kept.revision if kept else 0
+    )
     return ProposedChange(rules, site, {} if kept else other_permitted_groups(present.file, text))
 
 
@@ -136,10 +141,10 @@ def other_permitted_groups(before: bytes, after: str) -> dict[str, tuple[str, ..
     return {name: new.get(name, ()) for name in names if new.get(name) != old.get(name)}
 
 
-async def permitted_groups_read(client: Client, output: Output) -> bool:
-    """Wait a while until the site's permitted groups are in effect, and warn if they aren't."""
-    deadline = time.monotonic() + GROUPS_S
-    while waiting := [each for each in (await client.get_rules()).warnings if each.kind == "permitted_groups_wait"]:
+async def groups_read(client: Client, output: Output, *, with_rules: bool = False) -> bool:
+    """Wait a while until the permitted groups are in effect, perhaps also the rules, and warn if they aren't."""
+    deadline, kinds = time.monotonic() + GROUPS_S, {"permitted_groups_wait", *["waits"] * with_rules}
+    while waiting := [each for each in (await client.get_rules()).warnings if each.kind in kinds]:
         if time.monotonic() > deadline:
             break
         await asyncio.sleep(POLL_S)

@@ -126,31 +126,32 @@ async def apply_written(
     await changes.check_new_options(client, given.text)
     await changes.check_secrets(client, tables, coming=kept.secrets if kept else ())
     groups = changes.other_permitted_groups(present.file, given.text)
-    await warn_of_groups(client, _groups_in(tables, groups, settings.protected_groups), output.note)
+    if kept is None:
+        await warn_of_groups(client, _groups_in(tables, groups, settings.protected_groups), output.note)
     rule_lines, rules_revision = await _checked_rules(client, given)
     rules = (given.rules or "") if rule_lines else None
     after = before | {name: value for name, value in settings_document(settings).items() if name in names}
     diff = [*lines, *(f"setting {name}: {as_text(before[name])} -> {as_text(after[name])}" for name in names)]
     diff += rule_lines + (await _restored(client, kept) if kept else [])
+    differs = bool(lines or (kept and (kept.secrets or kept.groups or kept.HasField("rules"))))
     destinations = _show(diff, present.file, given.text, output)
-    review = await _reviewed(client, given.text if lines or kept else None, rules, kept, output)
+    review = await _reviewed(client, given.text if differs else None, rules, kept, output)
     if not (yes or dry_run):
         _refuse_empty(given, old)
     _confirm(
         found := await interruptions.find(client, old, new, after, this_host()), review, output, yes=yes or dry_run
     )
-    revision = present.revision
-    is_new = bool(lines or kept) or await _is_worth_repeating(client, present, given.text, tables)
+    revision, is_new = present.revision, differs or await _is_worth_repeating(client, present, given.text, tables)
     if not dry_run and names:
         await client.set_settings(settings)
     if not dry_run and is_new:
         revision = await changes.activate(client, given.text, present.revision, kept)
-        if kept and (stored := await client.get_rules()).active_revision < stored.revision:
-            output.note("warning: the access rules wait for their directory groups: check `watchword status`")
+        if kept:
+            await changes.groups_read(client, output, with_rules=True)
         if single := list(changes.single_servers(await changes.taken(client, output))):
             output.note(f"only one machine runs {', '.join(single)}, so each change of it causes a short gap")
     if not dry_run:
-        await _replace_rules(client, rules, rules_revision, output, waits=bool(groups))
+        await _replace_rules(client, rules, rules_revision, output, waits=bool(groups) and not kept)
     changes.warn_without_password(given.text, output)
     _warn_of_short_tokens(old, new, output)
     interruptions.warn_of_passkeys(new, after, output)
@@ -251,7 +252,7 @@ async def _replace_rules(client: "Client", rules: str | None, replaces: int, out
     """New rules, if any, follow the permitted groups, since those may replace rules that deny."""
     from tools.site import changes
 
-    is_in_effect = not waits or await changes.permitted_groups_read(client, output)
+    is_in_effect = not waits or await changes.groups_read(client, output)
     if rules is not None and not is_in_effect:
         raise FailedPrecondition(
             "the access rules were not changed, because the new permitted groups are not in effect yet",
@@ -263,10 +264,11 @@ async def _replace_rules(client: "Client", rules: str | None, replaces: int, out
 
 
 async def _restored(client: "Client", kept: "KeptWithRevision") -> list[str]:
-    """The lines that show which secrets and rules `site revert` restores."""
+    """The lines that show which secrets, groups and rules `site revert` restores."""
     from frontends.site import texts
 
     lines = [f"secret {name}: back to its value before the console changed it" for name in kept.secrets]
+    lines += [f"group {name}: back to the group that it stood for, wherever it is named" for name in kept.groups]
     if kept.HasField("rules"):
         present = (await client.get_rules()).file
         lines += texts.difference(present.decode(errors="replace"), kept.rules.decode(errors="replace"))
@@ -413,9 +415,9 @@ async def revert(
 ) -> ExitCode:
     """Apply an earlier revision again.
 
-    The last revision that a certificate wrote also gets back the secrets and access rules that were changed in the
-    console since. Other secrets and rules, and all settings, keep their present values. It shows who gains and who
-    loses access, and asks as `site apply` does.
+    Its group names stand for the same groups as they did then. The last revision that a certificate wrote also gets
+    back the secrets and access rules that were changed in the console since. Other secrets and rules, and all settings,
+    keep their present values. It shows who gains and who loses access, and asks as `site apply` does.
 
     With --json: {"revision", "changed", "diff", "destinations", "changes", "interruptions": [{"kind", "text",
     "names"}]}; changes are as in `rules apply`
@@ -424,5 +426,6 @@ async def revert(
 
     async with session.client() as client:
         found = await client.get_site(revision)
-        given, kept = Written(found.file.decode(errors="replace"), {}), found.kept if found.HasField("kept") else None
+        given = Written(found.file.decode(errors="replace"), {})
+        kept = found.returning if found.HasField("returning") else found.kept if found.HasField("kept") else None
         return await apply_written(client, given, session.output, dry_run=dry_run, yes=yes, kept=kept)

@@ -445,6 +445,90 @@ class BoundGroup(_message.Message):
 Global___BoundGroup: _TypeAlias = BoundGroup  # noqa: Y015
 
 @_typing.final
+class GroupBindings(_message.Message):
+    """What some group names stand for. The names are as in GetWantedGroupsResponse.names."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class Name(_message.Message):
+        """A name without a source."""
+
+        DESCRIPTOR: _descriptor.Descriptor
+
+        NAME_FIELD_NUMBER: _builtins.int
+        SOURCES_FIELD_NUMBER: _builtins.int
+        IS_INHERITED_FIELD_NUMBER: _builtins.int
+        IS_AMBIGUOUS_FIELD_NUMBER: _builtins.int
+        name: _builtins.str
+        is_inherited: _builtins.bool
+        """The rules had it before release 0.5.0."""
+        is_ambiguous: _builtins.bool
+        """Several groups had it when it was first read."""
+        @_builtins.property
+        def sources(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+            """"local", or the leases of directories."""
+
+        def __init__(
+            self,
+            *,
+            name: _builtins.str = ...,
+            sources: _abc.Iterable[_builtins.str] | None = ...,
+            is_inherited: _builtins.bool = ...,
+            is_ambiguous: _builtins.bool = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["is_ambiguous", b"is_ambiguous", "is_inherited", b"is_inherited", "name", b"name", "sources", b"sources"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    @_typing.final
+    class Entry(_message.Message):
+        """A group of a directory, with its permanent ID."""
+
+        DESCRIPTOR: _descriptor.Descriptor
+
+        LEASE_FIELD_NUMBER: _builtins.int
+        NAME_FIELD_NUMBER: _builtins.int
+        ID_FIELD_NUMBER: _builtins.int
+        lease: _builtins.str
+        name: _builtins.str
+        id: _builtins.str
+        def __init__(
+            self,
+            *,
+            lease: _builtins.str = ...,
+            name: _builtins.str = ...,
+            id: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["id", b"id", "lease", b"lease", "name", b"name"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    NAMES_FIELD_NUMBER: _builtins.int
+    ENTRIES_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def names(self) -> _containers.RepeatedCompositeFieldContainer[Global___GroupBindings.Name]: ...
+    @_builtins.property
+    def entries(self) -> _containers.RepeatedCompositeFieldContainer[Global___GroupBindings.Entry]: ...
+    def __init__(
+        self,
+        *,
+        names: _abc.Iterable[Global___GroupBindings.Name] | None = ...,
+        entries: _abc.Iterable[Global___GroupBindings.Entry] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["entries", b"entries", "names", b"names"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___GroupBindings: _TypeAlias = GroupBindings  # noqa: Y015
+
+@_typing.final
 class BindGroupsRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

@@ -384,6 +384,7 @@ class ReplaceRulesRequest(_message.Message):
     KEEPS_RULES_FIELD_NUMBER: _builtins.int
     SITE_FIELD_NUMBER: _builtins.int
     SITE_PARTS_FIELD_NUMBER: _builtins.int
+    BINDINGS_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     """Up to 56 visible ASCII characters; otherwise as in VerifyRequest."""
     file: _builtins.bytes
@@ -412,6 +413,12 @@ class ReplaceRulesRequest(_message.Message):
     def site_parts(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """Up to two parts of the site file and its needs that were not stored with Site.PutPart."""
 
+    @_builtins.property
+    def bindings(self) -> _groups_pb2.GroupBindings:
+        """For `watchword rejoin`: bind these names, and change the rules and `site` in the same step. `keeps_rules` and `site`
+        then need no dry run, and a dry run checks `replaces`. It needs an operator's certificate, and command version 10.
+        """
+
     def __init__(
         self,
         *,
@@ -425,10 +432,11 @@ class ReplaceRulesRequest(_message.Message):
         keeps_rules: _builtins.bool = ...,
         site: _site_pb2.ActivateSiteRequest | None = ...,
         site_parts: _abc.Iterable[_builtins.bytes] | None = ...,
+        bindings: _groups_pb2.GroupBindings | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["site", b"site"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["bindings", b"bindings", "site", b"site"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_once", b"at_once", "dry_run", b"dry_run", "file", b"file", "keeps_rules", b"keeps_rules", "parts", b"parts", "permitted_groups", b"permitted_groups", "replaces", b"replaces", "request_id", b"request_id", "site", b"site", "site_parts", b"site_parts"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_once", b"at_once", "bindings", b"bindings", "dry_run", b"dry_run", "file", b"file", "keeps_rules", b"keeps_rules", "parts", b"parts", "permitted_groups", b"permitted_groups", "replaces", b"replaces", "request_id", b"request_id", "site", b"site", "site_parts", b"site_parts"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

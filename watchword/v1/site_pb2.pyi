@@ -66,11 +66,14 @@ class ActivateSiteRequest(_message.Message):
     FILE_FIELD_NUMBER: _builtins.int
     NEEDS_FIELD_NUMBER: _builtins.int
     RESTORE_KEPT_FIELD_NUMBER: _builtins.int
+    REVERTS_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     replaces: _builtins.int
     """The present revision; 0 for the first."""
     restore_kept: _builtins.bool
     """Also restore what GetSiteResponse.kept lists. `file` must be that of the kept revision."""
+    reverts: _builtins.int
+    """Instead: GetSiteResponse.returning.revision. Changes that console sessions have made after `replaces` are undone too."""
     @_builtins.property
     def file(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """The SHA-256 of each part of the site file."""
@@ -90,10 +93,11 @@ class ActivateSiteRequest(_message.Message):
         file: _abc.Iterable[_builtins.bytes] | None = ...,
         needs: _abc.Iterable[_builtins.bytes] | None = ...,
         restore_kept: _builtins.bool = ...,
+        reverts: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["file", b"file", "needs", b"needs", "replaces", b"replaces", "request_id", b"request_id", "restore_kept", b"restore_kept"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["file", b"file", "needs", b"needs", "replaces", b"replaces", "request_id", b"request_id", "restore_kept", b"restore_kept", "reverts", b"reverts"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -199,6 +203,7 @@ class GetSiteResponse(_message.Message):
     ADDABLE_FIELD_NUMBER: _builtins.int
     HAS_DIRECTORY_FIELD_NUMBER: _builtins.int
     KEPT_FIELD_NUMBER: _builtins.int
+    RETURNING_FIELD_NUMBER: _builtins.int
     SAML_CERTIFICATES_FIELD_NUMBER: _builtins.int
     BRANDING_EDITABLE_FIELD_NUMBER: _builtins.int
     PERMITTED_GROUPS_FIELD_NUMBER: _builtins.int
@@ -224,6 +229,12 @@ class GetSiteResponse(_message.Message):
         """Only for the last revision that a certificate wrote, and only if there is something to restore."""
 
     @_builtins.property
+    def returning(self) -> Global___KeptWithRevision:
+        """All that comes back with the file, for ActivateSiteRequest.reverts. It is missing for a revision that was replaced
+        before command version 10, unless it is the last one that a certificate wrote.
+        """
+
+    @_builtins.property
     def saml_certificates(self) -> _containers.RepeatedCompositeFieldContainer[Global___SamlCertificate]:
         """The certificate of the key that signs, and then that of a prepared key."""
 
@@ -241,13 +252,14 @@ class GetSiteResponse(_message.Message):
         addable: _abc.Iterable[_builtins.str] | None = ...,
         has_directory: _builtins.bool = ...,
         kept: Global___KeptWithRevision | None = ...,
+        returning: Global___KeptWithRevision | None = ...,
         saml_certificates: _abc.Iterable[Global___SamlCertificate] | None = ...,
         branding_editable: _builtins.bool = ...,
         permitted_groups: _abc.Mapping[_builtins.str, Global___PermittedGroups] | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["kept", b"kept"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["kept", b"kept", "returning", b"returning"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["addable", b"addable", "branding_editable", b"branding_editable", "editable", b"editable", "file", b"file", "has_directory", b"has_directory", "history", b"history", "kept", b"kept", "permitted_groups", b"permitted_groups", "revision", b"revision", "saml_certificates", b"saml_certificates"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["addable", b"addable", "branding_editable", b"branding_editable", "editable", b"editable", "file", b"file", "has_directory", b"has_directory", "history", b"history", "kept", b"kept", "permitted_groups", b"permitted_groups", "returning", b"returning", "revision", b"revision", "saml_certificates", b"saml_certificates"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -580,21 +592,29 @@ class KeptWithRevision(_message.Message):
 
     SECRETS_FIELD_NUMBER: _builtins.int
     RULES_FIELD_NUMBER: _builtins.int
+    REVISION_FIELD_NUMBER: _builtins.int
+    GROUPS_FIELD_NUMBER: _builtins.int
     rules: _builtins.bytes
     """The file of the access rules."""
+    revision: _builtins.int
+    """Only in `returning`: the revision's number, and the names in it that stand for other groups now."""
     @_builtins.property
     def secrets(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The names of secrets."""
 
+    @_builtins.property
+    def groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     def __init__(
         self,
         *,
         secrets: _abc.Iterable[_builtins.str] | None = ...,
         rules: _builtins.bytes | None = ...,
+        revision: _builtins.int = ...,
+        groups: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_rules", b"_rules", "rules", b"rules"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_rules", b"_rules", "rules", b"rules", "secrets", b"secrets"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_rules", b"_rules", "groups", b"groups", "revision", b"revision", "rules", b"rules", "secrets", b"secrets"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__rules: _TypeAlias = _typing.Literal["rules"]  # noqa: Y015
     _WhichOneofArgType__rules: _TypeAlias = _typing.Literal["_rules", b"_rules"]  # noqa: Y015

@@ -51,7 +51,7 @@ def _of_name(state: State, known: KnownGroups, group: SourcedGroup, uses: Sequen
 def _of_entry(known: KnownGroups, group: SourcedGroup) -> Iterator[SiteProblem]:
     if (bound := known.bound.get(group)) is None:
         return
-    if known.is_gone(group):
+    if known.has_vanished(group):
         text = (
             f'the group "{group}" is gone from its directory. It grants nothing, and still restricts and protects its'
             f" last members: stop naming it, or bind it to a new group of that name with"

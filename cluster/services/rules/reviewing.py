@@ -1,6 +1,6 @@
 """Answers the dry run of ReplaceRules: it tries the proposed change on the state, and compares the two states."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Final
 
 from cluster.services.core.slices import in_slices
@@ -29,10 +29,14 @@ class Reviews:
         self._gateway, self._pool, self._samples = gateway, pool, samples
 
     async def answer(
-        self, request: ReplaceRulesRequest, index: RuleIndex | None, answer: ReplaceRulesResponse
+        self,
+        request: ReplaceRulesRequest,
+        index: RuleIndex | None,
+        answer: ReplaceRulesResponse,
+        after: State | None = None,
     ) -> ReplaceRulesResponse:
-        """Add the results to the answer. `index` has the request's rules, unless it keeps them."""
-        groups, after = _groups_in(self._gateway.state, request), await self._after(request)
+        """Add the results to the answer. `index` has the request's rules, unless it keeps them or `after` has them."""
+        groups, after = _groups_in(self._gateway.state, request), after or await self._after(request)
         state = self._gateway.state
         now_ms = state.position.stamp_ms
         old, new = policies.in_effect(state, now_ms), policies.coming(state, after, now_ms).proposing(index, groups)
@@ -47,14 +51,19 @@ class Reviews:
 
     async def _after(self, request: ReplaceRulesRequest) -> State:
         """The state after the real command for the request's change of the site, if it has one."""
-        state = self._gateway.state
         if not request.HasField("site"):
-            return state
+            return self._gateway.state
+        state = self.with_parts(request)
+        return self._gateway.after(state, *await activation_of(state, request.site))
+
+    def with_parts(self, request: ReplaceRulesRequest, further: Iterable[bytes] = ()) -> State:
+        """The state as if the parts in the request had been uploaded."""
+        state = self._gateway.state
         if len(request.site_parts) > _SITE_PARTS_MAX:
             raise invalid("site_parts", f"must be at most {_SITE_PARTS_MAX}")
-        for part in request.site_parts:
+        for part in (*request.site_parts, *further):
             state = self._gateway.after(state, PutPart(part))
-        return self._gateway.after(state, *await activation_of(state, request.site))
+        return state
 
 
 def _groups_in(state: State, request: ReplaceRulesRequest) -> Groups:

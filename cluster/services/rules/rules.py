@@ -13,7 +13,7 @@ from cluster.services.core.refusals import check
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
-from cluster.services.rules import group_calls, group_checks, review, rule_file, time_zones, traits
+from cluster.services.rules import group_calls, group_checks, repeating, review, rule_file, time_zones, traits
 from cluster.services.rules.assessing import requirement_message
 from cluster.services.rules.current_file import with_names
 from cluster.services.rules.reviewing import Reviews
@@ -117,8 +117,11 @@ class RulesService(group_calls.GroupCalls):
         replaces = fields.within("replaces", request.replaces, 0, _REVISION_MAX)
         state = await self._gateway.fresh(context)
         refuse_newer(state, features.ACCESS_RULES)
-        if not request.dry_run and (request.keeps_rules or request.permitted_groups or request.HasField("site")):
+        repeats, is_partial = request.HasField("bindings"), request.keeps_rules or request.HasField("site")
+        if not request.dry_run and (request.permitted_groups or (is_partial and not repeats)):
             raise invalid("dry_run", "must be set with permitted_groups, keeps_rules and site")
+        if request.keeps_rules and repeats:
+            return await self._repeated(request, (), context)
         if request.keeps_rules:
             return await self._reviews.answer(request, None, messages.ReplaceRulesResponse())
         file = _content(state, tuple(request.parts)) + request.file
@@ -132,6 +135,8 @@ class RulesService(group_calls.GroupCalls):
         packed = revisions.packed(index.rules)
         if len(packed) > CONTENT_BYTES_MAX:
             raise invalid("file", "must have fewer entries")
+        if repeats:
+            return await self._repeated(request, (file, packed), context)
         state = self._gateway.state
         group_checks.checked(state, group_uses.Use.RULES, index.groups.named)
         awaited = [] if request.at_once else revisions.awaited_groups(state, index, state.position.stamp_ms)
@@ -148,8 +153,24 @@ class RulesService(group_calls.GroupCalls):
         answer.revision = ReplaceRules.ANSWER.of(result)
         return answer
 
+    async def _repeated(
+        self, request: messages.ReplaceRulesRequest, contents: tuple[bytes, ...], context: Context
+    ) -> messages.ReplaceRulesResponse:
+        """`contents` are the rule file and its packed rules, or nothing if the rules stay."""
+        gateway, digests = self._gateway, [tuple(sha256(part).digest() for part in _split(each)) for each in contents]
+        rules = ReplaceRules(request.replaces, digests[0], digests[1]) if contents else None
+        if request.dry_run:
+            state = self._reviews.with_parts(request, (part for each in contents for part in _split(each)))
+            after = gateway.after(state, *await repeating.command_of(state, request, rules))
+            return await self._reviews.answer(request, None, messages.ReplaceRulesResponse(), after)
+        command, facts = await repeating.command_of(gateway.state, request, rules)
+        for name, each in zip("fr", contents, strict=False):
+            await self._stored(each, f"{request.request_id}/{name}", context)
+        result = await gateway.change(command, request.request_id, context, facts)
+        return messages.ReplaceRulesResponse(revision=command.ANSWER.of(result))
+
     async def _stored(self, content: bytes, request_id: str, context: Context) -> Parts:
-        parts = [content[start : start + PART_BYTES_MAX] for start in range(0, len(content), PART_BYTES_MAX)]
+        parts = _split(content)
         for number, part in enumerate(parts):
             await self._gateway.change(PutRulesPart(part), f"{request_id}{number}", context)
         return tuple(sha256(part).digest() for part in parts)
@@ -275,6 +296,10 @@ def _groups_of(state: State, key: bytes) -> list[str]:
     listed = memberships.with_sources(state, key, state.read(USER_DETAILS, key) or NOBODY)
     groups = (SourcedGroup(source, folded(name)) for source, name in listed)
     return sorted({each.name for each in groups if known.membership(each, account) is known_groups.Membership.YES})
+
+
+def _split(content: bytes) -> list[bytes]:
+    return [content[start : start + PART_BYTES_MAX] for start in range(0, len(content), PART_BYTES_MAX)]
 
 
 def _content(state: State, parts: Parts) -> bytes:

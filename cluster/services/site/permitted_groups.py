@@ -14,6 +14,7 @@ from cluster.services.rules.group_checks import Finding
 from cluster.state.apply import State
 from cluster.state.core import features
 from cluster.state.rules.group_uses import Use
+from cluster.state.rules.records import PORTAL
 from cluster.state.site import permitted_option, writing
 from cluster.state.site.permitted_option import OPTION, Groups, WrongOption
 from watchword.text_files import UnusableFile
@@ -58,20 +59,20 @@ def place_in(file: bytes, name: str, groups: tuple[str, ...]) -> tuple[int, int]
     """
     with suppress(UnusableFile):
         tables = bounded_toml_of(file)
-        if isinstance(applications := tables.get("applications"), dict) and isinstance(applications.get(name), dict):
+        holder = tables if name == PORTAL else tables.get("applications")
+        if isinstance(holder, dict) and isinstance(holder.get(name), dict):
             wanted = changed(tables, {name: groups})
             start, end = next(_places(file, name), (0, 0))
-            if (
-                start
-                and bounded_toml_of(file[:start] + writing.permitted_line(file[:start], groups) + file[end:]) == wanted
-            ):
+            edited = file[:start] + writing.permitted_line(file[:start], groups) + file[end:]
+            if start and changed(bounded_toml_of(edited), {}) == wanted:
                 return start, end
     raise CallError(ErrorKind.APPLICATION_FIXED, name)
 
 
 def _places(file: bytes, name: str) -> Iterator[tuple[int, int]]:
     """Yield the place of the option, or else the end of the last line with a value in the application's table."""
-    header = re.compile(rb"""[ \t]*\[[ \t]*applications[ \t]*\.[ \t]*["']?%s["']?[ \t]*\]""" % re.escape(name.encode()))
+    parent = b"" if name == PORTAL else rb"applications[ \t]*\.[ \t]*"
+    header = re.compile(rb"""[ \t]*\[[ \t]*%s["']?%s["']?[ \t]*\]""" % (parent, re.escape(name.encode())))
     lines = file.splitlines(keepends=True)
     starts = [0, *accumulate(map(len, lines))]
     if (last := next((number for number, line in enumerate(lines) if header.match(line)), None)) is None:

@@ -31,10 +31,10 @@ from cluster.state.core.store import SINGLE
 from cluster.state.members import locations
 from cluster.state.members.commands import SetLocation
 from cluster.state.members.trials import runnable
-from cluster.state.rules import named_users, permitted
+from cluster.state.rules import bindings, known_groups, named_users, permitted
 from cluster.state.rules.group_uses import Use
 from cluster.state.rules.known_groups import GroupState
-from cluster.state.rules.records import RULE_LISTS
+from cluster.state.rules.records import REVISION_BINDINGS, RULE_LISTS, Bindings
 from cluster.state.rules.requirements import OTHER_NAMES_MAX
 from cluster.state.site import applications, console_origin, kept, machines, revisions, upgrades
 from cluster.state.site.commands import (
@@ -54,6 +54,7 @@ from cluster.state.site.commands import (
     RequestCheck,
     RequestCheckByStaff,
     RevertSite,
+    RevertToRevision,
     SetMachine,
     SetSecret,
 )
@@ -107,6 +108,7 @@ class SiteService(AgentCalls):
     async def ActivateSite(
         self, request: messages.ActivateSiteRequest, context: Context
     ) -> messages.ActivateSiteResponse:
+        _activation(request)  # wrong fields cost no log entry
         command, facts = await activation_of(await self._gateway.fresh(context), request)
         result = await self._gateway.change(command, request.request_id, context, facts)
         return messages.ActivateSiteResponse(revision=command.ANSWER.of(result))
@@ -129,7 +131,8 @@ class SiteService(AgentCalls):
             has_directory="radius" in index.offers and index.offers["radius"].directory is not None,
             saml_certificates=certificates_of(state, request.certificates_of),
             branding_editable=index.extended.organization is not None,
-            kept=await _kept_with(state, number),
+            kept=(found := await _kept_with(state, number)),
+            returning=_returning(state, number, found),
             permitted_groups={
                 name: messages.PermittedGroups(names=each.active)
                 for name, each in permitted.by_application(state).items()
@@ -332,26 +335,40 @@ class SiteService(AgentCalls):
         )
 
 
-async def activation_of(state: State, request: messages.ActivateSiteRequest) -> tuple[ActivateSite, bytes]:
-    """The command and its `generated` part, for the real change and for its dry run. Raises CallError."""
+async def activation_of(
+    state: State, request: messages.ActivateSiteRequest, *, is_bound: bool = False
+) -> tuple[ActivateSite, bytes]:
+    """The command and its `generated` part, for the real change and for its dry run. Raises CallError.
+
+    `is_bound`: the file's group names come with their bindings, so none of them is ambiguous.
+    """
+    command = _activation(request)
+    return command, await _packed_facts(state, command, is_bound=is_bound or isinstance(command, RevertSite))
+
+
+def _activation(request: messages.ActivateSiteRequest) -> ActivateSite:
     replaces = fields.within("replaces", request.replaces, 0, _VERSION_MAX)
-    kind = RevertSite if request.restore_kept else ActivateSite
-    command = kind(replaces, _parts("file", request.file), _parts("needs", request.needs))
-    return command, await _packed_facts(state, command)
+    file, needs = _parts("file", request.file), _parts("needs", request.needs)
+    if request.reverts:
+        return RevertToRevision(replaces, file, needs, fields.within("reverts", request.reverts, 1, replaces))
+    return (RevertSite if request.restore_kept else ActivateSite)(replaces, file, needs)
 
 
-async def _packed_facts(state: State, command: ActivateSite) -> bytes:
+async def _packed_facts(state: State, command: ActivateSite, *, is_bound: bool) -> bytes:
     """The `generated` part of the command. Raises CallError."""
     if command.replaces > revisions.head_of(state).revision:  # its destinations are not known yet
         raise CallError(ErrorKind.SITE_CHANGED)
-    present = state.read(REVISIONS, revisions.key_of(command.replaces))
+    is_revert = isinstance(command, RevertToRevision)
+    present = state.read(
+        REVISIONS, revisions.key_of(revisions.head_of(state).revision if is_revert else command.replaces)
+    )
     try:
         before, after = content_of(state, present.parts if present else ()), content_of(state, command.file)
     except Refused as refused:
         raise refusal(refused.result) or CallError(ErrorKind.INTERNAL) from None
     try:
         # The commands of release 0.3.0 send unrepaired text, and a revert may bring such text back.
-        if state.identity.command_version >= features.GUARDED_SITE and not isinstance(command, RevertSite):
+        if state.identity.command_version >= features.GUARDED_SITE and not _is_stored(state, command):
             await asyncio.to_thread(check_repaired, after)
     except UnusableFile as error:
         raise invalid("file", f"must be exact TOML, but {error}; {error.advice}") from None
@@ -366,7 +383,7 @@ async def _packed_facts(state: State, command: ActivateSite) -> bytes:
     if len("".join(facts.groups).encode()) > (most := APPLICATION_GROUPS_BYTES_MAX):
         raise invalid("file", f"must list groups of at most {most:,} bytes in all applications together")
     listed = await asyncio.to_thread(lambda: permitted_groups.groups_in(tables_in(after)))
-    if not isinstance(command, RevertSite):
+    if not is_bound:
         group_checks.checked(state, Use.CLAIMS, facts.groups)
         permitted_groups.checked(state, listed)
     if len(msgspec.msgpack.encode(facts)) > _FACTS_BYTES_MAX:
@@ -376,6 +393,27 @@ async def _packed_facts(state: State, command: ActivateSite) -> bytes:
         raise invalid("file", f"must have at most {most:,} bytes in passkey_origins and passkey_computers together")
     later = LaterFileFacts(**asdict(facts), permitted=dict(listed), origins=origins)
     return msgspec.msgpack.encode(later if listed or origins else facts)
+
+
+def _is_stored(state: State, command: ActivateSite) -> bool:
+    """Whether the command brings back the very text of a revision. RevertSite is refused otherwise."""
+    if not isinstance(command, RevertToRevision):
+        return isinstance(command, RevertSite)
+    revision = state.read(REVISIONS, revisions.key_of(command.revision))
+    return revision is not None and content_of(state, revision.parts) == content_of(state, command.file)
+
+
+def _returning(
+    state: State, revision: int, found: messages.KeptWithRevision | None
+) -> messages.KeptWithRevision | None:
+    key = revisions.key_of(revision)
+    bound = state.read(REVISION_BINDINGS, key)
+    if state.identity.command_version < RevertToRevision.SINCE or (bound is None and kept.revision_of(state)[0] != key):
+        return None
+    groups = bindings.contradicted(known_groups.of(state, state.position.stamp_ms), bound or Bindings())
+    returning = messages.KeptWithRevision(revision=revision, groups=map(str, groups))
+    returning.MergeFrom(found or messages.KeptWithRevision())
+    return returning
 
 
 async def _kept_with(state: State, revision: int) -> messages.KeptWithRevision | None:

@@ -4,8 +4,8 @@ from cluster.state.clients.commands import UnderLease
 from cluster.state.core import answers
 from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Role
-from cluster.state.rules.records import BoundGroup, GroupReport
-from cluster.state.site.commands import PutPart
+from cluster.state.rules.records import Bindings, BoundGroup, GroupReport
+from cluster.state.site.commands import ActivateSite, PutPart
 from cluster.state.site.records import Parts
 
 
@@ -31,6 +31,19 @@ class ReplaceRules(Command, frozen=True):
     file: Parts
     rules: Parts
     at_once: bool = False
+
+
+class RepeatAccess(Command, frozen=True):
+    """Changes the rules, the site file and the bindings of group names together. `generated` is as in ActivateSite."""
+
+    KIND = 1101
+    SINCE = 10
+    ACCESS = allow(Role.OPERATOR)
+    ANSWER = answers.NUMBER  # the revision of the rules
+    COST = 400
+    rules: ReplaceRules | None
+    site: ActivateSite | None
+    bindings: Bindings
 
 
 class Assess(Command, frozen=True):

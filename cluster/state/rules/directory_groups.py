@@ -3,11 +3,12 @@
 from msgspec.structs import replace
 
 from cluster.state.clients.leases import check_lease
+from cluster.state.core import features
 from cluster.state.core.context import Context
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.rules import memberships
+from cluster.state.rules import bindings, memberships
 from cluster.state.rules.commands import BindGroups, PutGroupNames, RebindGroup
 from cluster.state.rules.group_lists import LIST_PART_BYTES_MAX, LIST_PARTS, LISTS_MAX, key_of
 from cluster.state.rules.records import (
@@ -28,13 +29,16 @@ def bind_groups(transaction: Transaction, command: BindGroups, context: Context)
     check_lease(transaction, command.lease, command.epoch, context)
     key = command.lease.encode()
     before = {each.name: each for each in transaction.read(BOUND_GROUPS, key) or ()}
-    after = before | {each.name: each for each in command.groups}
+    fixed = bindings.not_read_yet(transaction, key) if context.command_version >= features.RETURNING_BINDINGS else {}
+    taken = [each for each in command.groups if fixed.get(each.name, each.id) == each.id]
+    after = before | {each.name: each for each in taken}
     packed = BOUND_GROUPS.encode(tuple(after[name] for name in sorted(after)))
     if len(packed) > BOUND_BYTES_MAX or not all(_is_valid(each, context) for each in command.groups):
         raise Refused(Code.INVALID_ARGUMENT, "groups")
     transaction.write_packed(BOUND_GROUPS, key, packed)
-    changes = ((each, before.get(each.name, each)) for each in command.groups)
-    rebound = (SourcedGroup(command.lease, each.name) for each, was in changes if was.id not in ("", each.id))
+    changes = ((each, before.get(each.name, each)) for each in taken)
+    rebound = [SourcedGroup(command.lease, each.name) for each, was in changes if was.id not in ("", each.id)]
+    bindings.follow_rebinding(transaction, rebound, context)
     return Result(Code.OK, events=tuple(context.change("group_rebound", str(each)) for each in rebound))
 
 

@@ -6,6 +6,7 @@ A name has one meaning in all uses, and keeps it while any of them has the name.
 
 from collections.abc import Callable, Iterable, Mapping
 from enum import Enum, auto
+from itertools import chain
 from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
@@ -15,7 +16,7 @@ from cluster.state.clients.records import ROLES
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.store import IDENTITY, SINGLE, Table, Transaction
-from cluster.state.rules import directory_groups, known_groups, permitted, revisions
+from cluster.state.rules import bindings, directory_groups, known_groups, permitted, revisions
 from cluster.state.rules.deciding import folded
 from cluster.state.rules.known_groups import KnownGroups
 from cluster.state.rules.records import (
@@ -31,7 +32,7 @@ from cluster.state.rules.records import (
 from cluster.state.rules.sourced_groups import BARE, LOCAL, SourcedGroup
 from cluster.state.settings.records import SETTINGS
 from cluster.state.site import kept
-from cluster.state.site.records import APPLICATION_GROUPS, NEEDS, PERMISSIONS
+from cluster.state.site.records import APPLICATION_GROUPS, NEEDS, PERMISSIONS, REVISIONS
 from cluster.state.staff import scopes
 from cluster.state.staff.records import STAFF
 from cluster.state.users import claims
@@ -70,6 +71,7 @@ USES: Final[Mapping[Use, Declaration]] = {
 _WATCHED: Final = frozenset(
     {IDENTITY.name, DIRECTORY_REPORTS.name, NEEDS.name} | {table.name for use in USES.values() for table in use.tables}
 )
+_REMEMBERED: Final = frozenset({IDENTITY.name, REVISIONS.name, BOUND_NAMES.name, BOUND_GROUPS.name})
 _WATCHED_OR_USERS: Final = _WATCHED | {USER_DETAILS.name}
 
 
@@ -93,6 +95,17 @@ def wanted_from(known: KnownGroups, groups: Iterable[SourcedGroup], lease: str) 
 
 
 def follow(transaction: Transaction, context: Context) -> None:
+    """Keep the bindings, and the present revision's record of them, up to date with what a command has changed."""
+    _follow_uses(transaction, context)
+    if any(table in _REMEMBERED for table, _ in transaction.writes) and (
+        command_version_of(transaction) >= features.RETURNING_BINDINGS
+    ):
+        lists = permitted.written(transaction).values()
+        groups = chain(claims.application_groups(transaction), *map(permitted.groups_in, lists))
+        bindings.remember(transaction, bindings.of(known_groups.of(transaction, context.now_ms), groups))
+
+
+def _follow_uses(transaction: Transaction, context: Context) -> None:
     """Bind group names again if the command has changed a reference to a group, or the set of existing groups."""
     written = [place for place in transaction.writes if place[0] in _WATCHED_OR_USERS]
     if not written or (version := command_version_of(transaction)) < features.GROUP_IDENTITIES:

@@ -196,6 +196,10 @@ class KnownGroups:
         bound = self.bound.get(group)
         return bound is not None and bound.misses >= MISSES_UNTIL_GONE and bool(bound.id or self.is_tightened)
 
+    def has_vanished(self, group: SourcedGroup) -> bool:
+        """Whether a connector has found the group to be gone. One that a revert has just bound only counts as gone."""
+        return self.is_gone(group) and group in self.reports
+
     def is_read(self, group: SourcedGroup) -> bool:
         """Whether a directory has stored the group's members. One that has become unreadable keeps its last ones."""
         return group in self._known and self.reports[group].exists
@@ -210,7 +214,7 @@ class KnownGroups:
             return GroupState.AMBIGUOUS
         if not group.source and (meant := self.meant_by(group)):
             return min(self.state_of(reads, each) for each in meant)
-        if self.is_gone(group):
+        if self.has_vanished(group):
             return GroupState.GONE
         if self.is_read(group):
             return GroupState.READY

@@ -14,9 +14,9 @@ from msgspec.structs import replace
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Event
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.rules import known_groups
+from cluster.state.rules import bindings, known_groups
 from cluster.state.rules.known_groups import Membership
-from cluster.state.rules.records import PORTAL, Action, Rule
+from cluster.state.rules.records import PORTAL, RULE_LISTS, WAITING, Action, Rule
 from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.site.records import NEEDS, PERMISSIONS, Permission
 
@@ -79,7 +79,8 @@ def awaited(reads: Reads, permission: Permission, now_ms: int) -> list[SourcedGr
 
 def store(transaction: Transaction, written: Mapping[str, tuple[str, ...]], context: Context) -> list[Event]:
     """Take the groups of all applications from a new site file. Call this after the command has written NEEDS."""
-    before = by_application(transaction)
+    before, waiting = by_application(transaction), transaction.read(RULE_LISTS, WAITING)
+    with_rules = (waiting and waiting.together) or ()
     after, events = {}, []
     for name in sorted({*before, *written}):
         old = before.get(name) or Permission()
@@ -87,14 +88,16 @@ def store(transaction: Transaction, written: Mapping[str, tuple[str, ...]], cont
         if not new.written and not is_of_site(transaction, name):
             continue
         is_new = not _has(context.applications, name)
-        if is_new or not awaited(transaction, new, context.now_ms):
+        if is_new or not (name in with_rules or awaited(transaction, new, context.now_ms)):
             new = Permission(new.written, new.written)
         if new.active != old.active:
             events.append(_event("permitted_groups_changed", name, old.active, new.active, context))
         elif new.written not in {old.written, new.active}:
             events.append(_event("permitted_groups_waiting", name, old.active, new.written, context))
-        if new.written:
+        if new.written or new.active:
             after[name] = new
+    if any(written.get(name, ()) != of(transaction, name).written for name in {*before, *after}):
+        bindings.note_change(transaction, context)
     if after != before:
         transaction.write(PERMISSIONS, SINGLE, after)  # it stays even if it is empty: see `were_used`
     return events

@@ -117,6 +117,8 @@ class RuleList(Record, frozen=True):
     """A revision of the list. `file` is the text that the operator wrote, and `rules` are its packed Rules.
 
     The table's key is ACTIVE, or WAITING for a later revision whose directory groups are not synchronized yet.
+    Only a list that a revert or a rejoin has brought back has `together`: the applications whose new permitted groups
+    take effect with it.
     """
 
     revision: int
@@ -124,6 +126,7 @@ class RuleList(Record, frozen=True):
     rules: Parts
     at_ms: int
     by: str  # an identity, stored as in Attempt
+    together: tuple[str, ...] | None = None
 
 
 class Entries(Record, frozen=True):
@@ -180,6 +183,31 @@ class BoundGroup(Record, frozen=True):
     is_released: bool = False
 
 
+class BoundEntry(Record, frozen=True):
+    """The permanent ID of the group that a name stands for in a directory."""
+
+    lease: str
+    name: str
+    id: str
+
+
+class Bindings(Record, frozen=True):
+    """What some group names stand for. `names` are the bare ones."""
+
+    names: tuple[BoundName, ...] = ()
+    entries: tuple[BoundEntry, ...] = ()
+
+    @property
+    def are_valid(self) -> bool:
+        texts = (
+            *(text for each in self.names for text in (each.name, *each.sources)),
+            *(text for each in self.entries for text in (each.name, each.id)),
+        )
+        is_small = len(self.names) + len(self.entries) <= 4 * GROUPS_MAX
+        are_bare = all(each.sources and not each.source for each in self.names)
+        return is_small and are_bare and all(0 < len(each) <= GROUP_CHARACTERS_MAX for each in texts)
+
+
 class Forwarded(Record, frozen=True):
     """A user's latest sign-in that was forwarded to another RADIUS server. The table's key is the user's name."""
 
@@ -187,11 +215,13 @@ class Forwarded(Record, frozen=True):
     application: str
 
 
-RULE_LISTS: Final = Table("rule_lists", RuleList, unpacked=True)
+RULE_LISTS: Final = Table("rule_lists", RuleList, unpacked=True, later_fields=1)
 RULE_ENTRIES: Final = Table("rule_entries", Entries)
 DIRECTORY_REPORTS: Final = Table("directory_reports", DirectoryReport)
 BOUND_NAMES: Final = Table("bound_names", tuple[BoundName, ...])  # at most one record, under the key SINGLE
 BOUND_GROUPS: Final = Table("bound_groups", tuple[BoundGroup, ...])  # by the directory's lease
+REVISION_BINDINGS: Final = Table("revision_bindings", Bindings)  # by the key of a revision of the site file
+ACCESS_CHANGED: Final = Table("access_changed", int)  # a time, under the key SINGLE: see `bindings.note_change`
 GROUP_LISTS: Final = Table("group_lists", bool)  # by lease: whether GROUP_NAMES has all groups of the directory
 GROUP_NAMES: Final = Table("group_names", str)  # see `group_lists`
 # These two are keyed by name, and also hold directory accounts that are no users of the cluster. A membership

@@ -4,11 +4,12 @@ A list that names a directory group waits until the connectors have stored the g
 list stays in effect; otherwise "VPN for one group" would at first admit no one.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.clients.leases import check_lease
@@ -158,18 +159,25 @@ def awaited_groups(reads: Reads, index: RuleIndex, now_ms: int) -> list[str]:
 
 @handles(ReplaceRules)
 def replace_rules(
-    transaction: Transaction, command: ReplaceRules, context: Context, *, reverts: bool = False
+    transaction: Transaction,
+    command: ReplaceRules,
+    context: Context,
+    *,
+    reverts: bool = False,
+    together: Mapping[str, tuple[str, ...]] | None = None,
 ) -> Result:
     """Returns the new revision. FAILED_PRECONDITION: `rules_changed`, `rules_shut_out`.
 
     A certificate that `reverts` may shut the operators out, or a console session could prevent it by changing them.
+    `together` has the permitted groups that the same command is about to store, by application.
     """
     if command.replaces != latest(transaction).revision:
         raise Refused(Code.FAILED_PRECONDITION, "rules_changed")
     contents.content_of(transaction, command.file)
     stored = RuleList(command.replaces + 1, command.file, command.rules, context.now_ms, context.client_short)
+    stored = stored if together is None else replace(stored, together=tuple(together))
     index = index_of(transaction, stored)
-    waits = not command.at_once and bool(awaited_groups(transaction, index, context.now_ms))
+    waits = not command.at_once and _waits(transaction, index, together or {}, context.now_ms)
     if not waits and not reverts and shuts_out_operators(transaction, index, context.now_ms):
         raise Refused(Code.FAILED_PRECONDITION, "rules_shut_out")
     events = [context.change("rules_waiting" if waits else "rules_changed", str(stored.revision))]
@@ -184,9 +192,14 @@ def replace_rules(
     return Result(Code.OK, value=command.ANSWER.encode(stored.revision), events=tuple(events))
 
 
+def _waits(reads: Reads, index: RuleIndex, together: Mapping[str, tuple[str, ...]], now_ms: int) -> bool:
+    coming = (replace(permitted.of(reads, name), written=each) for name, each in together.items())
+    return bool(awaited_groups(reads, index, now_ms)) or any(permitted.awaited(reads, each, now_ms) for each in coming)
+
+
 @handles(ReportGroups)
 def report_groups(transaction: Transaction, command: ReportGroups, context: Context) -> Result:
-    """A waiting list that would shut the operators out keeps waiting, and `status` says so."""
+    """A waiting list that would shut the operators out keeps waiting, unless it was brought back."""
     check_lease(transaction, command.lease, command.epoch, context)
     if len(command.groups) > 2 * GROUPS_MAX or not all(
         memberships.is_group(each.name, context.command_version)
@@ -201,10 +214,14 @@ def report_groups(transaction: Transaction, command: ReportGroups, context: Cont
     if waiting is None:
         return Result(Code.OK, events=events)
     index = index_of(transaction, waiting)
-    if awaited_groups(transaction, index, context.now_ms) or shuts_out_operators(transaction, index, context.now_ms):
+    together = {name: permitted.of(transaction, name).written for name in waiting.together or ()}
+    if _waits(transaction, index, together, context.now_ms) or (
+        waiting.together is None and shuts_out_operators(transaction, index, context.now_ms)
+    ):
         return Result(Code.OK, events=events)
     transaction.delete(RULE_LISTS, WAITING)
     transaction.write(RULE_LISTS, ACTIVE, waiting)
+    events += tuple(permitted.follow_report(transaction, context) if together else ())
     named_users.tidy(transaction)
     contents.tidy(transaction, (), context)
     return Result(Code.OK, events=(*events, context.change("rules_changed", str(waiting.revision))))

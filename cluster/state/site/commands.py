@@ -41,6 +41,18 @@ class RevertSite(ActivateSite, frozen=True):
     ACCESS = allow(Role.OPERATOR)
 
 
+class RevertToRevision(RevertSite, frozen=True):
+    """Activates the file of any stored revision again, with the bindings of its group names.
+
+    For the kept revision, it also does what RevertSite does.
+    """
+
+    KIND = 1100
+    SINCE = 10
+    ACCESS = RevertSite.ACCESS
+    revision: int
+
+
 class ChangeApplication(Command, frozen=True):
     """Adds or changes an application of revision `replaces`, or removes it if `application` is None.
 

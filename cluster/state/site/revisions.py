@@ -155,6 +155,12 @@ def _facts_in(context: Context) -> FileFacts | None:
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None
 
 
+def permitted_in(context: Context) -> Mapping[str, tuple[str, ...]]:
+    """The permitted groups of the file that this command activates."""
+    facts = _facts_in(context)
+    return facts.permitted if isinstance(facts, LaterFileFacts) else {}
+
+
 def _take_facts(transaction: Transaction, facts: FileFacts, context: Context) -> list[Event]:
     """Store the console's URL and the applications' groups, and return an event for each changed destination."""
     if facts.console_url:

@@ -1,0 +1,83 @@
+"""Repeats the old side's changes in the new cluster. One by which somebody gains needs a yes of its own."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from frontends.site import services
+from tools.output import Output
+from tools.prompt import confirmed, is_interactive
+from tools.restore.access import Repetition
+from tools.restore.revocations import Revocation
+from tools.site import changes, reviews
+from watchword.client import Client
+from watchword.errors import NotFound, WatchwordError
+from watchword.rule_calls import ProposedChange, ProposedSite
+from watchword.v1.rules_pb2 import ReplaceRulesResponse
+
+
+class Outcome(NamedTuple):
+    """Both lists have a value for each change. `review` is that of the rules and the permitted groups."""
+
+    done: list[bool]
+    gains: list[bool]
+    review: ReplaceRulesResponse
+
+
+async def offer(client: Client, found: Sequence[Revocation], output: Output, *, yes: bool) -> Outcome:
+    """Without `yes`, this asks at a terminal, and otherwise changes nothing."""
+    offers, review = list(found), ReplaceRulesResponse()
+    for place, each in enumerate(offers):
+        if isinstance(each.repeat, Repetition):
+            try:
+                review = await client.review_change(await _proposed(client, each.repeat))
+            except WatchwordError as error:
+                _warn(each, error, output)
+                offers[place] = replace(each, repeat=None)
+                continue
+            if not output.as_json:
+                output.answer({}, "", "If the old side's rules and permitted groups are repeated:")
+            reviews.show(review, output)
+            offers[place] = replace(each, gains=reviews.gains(review))
+    asks = is_interactive() and not output.as_json and not yes
+    count = sum(each.repeat is not None and not each.gains for each in offers)
+    agrees = yes or bool(asks and count and confirmed(f"Repeat {count} of them in the new cluster?", yes=False))
+    done = []
+    for each in offers:
+        is_wanted = each.repeat is not None and (asks and _confirms(each, output) if each.gains else agrees)
+        done.append(is_wanted and await _repeated(client, each, output))
+    return Outcome(done, [each.gains for each in offers], review)
+
+
+def _confirms(gain: Revocation, output: Output) -> bool:
+    output.note(f"Somebody gains by this change: {gain.text}.")
+    return confirmed("Repeat it anyway?", yes=False)
+
+
+async def _proposed(client: Client, repetition: Repetition) -> ProposedChange:
+    site = None
+    if repetition.site is not None:
+        needs = await changes.needs_for(client, repetition.site.decode(), services.validated(repetition.site))
+        site = ProposedSite(repetition.site, needs, repetition.site_replaces)
+    is_alone = site is None and not repetition.bindings.ByteSize()  # a cluster that is not upgraded yet takes that
+    bindings = None if is_alone else repetition.bindings
+    return ProposedChange(repetition.rules, site, bindings=bindings, replaces=repetition.rules_replaces)
+
+
+async def _repeated(client: Client, revocation: Revocation, output: Output) -> bool:
+    try:
+        if isinstance(revocation.repeat, Repetition):
+            await client.repeat_access(await _proposed(client, revocation.repeat))
+            await changes.groups_read(client, output, with_rules=True)
+        elif revocation.repeat is not None:
+            await revocation.repeat(client)
+    except NotFound:
+        pass  # an earlier one has removed it
+    except WatchwordError as error:
+        _warn(revocation, error, output)
+        return False
+    return True
+
+
+def _warn(revocation: Revocation, error: WatchwordError, output: Output) -> None:
+    output.note(f"warning: {revocation.text}, and this could not be repeated: {error}")

@@ -1,0 +1,107 @@
+"""Compares who may enter on both sides of a failover: the rules, the permitted groups and the bindings of names.
+
+Each of the three may rely on the others to keep somebody out, so they are repeated together or not at all. It is pure.
+"""
+
+from itertools import chain
+from typing import NamedTuple
+
+from msgspec.structs import asdict
+
+from cluster.services.errors import CallError
+from cluster.services.rules.current_file import with_names
+from cluster.services.rules.policies import site_file
+from cluster.services.site import permitted_groups
+from cluster.state.apply import State
+from cluster.state.core.store import SINGLE
+from cluster.state.rules import bindings, known_groups, permitted, revisions
+from cluster.state.rules.named_users import current_names
+from cluster.state.rules.records import ACCESS_CHANGED, ACTIVE, RULE_LISTS, WAITING, Bindings
+from cluster.state.rules.sourced_groups import SourcedGroup
+from cluster.state.site import writing
+from cluster.state.site.contents import content_of
+from cluster.state.site.permitted_option import Groups
+from cluster.state.site.revisions import head_of
+from watchword.v1.groups_pb2 import GroupBindings
+
+
+class OldAccess(NamedTuple):
+    """What the old side has instead. `rules` is None if they are the same, and `permitted` has those that differ."""
+
+    rules: bytes | None
+    permitted: Groups
+    rebound: list[SourcedGroup]
+    bindings: Bindings  # those that the new side lacks or contradicts
+
+    @property
+    def text(self) -> str:
+        parts = ["the rules"] * (self.rules is not None)
+        parts += [
+            f"the permitted groups of {name} (to {'; '.join(each) or 'everyone'})"
+            for name, each in self.permitted.items()
+        ]
+        parts += [f'the group that "{each}" stands for' for each in self.rebound]
+        is_one_group = len(parts) == len(self.rebound) == 1
+        return f"{' and '.join(parts)} {'was' if is_one_group else 'were'} changed"
+
+
+class Repetition(NamedTuple):
+    """What gives the new side the old side's access. A file is None if it stays as it is."""
+
+    rules: bytes | None
+    rules_replaces: int
+    site: bytes | None
+    site_replaces: int
+    bindings: GroupBindings
+
+
+def changed_ms(state: State) -> int:
+    return max(revisions.latest(state).at_ms, state.read(ACCESS_CHANGED, SINGLE) or 0)
+
+
+def old_access(old: State, new: State, now_ms: int) -> OldAccess | None:
+    """None if both sides are alike. Applications that only one side has are left out."""
+    there, here = permitted.written(old), permitted.written(new)
+    shared = [e for e in sorted({*there, *here}) if permitted.is_of_site(old, e) and permitted.is_of_site(new, e)]
+    groups = {name: there.get(name, ()) for name in shared if there.get(name, ()) != here.get(name, ())}
+    rules = _rules_of(old) if revisions.latest(old).revision else _rules_of(new)
+    known, known_here = known_groups.of(old, now_ms), known_groups.of(new, now_ms)
+    latest = WAITING if old.packed(RULE_LISTS, WAITING) else ACTIVE
+    named = [
+        *map(known.in_rule, revisions.stored_groups(old, [latest])),
+        *chain.from_iterable(permitted.groups_in(there.get(name, ())) for name in shared),
+    ]
+    theirs, ours = bindings.of(known, named), bindings.of(known_here, named)
+    other = Bindings(
+        tuple(each for each in theirs.names if each not in ours.names),
+        tuple(each for each in theirs.entries if each not in ours.entries),
+    )
+    found = OldAccess(
+        None if rules == _rules_of(new) else rules, groups, bindings.contradicted(known_here, other), other
+    )
+    return found if found.rules is not None or found.permitted or found.rebound else None
+
+
+def repetition_of(found: OldAccess, new: State) -> Repetition | None:
+    """None if the new side's site file can't take the permitted groups."""
+    site = site_file(new)
+    try:
+        for name, groups in found.permitted.items():
+            start, end = permitted_groups.place_in(site, name, groups)
+            site = site[:start] + writing.permitted_line(site[:start], groups) + site[end:]
+    except CallError:
+        return None
+    bound = GroupBindings(
+        names=(
+            GroupBindings.Name(name=e.name, sources=e.sources, is_inherited=e.is_inherited, is_ambiguous=e.is_ambiguous)
+            for e in found.bindings.names
+        ),
+        entries=(GroupBindings.Entry(**asdict(each)) for each in found.bindings.entries),
+    )
+    replaces = revisions.latest(new).revision
+    return Repetition(found.rules, replaces, site if found.permitted else None, head_of(new).revision, bound)
+
+
+def _rules_of(state: State) -> bytes:
+    latest = revisions.latest(state)
+    return with_names(content_of(state, latest.file), current_names(state, latest.revision))
