@@ -32,7 +32,7 @@ def typed(machine: Machine, line: str, answers: Mapping[str, str] | None = None)
                 while part := os.read(ours, 65536):
                     screen += part.decode(errors="replace").replace("\r", "")
                     last = screen[answered:].rpartition("\n")[2]
-                    if answers and last.endswith(": "):
+                    if answers and last.endswith((": ", "[y/N] ")):
                         question = next((each for each in left if last.strip().startswith(each)), None)
                         assert question is not None, f"an unexpected question:\n{screen}"
                         os.write(ours, f"{left.pop(question)}\n".encode())
