@@ -139,6 +139,7 @@ nav:
           - examples/README.md
       - Features:
           - rules-reference.md
+          - exemptions.md
           - groups.md
           - radius-reference.md
           - ldap-reference.md

@@ -17,6 +17,7 @@ from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import console_pb2 as console
 from watchword.verification import describe_client, text
 
+EXEMPTIONS_S: Final = 20.0  # that report examines every user
 OTHER_NODE_S: Final = 1.0
 PAGE_ROWS: Final = 100  # unless the request has a size
 _Search = console.ListSignInsRequest | console.ListChangesRequest | console.GetReportRequest
@@ -152,7 +153,9 @@ class ConsoleCalls(ScopeCalls):
         return best
 
     async def get_report(self, request: console.GetReportRequest) -> console.GetReportResponse:
-        """Return a page of a report. One from the audit trail comes from the same node as in `list_sign_ins`."""
+        """Return a page of a report. One that lists events comes from the same node as in `list_sign_ins`."""
+        if request.kind == console.REPORT_KIND_EXEMPTIONS:  # its rows are sums, to which no other node can add
+            return await self._call(lambda stubs: stubs.console.GetReport, request, attempt_s_max=EXEMPTIONS_S)
         page = await self._call(lambda stubs: stubs.console.GetReport, request)
         return await self._most_complete(page, lambda stubs: stubs.console.GetReport, request)
 

@@ -12,6 +12,8 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+from frontends.console import exemptions
+from frontends.console.application_names import names_of
 from frontends.console.clock import Clock
 from frontends.console.pages import Console, Staff, address, signed_in
 from frontends.console.trail_search import gap_text
@@ -28,15 +30,23 @@ DAYS: Final = 30  # the default period of a report
 KINDS: Final = {
     "factors": (console.REPORT_KIND_FACTORS, said("Registered methods")),
     "without-factor": (console.REPORT_KIND_WITHOUT_FACTOR, said("Users without a method")),
+    "exemptions": (console.REPORT_KIND_EXEMPTIONS, said("Access without a second factor")),
     "bypasses": (console.REPORT_KIND_BYPASSES, said("Bypass codes")),
     "blocks": (console.REPORT_KIND_BLOCKS, said("Blocked users")),
     "staff": (console.REPORT_KIND_STAFF, said("Staff and roles")),
     "leavers": (console.REPORT_KIND_LEAVERS, said("Former users")),
 }
-OVER_TIME: Final = frozenset({"bypasses", "blocks", "leavers"})
+OVER_TIME: Final = frozenset({"exemptions", "bypasses", "blocks", "leavers"})
 TIME: Final = "_ms"  # the end of the names of columns with times
 COLUMNS: Final = {
+    "application": said("Application"),
     "at": said("Time"),
+    "cause": said("Cause"),
+    "condition": said("Condition"),
+    "others": said("Other accounts"),
+    "rule": said("Rule"),
+    "users": said("Users"),
+    "uses": said("Uses"),
     "by": said("By"),
     "change": said("Change"),
     "created": said("Added"),
@@ -64,7 +74,7 @@ COLUMNS: Final = {
     "who": said("Name"),
 }
 # The columns that contain our own keywords, which are translated, and those keywords. Other cells are shown as is.
-IN_WORDS: Final = frozenset({"change", "kind", "pin", "state", "status"})
+IN_WORDS: Final = frozenset({"change", "kind", "others", "pin", "state", "status"})
 WORDS: Final = (
     *(said("enabled"), said("disabled"), said("yes"), said("no"), said("person"), said("certificate")),
     *(said("valid"), said("ended"), said("revoked"), said("blocked"), said("unblocked")),
@@ -103,7 +113,7 @@ class Reports:
             found = await staff.client.get_report(wanted)
         except errors.NotAllowed:
             problem = "not_for_helpdesk"
-        columns, rows = for_reading(found.columns, (row.cells for row in found.rows))
+        columns, rows = await _readable(staff, kind, found)
         chosen = {"kind": kind, "first": first.isoformat(), "last": last.isoformat()}
         return self.console.page(
             "reports",
@@ -116,7 +126,8 @@ class Reports:
             columns=[heading(each) for each in columns],
             rows=[_shown(columns, row, staff.clock) for row in rows],
             people=[place for place, each in enumerate(columns) if each == "user"],
-            gaps=_gaps(found, staff.clock),
+            scope=exemptions.SCOPE if kind == "exemptions" else "",
+            gaps=_gaps(kind, found, staff.clock),
             following=address(REPORTS, **chosen, page=found.next_page_token) if found.next_page_token else "",
             table=address(f"{REPORTS}/table", **chosen),
             refusal=problem,
@@ -134,21 +145,37 @@ class Reports:
         gaps: list[str] = []
         while True:
             found = await staff.client.get_report(wanted)
-            columns, page = for_reading(found.columns, (row.cells for row in found.rows))
+            columns, page = await _readable(staff, kind, found)
             rows += [_cells(columns, row, staff.clock) for row in page]
-            gaps += _gaps(found, staff.clock)
+            gaps += _gaps(kind, found, staff.clock)
             wanted.page_token = found.next_page_token
             if not found.next_page_token or len(rows) >= ROWS_MAX:
                 break
+        rows += [[translated(exemptions.SCOPE)]] * (kind == "exemptions")
         rows += [[each] for each in dict.fromkeys(gaps)]
         table = await asyncio.to_thread(workbook, [heading(each) for each in columns], rows)
         return download(table, f"{kind}-incomplete" if gaps else kind)
 
 
-def _gaps(page: console.GetReportResponse, clock: Clock) -> list[str]:
+async def _readable(
+    staff: Staff, kind: str, page: console.GetReportResponse
+) -> tuple[tuple[str, ...], list[tuple[str, ...]]]:
+    columns, rows = for_reading(page.columns, (row.cells for row in page.rows))
+    if kind != "exemptions" or not rows:
+        return columns, rows
+    labels = await names_of(staff)
+    return columns, [exemptions.in_words(columns, each, labels) for each in rows]
+
+
+def _gaps(kind: str, page: console.GetReportResponse, clock: Clock) -> list[str]:
     """Describe the missing periods. A node before release 0.5.0 only says when the last one ends."""
     last = [console.TrailGap(until_ms=page.complete_since_ms)] if page.complete_since_ms else []
-    return [gap_text(each, clock) for each in page.coverage.gaps or last]
+    found = [gap_text(each, clock) for each in page.coverage.gaps or last]
+    if kind == "exemptions" and page.coverage.searched_since_ms:
+        found.append(
+            translated(exemptions.NOT_COUNTED) % {"time": clock.text(clock.at(page.coverage.searched_since_ms))}
+        )
+    return found
 
 
 def period(query: QueryParams, clock: Clock) -> tuple[date, date]:

@@ -29,3 +29,14 @@ def random_rules(random: Random, naming: float) -> list[dict[str, Any]]:
         chosen = {name: value for name, (chance, value) in options.items() if random.random() < chance}
         rules.append({"name": f"Rule {number}", "action": action, **chosen})
     return rules
+
+
+def some_continuing(random: Random, rules: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """The rules, of which about half of those that can do so continue. Some of these state a default."""
+    defaults = [{}, {}, {}, {"remember": "never"}, {"unenrolled": "email-link"}]
+    return [
+        each | {"continue": True} | random.choice(defaults)
+        if each["action"] == "require" and random.random() < 0.5
+        else each
+        for each in rules
+    ]

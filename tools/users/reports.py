@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from frontends.report_columns import for_reading
-from tools.output import ExitCode
+from tools.output import ExitCode, Output
 from tools.session import Session, command
 from tools.times import moment, moment_ms
 from watchword.errors import InvalidArgument
@@ -21,11 +21,17 @@ if TYPE_CHECKING:
 TIME = "_ms"  # the end of the names of columns with times
 PAGE = 1_000
 CORE = ("AT", "USER", "WHO", "CHANGE", "DEVICES", "METHODS", "ROLES", "STATE", "STATUS", "REASON", "BY")
+CORE_OF_EXEMPTIONS = ("APPLICATION", "CAUSE", "RULE", "USERS", "OTHERS", "USES")
+SCOPE = (
+    "This report covers only sign-ins that ask Watchword. Systems that don't ask it are not covered, and neither are "
+    "the options of servers that are configured by hand."
+)
 
 
 class ReportName(StrEnum):
     FACTORS = "factors"
     WITHOUT_FACTOR = "without-factor"
+    EXEMPTIONS = "exemptions"
     BYPASSES = "bypasses"
     BLOCKS = "blocks"
     STAFF = "staff"
@@ -47,15 +53,16 @@ async def report(
     ] = "",
     as_csv: Annotated[bool, typer.Option("--csv", help="Print CSV for a spreadsheet.")] = False,
 ) -> ExitCode:
-    """Report on factors, bypasses, blocks, staff or leavers.
+    """Report on factors, exemptions, bypasses, staff and more.
 
-    REPORT is factors (each user's factors), without-factor, bypasses, blocks, staff (users and certificates with their
-    roles) or leavers. The factors, without-factor and staff reports show the current state. The others cover a period,
-    newest first. They come from the most complete audit trail, and any missing period is named. Users deleted
-    more than former_names_days days ago appear under a pseudonym. Requires the operator or auditor role.
+    REPORT is factors (each user's factors), without-factor, exemptions, bypasses, blocks, staff (users and certificates
+    with their roles) or leavers. The factors, without-factor and staff reports show the current state. The exemptions
+    report shows every way in without a second factor, with its uses in the period; docs/exemptions.md explains it. The
+    others cover a period, newest first. They come from the most complete audit trail, and any missing period is named.
+    Users deleted more than former_names_days days ago appear under a pseudonym. Requires the operator or auditor role.
 
     With --json: {"columns": [NAME], "rows": [{NAME: text}], "complete_since_ms"} and any "missing":
-    [{"since_ms", "until_ms"}]; times are milliseconds since 1970
+    [{"since_ms", "until_ms"}]; for exemptions also "scope" and "counted_since_ms"; times are milliseconds since 1970
 
     For example: watchword report bypasses --from 30d --csv > bypasses.csv
     """
@@ -82,22 +89,39 @@ async def report(
     missing = joined((gap.since_ms, gap.until_ms) for page in pages for gap in page.coverage.gaps)
     if not missing and complete_ms > request.since_ms:  # from a node before release 0.5.0
         missing = [(0, complete_ms)]
+    is_exemptions = kind is ReportName.EXEMPTIONS
+    counted_ms = max(page.coverage.searched_since_ms for page in pages) if is_exemptions else 0
     if session.output.as_json:
         found = [dict(zip(columns, row, strict=True)) for row in rows]
         document = {"columns": list(columns), "rows": found, "complete_since_ms": complete_ms or None}
+        document |= {"scope": SCOPE, "counted_since_ms": counted_ms or None} if is_exemptions else {}
         session.output.answer(document | ({"missing": [*map(missing_document, missing)]} if missing else {}))
         return ExitCode.OK
-    if not as_csv:
-        columns, rows = for_reading(columns, rows)
-    names = tuple(name.removesuffix(TIME).replace("_", " ") for name in columns)
+    if is_exemptions:
+        session.output.note(SCOPE)
     if as_csv:
-        _print_csv(columns, names, rows)
+        _print_csv(columns, rows)
     else:
-        cells = [_cells(columns, row, moment) for row in rows]
-        session.output.table(tuple(map(str.upper, names)), cells, CORE, empty="nothing to report")
+        _print_table(session.output, columns, rows, CORE_OF_EXEMPTIONS if is_exemptions else CORE)
     for period in missing:
         session.output.note(missing_line(period))
+    if counted_ms:
+        session.output.note(f"warning: uses before {moment(counted_ms)} were not all counted; choose a shorter period")
     return ExitCode.OK
+
+
+def _names(columns: tuple[str, ...]) -> tuple[str, ...]:
+    return tuple(name.removesuffix(TIME).replace("_", " ") for name in columns)
+
+
+def _print_table(output: Output, columns: tuple[str, ...], rows: list[tuple[str, ...]], core: tuple[str, ...]) -> None:
+    columns, rows = for_reading(columns, rows)
+    cells = [_cells(columns, row, moment) for row in rows]
+    if "uses" in columns:
+        cells = [
+            tuple(e or "unknown" * (name == "uses") for name, e in zip(columns, row, strict=True)) for row in cells
+        ]
+    output.table(tuple(map(str.upper, _names(columns))), cells, core, empty="nothing to report")
 
 
 def _cells(
@@ -110,14 +134,15 @@ def _cells(
     return tuple(time(int(cell or 0)) if name.endswith(TIME) else text(cell) for name, cell in pairs)
 
 
-def _print_csv(columns: tuple[str, ...], names: tuple[str, ...], rows: list[tuple[str, ...]]) -> None:
+def _print_csv(columns: tuple[str, ...], rows: list[tuple[str, ...]]) -> None:
     """Print CSV with a byte-order mark, so that Excel detects UTF-8. Excel reads all cells except times as text."""
     from connectors.imports.tables.cells import kept
 
     table = io.StringIO(newline="")
     writer = csv.writer(table)
     writer.writerow(
-        f"{name} (UTC)" if column.endswith(TIME) else name for column, name in zip(columns, names, strict=True)
+        f"{name} (UTC)" if column.endswith(TIME) else name
+        for column, name in zip(columns, _names(columns), strict=True)
     )
     for row in rows:
         cells = _cells(columns, row, lambda at_ms: moment(at_ms).rstrip("Z"), lambda cell: kept(cell) if cell else "")

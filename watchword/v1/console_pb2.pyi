@@ -431,6 +431,10 @@ class _ReportKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_ReportKind
     """Users and certificates with their roles."""
     REPORT_KIND_LEAVERS: _ReportKind.ValueType  # 6
     """Users who left the directory, or were disabled or deleted."""
+    REPORT_KIND_EXEMPTIONS: _ReportKind.ValueType  # 7
+    """Every way in without a second factor that exists now, with its uses in the period. docs/exemptions.md describes the
+    columns. If counting takes too long, `coverage.searched_since_ms` says from when on the uses are complete.
+    """
 
 class ReportKind(_ReportKind, metaclass=_ReportKindEnumTypeWrapper): ...
 
@@ -445,6 +449,10 @@ REPORT_KIND_STAFF: ReportKind.ValueType  # 5
 """Users and certificates with their roles."""
 REPORT_KIND_LEAVERS: ReportKind.ValueType  # 6
 """Users who left the directory, or were disabled or deleted."""
+REPORT_KIND_EXEMPTIONS: ReportKind.ValueType  # 7
+"""Every way in without a second factor that exists now, with its uses in the period. docs/exemptions.md describes the
+columns. If counting takes too long, `coverage.searched_since_ms` says from when on the uses are complete.
+"""
 Global___ReportKind: _TypeAlias = ReportKind  # noqa: Y015
 
 @_typing.final
@@ -1500,7 +1508,9 @@ class TrailCoverage(_message.Message):
     NEWEST_INDEX_FIELD_NUMBER: _builtins.int
     NEEDED_INDEX_FIELD_NUMBER: _builtins.int
     searched_since_ms: _builtins.int
-    """If there is a next page: the time at which it continues. A page may be short or empty if the search took long."""
+    """If there is a next page: the time at which it continues. A page may be short or empty if the search took long.
+    REPORT_KIND_EXEMPTIONS describes its meaning in that report.
+    """
     newest_index: _builtins.int
     """The last log entry in the node's trail."""
     needed_index: _builtins.int

@@ -28,8 +28,8 @@ from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.problems.listing import Listing
-from cluster.services.rules import traits
-from cluster.services.staff import history, overview, own_users, reports
+from cluster.services.rules import exemptions, policies, population, traits
+from cluster.services.staff import exemption_report, history, overview, own_users, reports
 from cluster.services.staff.groups import GROUP_NAME_BYTES_MAX
 from cluster.services.staff.user_index import NO_PIN, STATES, Found, UserIndex, signed_in_ms, wanted
 from cluster.services.views import group_messages
@@ -50,6 +50,7 @@ KEPT_UP_S: Final = 10.0
 PAUSE_S: Final = 0.002  # after each slice of background work
 COUNTED_WITHIN_S: Final = 1.0  # after this, the page is returned without the counts of users
 PAGE_S: Final = 2.0  # the time limit for reading the audit trail; the next page continues from there
+USES_S: Final = 5.0  # the same for counting the uses of exemptions
 SEARCH_S: Final = 0.7  # the same for the lists of sign-ins and changes, whose pages say how far they got
 FOLLOW_S: Final = 20.0
 FOLLOW_AGAIN_S: Final = 0.5
@@ -249,6 +250,24 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             keys, most = iter(found), limit
         return await in_slices(reports.of_users(state, report, keys, limit, now_ms, most))
 
+    async def _exemptions(
+        self, request: messages.GetReportRequest, limit: int, context: Context
+    ) -> messages.GetReportResponse:
+        """The rows are few, but each page examines all users again."""
+        if not (first := decode_page_token(request.page_token) or "0").isdecimal():
+            raise invalid("page_token", "must be the next_page_token of the previous response")
+        state = await self._gateway.fresh(context)
+        policy = policies.in_effect(state, now_ms := state.position.stamp_ms)
+        sides = await asyncio.to_thread(population.sides_of, policy, policy)
+        samples = await self.samples(await in_slices(traits.apart(state, state, policy.index, now_ms)))
+        found = await in_slices(exemptions.by_application(sides, samples, now_ms))
+        within_s = min(USES_S, budget_s(context.time_remaining) / 2)
+        uses = await exemption_report.uses_in(self._trail, request.since_ms, request.until_ms, within_s)
+        rows = await asyncio.to_thread(list, exemption_report.rows_of(sides.before, found, uses))
+        end = int(first) + limit
+        following = encode_page_token(str(end)) if rows[end:] else ""
+        return _of_trail(exemption_report.COLUMNS, rows[int(first) : end], following, uses.page, now_ms)
+
     async def GetReport(self, request: messages.GetReportRequest, context: Context) -> messages.GetReportResponse:
         limit, state, now_ms = _page_size(request.page_size, 100), self._gateway.state, self._wall_ms()
         if request.since_ms < 0 or request.until_ms < 0:
@@ -258,6 +277,8 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
                 raise CallError(ErrorKind.NOT_WITH_KEY)
             rows = await in_slices(reports.of_staff(state, now_ms))
             return _report(reports.STAFF_COLUMNS, rows)
+        if request.kind == messages.REPORT_KIND_EXEMPTIONS:
+            return await self._exemptions(request, limit, context)
         if (of_users := reports.OF_USERS.get(request.kind)) is not None:
             page = await self._of_users(of_users, decode_page_token(request.page_token).encode(), limit, now_ms)
             return _report(of_users.columns, page.rows, "" if page.after is None else encode_page_token(page.after))
@@ -271,10 +292,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             for event in found.events
         ]
         rows = [(*row, get_details(state, row[1]).display_name) for row in rows]
-        complete_since_ms = max((gap.until_ms or now_ms for gap in found.missing), default=0)
-        answer = _report((*of_events.columns, "display_name"), rows, _token(found.older), complete_since_ms)
-        answer.coverage.CopyFrom(history.coverage(found))
-        return answer
+        return _of_trail((*of_events.columns, "display_name"), rows, _token(found.older), found, now_ms)
 
 
 def has_console(state: State) -> bool:
@@ -287,14 +305,20 @@ def _page_size(asked: int, default: int) -> int:
     return fields.within("page_size", asked or default, 1, limits.PAGE_SIZE_MAX)
 
 
-def _report(
-    columns: reports.Cells, rows: list[reports.Cells], token: str = "", complete_since_ms: int = 0
+def _of_trail(
+    columns: reports.Cells, rows: list[reports.Cells], token: str, page: EventPage, now_ms: int
 ) -> messages.GetReportResponse:
+    answer = _report(columns, rows, token)
+    answer.complete_since_ms = max((gap.until_ms or now_ms for gap in page.missing), default=0)
+    answer.coverage.CopyFrom(history.coverage(page))
+    return answer
+
+
+def _report(columns: reports.Cells, rows: list[reports.Cells], token: str = "") -> messages.GetReportResponse:
     return messages.GetReportResponse(
         columns=columns,
         rows=[messages.ReportRow(cells=cells) for cells in rows],
         next_page_token=token,
-        complete_since_ms=complete_since_ms,
     )
 
 

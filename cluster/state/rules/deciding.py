@@ -40,7 +40,8 @@ def _bits(flags: Iterable[bool]) -> int:
     return sum(flag << place for place, flag in enumerate(flags))
 
 
-def _each_of(bits: int) -> Iterator[int]:
+def each_bit(bits: int) -> Iterator[int]:
+    """Yield each rule of a set as a set of its own, in the order of the list."""
     while bits:
         yield (lowest := bits & -bits)
         bits ^= lowest
@@ -148,7 +149,7 @@ class RuleIndex:
 
     def rules_of(self, bits: int) -> Iterator[Rule]:
         """The rules of a set, in the order of the list."""
-        return (self.rules[bit.bit_length() - 1] for bit in _each_of(bits))
+        return (self.rules[bit.bit_length() - 1] for bit in each_bit(bits))
 
 
 NO_RULES: Final = RuleIndex()
@@ -230,12 +231,12 @@ def decide(
     reported = matching & holds[1] & holds[3] & index.reporting & earlier
     if not reported:
         return Verdict(rule, index.revision, (), holds, applied)
-    would = (_if_enforced(index, each, applied, certain) for each in islice(_each_of(reported), REPORTED_MAX))
+    would = (_if_enforced(index, each, applied, certain) for each in islice(each_bit(reported), REPORTED_MAX))
     return Verdict(rule, index.revision, tuple(would), holds, applied)
 
 
 def _combined(index: RuleIndex, applied: int, certain: int) -> Rule:
-    return combined([Match(index.rules[bit.bit_length() - 1], bool(bit & certain)) for bit in _each_of(applied)])
+    return combined([Match(index.rules[bit.bit_length() - 1], bool(bit & certain)) for bit in each_bit(applied)])
 
 
 def _if_enforced(index: RuleIndex, bit: int, applied: int, certain: int) -> Rule:

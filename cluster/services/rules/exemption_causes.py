@@ -1,0 +1,173 @@
+"""Declares each cause for which a sign-in needs no second factor, and which options of applications lead to one.
+
+To add a cause, add it to CAUSES, give it a label in `frontends/console/exemptions.py`, and describe it in
+docs/exemptions.md. A cause that doesn't depend on the user has a function like `exemptions._service_accounts` instead.
+"""
+
+from collections.abc import Callable, Mapping
+from typing import Final, NamedTuple
+
+from cluster.services.rules.applications import Application, Options, checks_password
+from cluster.services.rules.traits import is_held_up
+from cluster.state.apply import State
+from cluster.state.core.results import BYPASS, REMEMBERED_BROWSER
+from cluster.state.rules import requirements
+from cluster.state.rules.records import ALLOWED, CONSOLE, PORTAL, REMEMBER, SKIPPED, UNENROLLED
+from cluster.state.rules.requirements import Outcome, Requirement
+from cluster.state.sessions.records import Proof
+from cluster.state.settings.records import OathPin
+from cluster.state.sign_in import exemptions
+from cluster.state.sign_in.records import BYPASSES
+from cluster.state.users import blocks, resolver
+from cluster.state.users.records import USERS
+
+ACTION: Final = "action"
+SERVICE_ACCOUNTS: Final = "service_accounts"
+CODE_ONLY: Final = "code_only"
+_FALLBACKS: Final = frozenset({Proof.RECOVERY_CODE, Proof.BYPASS})
+
+
+class Case(NamedTuple):
+    """A sign-in after a correct password. `required` is the answer of the function that decides real ones.
+
+    `options` is the application's table in the site file, and `user_id` may be a name that no user has.
+    """
+
+    state: State
+    now_ms: int
+    application: Application
+    options: Options
+    user_id: str
+    has_rule: bool
+    in_exempt_network: bool
+    required: Requirement
+
+    @property
+    def key(self) -> bytes:
+        return self.user_id.encode()
+
+    @property
+    def is_user(self) -> bool:
+        return self.state.packed(USERS, self.key) is not None
+
+    @property
+    def methods(self) -> frozenset[Proof]:
+        """Those that work here. A blocked user is asked for any method, and is then rejected."""
+        is_barred = self.required is requirements.ANY_FACTOR
+        return frozenset() if is_barred else self.required.methods & self.application.offers
+
+
+class Cause(NamedTuple):
+    """`result`: the result of a rule that grants it, if one does. `event`: see `exemption_report._cause_of`."""
+
+    admits: Callable[[Case], object]
+    result: str = ""
+    event: str = ""  # empty if the audit trail doesn't record the uses
+    until_ms: Callable[[Case], int] = lambda _: 0
+
+
+def _bypass_until_ms(case: Case) -> int:
+    return bypass.expires_ms if (bypass := case.state.read(BYPASSES, case.key)) else 0
+
+
+def _is_in_exempt_network(case: Case) -> bool:
+    """A gateway looks at `require_token` first."""
+    is_asked = case.in_exempt_network and not case.has_rule and not _needs_no_token(case)
+    return is_asked and case.is_user and not is_held_up(case.state, case.key, case.now_ms)
+
+
+def _remembers_calls(case: Case) -> bool:
+    has_phone = not case.methods.isdisjoint({Proof.PHONE_CALL, Proof.APP})
+    return bool(case.options.get("remember_call_s")) and not case.has_rule and has_phone
+
+
+def _needs_no_token(case: Case) -> bool:
+    state, now_ms = case.state, case.now_ms
+    return (
+        case.application.exempts_unenrolled
+        and not case.has_rule
+        and case.is_user
+        and requirements.is_unenrolled(state, case.key, now_ms)
+        and not blocks.is_blocked(state, case.key, now_ms)
+        and not requirements.is_in_doubt(state, resolver.resolve(state, case.user_id), now_ms)
+    )
+
+
+def _needs_no_user(case: Case) -> bool:
+    return case.options.get("require_user_match") is False and not case.has_rule and not case.is_user
+
+
+def _takes_a_code_alone(case: Case) -> bool:
+    settings, options = case.state.settings, case.options
+    own = {PORTAL: settings.self_code_alone, CONSOLE: settings.console_code_alone}
+    is_unchecked = not checks_password(options) and options.get("first_factor") != "application"
+    is_alone = own.get(case.application.asks.application, is_unchecked) and settings.oath_pin != OathPin.REQUIRED
+    return bool(is_alone and case.methods & {Proof.CODE, *_FALLBACKS})
+
+
+CAUSES: Final[Mapping[str, Cause]] = {
+    "skip": Cause(lambda case: case.required.token_id == SKIPPED, ACTION, SKIPPED),
+    "allow": Cause(lambda case: case.required.token_id == ALLOWED, UNENROLLED, ALLOWED),
+    "enroll": Cause(lambda case: case.required.outcome is Outcome.ENROLL, UNENROLLED, "setup_link_requested"),
+    "forward": Cause(lambda case: case.required.outcome is Outcome.FORWARD, UNENROLLED, "forwarded"),
+    "remember": Cause(
+        lambda case: case.required.remember_ms and case.application.remembers and case.methods - _FALLBACKS,
+        REMEMBER,
+        REMEMBERED_BROWSER,
+    ),
+    "bypass": Cause(lambda case: Proof.BYPASS in case.methods, event=BYPASS, until_ms=_bypass_until_ms),
+    "exempt_networks": Cause(_is_in_exempt_network, event=exemptions.NETWORK),
+    "remember_call_s": Cause(_remembers_calls, event=exemptions.REMEMBERED),
+    "require_token": Cause(_needs_no_token),
+    "require_user_match": Cause(_needs_no_user),
+    "on_unavailable": Cause(lambda case: case.options.get("on_unavailable") == "accept"),
+    "remember_s": Cause(lambda case: case.options.get("remember_s") and case.methods),
+    SERVICE_ACCOUNTS: Cause(lambda _: False),  # they are no users
+    CODE_ONLY: Cause(_takes_a_code_alone),
+}
+
+
+def _options(*, nobody: str, **causes: str) -> dict[str, str | None]:
+    return dict.fromkeys(f"permitted_groups {nobody}".split()) | causes
+
+
+# Every option of each kind of application, with the cause to which it can lead, or None if it exempts nobody.
+# An option that only lets a rule apply, such as `trust_address`, exempts nobody by itself.
+OPTIONS: Final[Mapping[str, Mapping[str, str | None]]] = {
+    "radius": _options(
+        password=CODE_ONLY,
+        exempt_networks="exempt_networks",
+        remember_call_s="remember_call_s",
+        require_token="require_token",  # noqa: S106 - the name of a cause
+        require_user_match="require_user_match",
+        on_unavailable="on_unavailable",
+        nobody="""addresses secret nas_identifiers application code_in_password code_digits method_in_password encoding
+            change_pin require_message_authenticator timeout_s phones trust_address address_attribute attributes
+            groups""",
+    ),
+    "ldap": _options(
+        service_accounts=SERVICE_ACCOUNTS,
+        checked_service_accounts=SERVICE_ACCOUNTS,
+        remember_s="remember_s",
+        nobody="""addresses port application domain allow_plain code_digits method_in_password referrals phones
+            timeout_s connections_max""",
+    ),
+    "oidc": _options(
+        first_factor=CODE_ONLY,
+        password_checked=CODE_ONLY,
+        nobody="id name redirect_uris secret methods subject passwordless groups token_lifetime_s",
+    ),
+    "saml": _options(
+        nobody="""name entity_ids acs_urls acs_indexes idp_entity_id first_factor passwordless methods groups name_id
+            attributes relay_state"""
+    ),
+    "plugin": _options(
+        first_factor=CODE_ONLY,
+        password_checked=CODE_ONLY,
+        nobody="secret networks application trust_address change_pin decode_twice passkey_origins passkey_computers",
+    ),
+    "entra": _options(
+        nobody="""tenant_id client_id application_id cloud people_file only_bound_people application methods proxy
+            ca_file timeout_s stand_in"""
+    ),
+}

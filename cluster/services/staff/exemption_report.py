@@ -1,0 +1,122 @@
+"""The report of exemptions: every way in without a second factor, with its uses from the audit trail."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from ipaddress import ip_network
+from itertools import islice
+from time import monotonic
+from typing import Final, NamedTuple
+
+from cluster.services.audit.event_source import EventPage, EventRecord, PagedEvents, Wanted
+from cluster.services.rules.applications import Options
+from cluster.services.rules.exemption_causes import CAUSES
+from cluster.services.rules.exemptions import Reach, Way
+from cluster.services.rules.population import Side
+from cluster.services.rules.rule_file import schedule_text
+from cluster.services.site.file_facts import display_name_of, texts_of
+from cluster.services.staff.reports import Cells
+from cluster.state.core.results import BYPASS
+from cluster.state.rules.deciding import folded
+from cluster.state.rules.records import Rule
+
+COLUMNS: Final = ("application", "cause", "rule", "users", "others", "condition", "until_ms", "uses")
+OTHER_APPLICATIONS: Final = "*"
+_LISTED_MAX: Final = 10  # entries of one condition
+_EVENTS_AT_ONCE: Final = 5_000
+_BY_EVENT: Final = {each.event: name for name, each in CAUSES.items() if each.event}
+_SEARCHES: Final = (
+    Wanted(kinds=frozenset({"verify"}), reason="ACCEPTED", method="BYPASS", token_id=BYPASS),
+    Wanted(kinds=frozenset({"exempted", "forwarded", "setup_link_requested"})),
+)
+_UNITS_S: Final = {"d": 86_400, "h": 3_600, "m": 60, "s": 1}
+
+
+class Uses(NamedTuple):
+    """`counts` are by the application's recorded name. `page` has no events, but says what was searched."""
+
+    counts: Counter[tuple[str, Way]]
+    page: EventPage
+
+
+def _cause_of(event: EventRecord) -> str | None:
+    """The cause of which an event is a use. A setup link by email is none, since it needs the user's mailbox too."""
+    if event.kind == "setup_link_requested" and event.subject != "page":
+        return None
+    return _BY_EVENT.get(event.token_id or event.kind)
+
+
+async def uses_in(trail: PagedEvents, since_ms: int, until_ms: int, within_s: float) -> Uses:
+    """Count from the newest event on. If the time runs out, the page's `older_ms` says how far that got."""
+    counts, total, began = Counter[tuple[str, Way]](), EventPage((), None), monotonic()
+    for number, search in enumerate(_SEARCHES, 1):
+        wanted, before = replace(search, since_ms=since_ms, until_ms=until_ms), None
+        until = began + within_s * number / len(_SEARCHES)
+        while True:
+            page = await trail.page(wanted, before, _EVENTS_AT_ONCE, max(0.0, until - monotonic()))
+            for event in page.events:
+                if cause := _cause_of(event):
+                    counts[event.application, Way(cause, event.rule if CAUSES[cause].result else "")] += 1
+            missing = tuple(dict.fromkeys((*total.missing, *page.missing)))
+            total = replace(total, missing=missing, newest_index=max(total.newest_index, page.newest_index))
+            if (before := page.older) is None or monotonic() >= until:
+                break
+        total = replace(total, older_ms=max(total.older_ms, page.older_ms if before else 0))
+    return Uses(counts, total)
+
+
+def rows_of(side: Side, found: Mapping[str, Mapping[Way, Reach]], uses: Uses) -> Iterator[Cells]:
+    """A way that was used in the period has a row even if nobody has it anymore."""
+    rules, order = {each.name: each for each in side.index.rules}, list(CAUSES)
+    counted = _by_application(side, found, uses)
+    for name, ways in found.items():
+        for way in sorted({*ways, *counted[name]}, key=lambda each: (order.index(each.cause), each.rule)):
+            reach = ways.get(way)
+            rule = rules.get(way.rule) if reach else None
+            yield (
+                name or OTHER_APPLICATIONS,
+                *way,
+                str(reach.users if reach else 0),
+                "yes" if reach and reach.has_others else "no",
+                "; ".join(_conditions(way, reach, rule, side.applications.get(name, {}))),
+                str(rule.until_ms if rule else reach.until_ms if reach else 0),
+                str(counted[name][way]) if CAUSES[way.cause].event else "",
+            )
+
+
+def _by_application(side: Side, found: Mapping[str, Mapping[Way, Reach]], uses: Uses) -> dict[str, Counter[Way]]:
+    """Events have an application's display name. If several applications share it, the uses count for each."""
+    keys: dict[str, list[str]] = {}
+    for name in found:
+        keys.setdefault(folded(display_name_of(name, side.applications.get(name, {}))), []).append(name)
+    counted = {name: Counter[Way]() for name in found}
+    for (recorded, way), count in uses.counts.items():
+        for name in keys.get(folded(recorded), [""]):
+            alike = (e for e, reach in found[name].items() if e.cause == way.cause and way.rule in reach.names)
+            counted[name][way if way in found[name] else min(alike, default=way)] += count
+    return counted
+
+
+def _conditions(way: Way, reach: Reach | None, rule: Rule | None, options: Options) -> Iterator[str]:
+    """The console translates the words before each colon, and those that stand alone."""
+    if reach is None:
+        yield "no longer in effect"
+        return
+    networks = texts_of(options, way.cause) if way.cause == "exempt_networks" else ()
+    seconds = options.get(way.cause) if way.cause.endswith("_s") else 0
+    if rule is not None:
+        networks = tuple(str(ip_network(each, strict=False)) for each in islice(rule.networks, _LISTED_MAX + 1))
+        seconds = rule.remember_ms // 1000 if way.cause == "remember" else 0
+        yield from _listed("groups", rule.groups)
+        yield from _listed("named users", (str(len(rule.users)),) if rule.users else ())
+        yield from _listed("hours", (schedule_text(rule.schedule),) if rule.schedule else ())
+    yield from _listed("networks", networks)
+    if isinstance(seconds, int) and seconds:
+        yield next(f"duration: {seconds // size}{unit}" for unit, size in _UNITS_S.items() if seconds % size == 0)
+    if reach.is_unconfirmed:
+        yield "some memberships are unknown"
+
+
+def _listed(label: str, values: tuple[str, ...]) -> Iterator[str]:
+    if values:
+        yield f"{label}: {', '.join(values[:_LISTED_MAX])}{', …' * (len(values) > _LISTED_MAX)}"

@@ -1,0 +1,49 @@
+"""The wording of the report of exemptions."""
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from frontends.web.languages import said, translated
+
+SCOPE: Final = said(
+    "This report covers only sign-ins that ask Watchword. Systems that don’t ask it are not covered, and neither are the options of servers that are configured by hand."  # noqa: E501
+)
+NOT_COUNTED: Final = said("Uses before %(time)s were not all counted. Choose a shorter period.")
+CAUSES: Final = {
+    "skip": said("A rule skips the second factor"),
+    "allow": said("A rule admits users who have not enrolled"),
+    "enroll": said("The password is enough to enroll"),
+    "forward": said("Forwarded to the other RADIUS server"),
+    "remember": said("Remembered browser"),
+    "bypass": said("Bypass code"),
+    "exempt_networks": said("The application exempts networks"),
+    "remember_call_s": said("An earlier call or approval counts again"),
+    "require_token": said("The application admits users who have not enrolled"),
+    "require_user_match": said("The application admits unknown users"),
+    "on_unavailable": said("The password is enough during an outage"),
+    "remember_s": said("An earlier second factor counts again"),
+    "service_accounts": said("Service accounts"),
+    "code_only": said("A code is the only factor"),
+}
+CONDITIONS: Final = {
+    "groups": said("Groups"),
+    "named users": said("Users"),
+    "hours": said("Time periods"),
+    "networks": said("Networks"),
+    "duration": said("Duration"),
+    "some memberships are unknown": said("Some memberships are unknown"),
+    "no longer in effect": said("No longer in effect"),
+}
+_CONDITION: Final = re.compile(f"(?:^|(?<=; ))(?:{'|'.join(CONDITIONS)})(?=:|$)")
+
+
+def in_words(columns: Sequence[str], cells: Sequence[str], labels: Mapping[str, str]) -> tuple[str, ...]:
+    """A row with the reader's words in place of keywords. `labels` are the names of the applications."""
+    row = dict(zip(columns, cells, strict=True))
+    name, others = row["application"], translated(said("All other applications"))
+    row["application"] = others if name == "*" else labels.get(name, name)
+    row["cause"] = translated(CAUSES.get(row["cause"], row["cause"]))
+    row["condition"] = _CONDITION.sub(lambda found: translated(CONDITIONS[found[0]]), row["condition"])
+    row["uses"] = row["uses"] or translated(said("Not recorded"))
+    return tuple(row.values())
