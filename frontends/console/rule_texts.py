@@ -18,9 +18,12 @@ from watchword.toml_files import settings_in, toml_of
 Rule = Mapping[str, Any]
 
 LISTS: Final = ("applications", "groups", "users", "networks", "weekdays", "hours")
-_SEPARATORS: Final = dict.fromkeys(("applications", "networks"), r"[\s,;]+") | dict.fromkeys(
-    ("weekdays", "hours"), r"[\r\n,;]+"
-)
+# The choices of the form that are no values of an option. A rule leaves a result to later rules by omitting it.
+LATER: Final = "later"
+PERIOD: Final = "period"
+NEVER: Final = "never"
+# Names may have spaces and commas, so the other lists have one entry on each line.
+_SEPARATORS: Final = {"networks": r"[\s,;]+", "weekdays": r"[\r\n,;]+", "hours": r"[\r\n,;]+"}
 _START: Final = re.compile(r"^(?:[ \t]*#.*\n)*[ \t]*\[\[[ \t]*rules[ \t]*\]\]", re.MULTILINE)
 
 
@@ -85,13 +88,33 @@ def rule_of(form: Mapping[str, str], methods: Sequence[str]) -> Rule:
         rule["until"] = date.fromisoformat(form.get("until", ""))
     except ValueError:
         rule["until"] = form.get("until", "").strip()
-    action, unenrolled = form.get("action", ""), form.get("unenrolled", "")
+    action = form.get("action", "")
     rule["action"] = "" if action == "require" else action
+    continues = "continue" in form and not rule["action"]
     if action != "deny":
         rule["methods"] = [each for each in methods if f"method-{each}" in form]
-        rule["remember"] = form.get("remember", "").strip()
-        rule["unenrolled"] = "" if unenrolled == "email-link" else unenrolled
-    return rule | {"report_only": "report_only" in form}
+        rule |= _results_of(form, continues=continues)
+    return rule | {"continue": continues, "report_only": "report_only" in form}
+
+
+def _results_of(form: Mapping[str, str], *, continues: bool) -> dict[str, str]:
+    """A rule that continues must state even a default. For any other, no later rule counts, so the defaults apply."""
+    remember, unenrolled = form.get("remembering", ""), form.get("unenrolled", "")
+    if remember not in {LATER, NEVER}:
+        remember = form.get("remember", "").strip() or " " * (remember == PERIOD)  # a missing period is refused
+    omitted = {LATER} if continues else {LATER, NEVER, "email-link"}
+    chosen = {"remember": remember, "unenrolled": unenrolled}
+    return {option: value for option, value in chosen.items() if value not in omitted}
+
+
+def choices_of(rule: Rule) -> dict[str, str]:
+    """What the form selects for a rule's `remember` and `unenrolled`."""
+    remember = rule.get("remember") or (LATER if rule.get("continue") else NEVER)
+    return {
+        "action": rule.get("action") or "require",
+        "remembering": remember if remember in {LATER, NEVER} else PERIOD,
+        "unenrolled": rule.get("unenrolled") or (LATER if rule.get("continue") else "email-link"),
+    }
 
 
 def pair_for(rules: Sequence[Rule], application: str) -> tuple[int, ...]:

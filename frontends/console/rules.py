@@ -42,7 +42,9 @@ ACTIONS: Final = {
     "skip": said("Allow without a second factor"),
 }
 METHODS: Final = {name: LABELS[method] for method, name in NAMES.items()} | {NAMES[BYPASS]: said("Bypass code")}
-UNENROLLED: Final = {
+_AS_LATER: Final = {rule_texts.LATER: said("As later rules say")}
+REMEMBERING: Final = _AS_LATER | {rule_texts.NEVER: said("Never"), rule_texts.PERIOD: said("For a period")}
+UNENROLLED: Final = _AS_LATER | {
     "email-link": said("Offer a setup link by email"),
     "enroll": said("Let them enroll while they sign in"),
     "allow": said("Allow without a second factor"),
@@ -59,7 +61,13 @@ OUTCOMES: Final[Mapping[int, str]] = {
     challenges.REQUIREMENT_KIND_ENROLL: said("The user can enroll while signing in."),
     challenges.REQUIREMENT_KIND_FORWARD: said("The sign-in is forwarded to the other RADIUS server."),
 }
-WORDS: Final = {"conditions": CONDITIONS, "actions": ACTIONS, "methods": METHODS, "unenrolled": UNENROLLED}
+WORDS: Final = {
+    "conditions": CONDITIONS,
+    "actions": ACTIONS,
+    "methods": METHODS,
+    "remembering": REMEMBERING,
+    "unenrolled": UNENROLLED,
+}
 
 
 async def _present(staff: Staff) -> tuple[GetRulesResponse, list[Rule]]:
@@ -113,6 +121,7 @@ class RulePages:
             found=found,
             words=WORDS,
             outcomes=OUTCOMES,
+            denied=challenges.REQUIREMENT_KIND_DENY,
             proofs=PROOFS,
         )
 
@@ -122,7 +131,7 @@ class RulePages:
         found, rules = await _present(staff)
         index = _index(request.query_params.get("rule", ""), len(rules))
         edit = Edit(found.revision, index, len(rules) if index is None else index)
-        new = {"groups": request.query_params.getlist("group")}
+        new: Rule = {"groups": request.query_params.getlist("group"), "continue": True}
         rule = new if index is None else rules[index]
         labels = await labels_of(staff, listed := rule.get("applications", []))
         return self._form(
@@ -132,7 +141,15 @@ class RulePages:
     def _form(self, staff: Staff, rule: Rule, edit: Edit, count: int, error: str = "", groups: str = "") -> Response:
         positions = count + (edit.removed is None)
         return self.console.page(
-            "rule-form", staff, rule=rule, edit=edit, positions=positions, words=WORDS, error=error, wrong_groups=groups
+            "rule-form",
+            staff,
+            rule=rule,
+            chosen=rule_texts.choices_of(rule),
+            edit=edit,
+            positions=positions,
+            words=WORDS,
+            error=error,
+            wrong_groups=groups,
         )
 
     @signed_in

@@ -75,7 +75,9 @@ async def test_rules_are_edited_moved_and_explained_and_keep_their_comments(desk
     wrong = await desk.send(form, "/rules/edit", name=name, networks="the office", action="require", position="1")
     assert "is not a network" in wrong.text
     assert "File:" not in wrong.text
-    preview = await desk.send(wrong, "/rules/edit", name=name, users="anna", applications="campus", position="3")
+    preview = await desk.send(
+        wrong, "/rules/edit", name=name, users="anna", applications="campus", position="3", **{"continue": None}
+    )
     assert "never" in text_of(preview), "the dry run's warning is missing"
     assert (await desk.operator.get_rules()).revision == 1
     saved = await desk.send(preview, "/rules/save")

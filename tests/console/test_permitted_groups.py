@@ -99,7 +99,8 @@ async def test_the_review_of_a_rule_is_german_throughout(desk: Desk) -> None:
     form = await desk.get("/rules/edit")
     denial = await desk.send(form, "/rules/edit", name="X", groups="VPN", users="anna\nnobody", action="deny")
     assert "weil die Regel „Members“ zuerst zutrifft" in text_of(denial)
-    opening = await desk.send(form, "/rules/edit", name="X", groups="Sales", action="require", position="1")
+    first = {"action": "require", "position": "1", "continue": None}
+    opening = await desk.send(form, "/rules/edit", name="X", groups="Sales", **first)
     assert "Office VPN Erhalten Zugriff 1 bert" in text_of(opening)
     assert all('<p lang="en"' not in each.text for each in (denial, opening))
 

@@ -284,7 +284,7 @@ RULES = (
     ),
     _row("hidden_address", UNKNOWN, _always(enforcement.verdict_at, "is_lenient(reads)"), *_HIDDEN),
     _row("hidden_group", UNKNOWN, editing(enforcement.facts_of, "possible if", "0 if"), *_HIDDEN),
-    _row("hidden_longest_remember", UNKNOWN, editing(worst_case.strictest, "min(", "max("), *_HIDDEN),
+    _row("hidden_longest_remember", UNKNOWN, editing(worst_case.remembering_of, "min(", "max("), *_HIDDEN),
     _row("hidden_first_unenrolled", UNKNOWN, _always(worst_case._unenrolled, "len(choices) == 1"), *_HIDDEN),
     _row("at_any_hour", BINDS, editing(deciding.decide, " & holds[5]", ""), "schedules:a_rule_applies_only"),
     _process(

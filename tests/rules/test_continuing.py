@@ -87,6 +87,22 @@ async def test_a_rule_that_only_may_match_restricts_but_grants_nothing(org: Orga
     assert (await org.assess("new", "wiki")).kind == "ACCEPT", "that holds in the office and elsewhere"
 
 
+async def test_an_overridden_skip_that_only_may_match_still_restricts(org: Organization) -> None:
+    await org.apply(NO_TEXTS + rule(IN_OFFICE, 'action = "skip"', name="Office") + rule('remember = "7d"'))
+    assert [(await org.assess("anna", "wiki", at)).remember_ms for at in (OFFICE, "", HOME)] == [0, 0, 7 * DAY_MS]
+
+
+async def test_each_rule_keeps_its_limits_on_what_users_have_added(org: Organization) -> None:
+    await org.operator.set_settings(Settings(self_code_alone=True))
+    session = (await org.role("portal").open_session("anna", passcode=org.code("anna"))).session
+    code, *_ = await org.role("portal").issue_own_recovery_codes(session)
+    with_codes = adding('methods = ["code", "recovery-code"]')
+    await org.apply(with_codes + rule('methods = ["passkey", "recovery-code"]'))
+    assert await org.verify("anna", "wiki", code) == "RULE_METHOD"
+    await org.apply(with_codes)
+    assert await org.verify("anna", "wiki", code) == "ACCEPTED"
+
+
 async def test_a_report_only_rule_contributes_nothing_and_reports_the_combination(org: Organization) -> None:
     await org.apply(adding('methods = ["passkey"]', 'unenrolled = "deny"', "report_only = true") + SKIP)
     assert (await org.assess("anna", "vpn")).kind == "ACCEPT"

@@ -12,6 +12,7 @@ import pytest
 import tomli_w
 
 from tests.rules.paths import ALONE, GROUPS, TRIED, WITHOUT_ADDRESS, WITHOUT_PASSWORD, Paths
+from tests.rules.random_lists import some_continuing
 from tests.support.rules.organization import Organization
 from watchword.rule_calls import requirement_of
 
@@ -64,9 +65,10 @@ async def paths(org: Organization, tmp_path: Path) -> AsyncIterator[Paths]:
 @pytest.mark.parametrize("lists", [12, pytest.param(150, marks=pytest.mark.long)])
 async def test_explain_agrees_with_every_front_end(org: Organization, paths: Paths, lists: int) -> None:
     random, seen = Random(lists), Counter[str]()
-    for _ in range(lists):
+    for number in range(lists):
         await paths.next_day()
         rules = [random_rule(random, each, org) for each in range(random.randint(1, 7))]
+        rules = some_continuing(Random(number), rules) if number % 2 else rules
         await org.apply(tomli_w.dumps({"rules": rules}))
         for application in APPLICATIONS:
             user = random.choice(list(GROUPS))
@@ -76,15 +78,18 @@ async def test_explain_agrees_with_every_front_end(org: Organization, paths: Pat
             hits = [matches(each, user, application, address, org) for each in rules]
             assert [not each.missed for each in explained.matches] == hits, case
             deciding = [each for each, hit in zip(rules, hits, strict=True) if hit and not each.get("report_only")]
-            assert explained.rule == (deciding[0]["name"] if deciding else ""), case
+            end = next((place for place, each in enumerate(deciding) if not each.get("continue")), len(deciding))
+            contributing = [each["name"] for each in deciding[: end + 1]]
+            assert [each.rule for each in explained.matches if each.applies] == contributing, case
+            assert explained.rule in (contributing or [""]), case
             required = requirement_of(explained.requirement)
             if required.accepted and application in WITHOUT_PASSWORD:
                 continue
             methods = set() if explained.user_barred else required.methods & TRIED[application]
             expected = {ALONE} if required.accepted else methods
             assert await paths.accepted(user, application, address) == expected, case
-            seen.update([required.kind, *expected])
-    assert {"ACCEPT", "DENY", "NO_FACTOR", "CODE", "PASSKEY", "TEXT_MESSAGE"} <= seen.keys(), seen
+            seen.update([required.kind, *expected, *["several"] * (len(contributing) > 1)])
+    assert {"ACCEPT", "DENY", "NO_FACTOR", "CODE", "PASSKEY", "TEXT_MESSAGE", "several"} <= seen.keys(), seen
 
 
 async def test_without_rules_each_user_gets_in_with_the_factors_that_the_user_has(paths: Paths) -> None:

@@ -13,7 +13,7 @@ from cluster.state.invariants import violations
 from cluster.state.rules import enforcement
 from cluster.state.rules.records import METHODS
 from cluster.state.rules.requirements import FrontEnd, Outcome, requirement_of
-from tests.rules.random_lists import ADDRESSES, GROUPS, NAMES, random_rules
+from tests.rules.random_lists import ADDRESSES, GROUPS, NAMES, random_rules, some_continuing
 from tests.support.rules.directory import Connector
 from tests.support.rules.organization import DAY_MS, Organization
 from tests.support.state.fixtures import reloaded
@@ -52,8 +52,9 @@ async def test_what_passes_with_a_hidden_fact_passes_with_every_value(org: Organ
     users = NAMES[:2]
     for name in users:
         await org.add(name, token=name == "anna")
-    for _ in range(rounds):
+    for number in range(rounds):
         rules = random_rules(random, 0.15)
+        rules = some_continuing(Random(number), rules) if number % 2 else rules
         await org.apply(tomli_w.dumps({"rules": rules}), at_once=True)
         hidden, shown = random.sample(GROUPS, 2)
         own, found = [shown] * random.randint(0, 1), {}

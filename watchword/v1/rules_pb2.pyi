@@ -533,10 +533,15 @@ class ExplainRulesResponse(_message.Message):
     PERMITTED_GROUPS_FIELD_NUMBER: _builtins.int
     NOT_PERMITTED_FIELD_NUMBER: _builtins.int
     MEMBERSHIP_UNKNOWN_FIELD_NUMBER: _builtins.int
+    NO_COMMON_METHOD_FIELD_NUMBER: _builtins.int
+    REMEMBER_RULE_FIELD_NUMBER: _builtins.int
+    UNENROLLED_RULE_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     """The revision in effect."""
     rule: _builtins.str
-    """The name of the rule that decides; empty if none matches."""
+    """The name of the rule that decides; empty if none matches. Of several that contribute, it is the one that allows the
+    fewest methods.
+    """
     action: Global___RuleAction.ValueType
     """The rule's action as it applies here. Without a rule, it is RULE_ACTION_REQUIRE."""
     user_exists: _builtins.bool
@@ -548,6 +553,13 @@ class ExplainRulesResponse(_message.Message):
     """The user is not known to be in one of them, and so is denied before any rule is looked at."""
     membership_unknown: _builtins.bool
     """With not_permitted: the user may be a member, but a group has not been read, or is gone."""
+    no_common_method: _builtins.bool
+    """The following three are set only if a rule with `continue = true` applies.
+    The sign-in is denied because no method satisfies all rules that apply.
+    """
+    remember_rule: _builtins.str
+    """The rules from which `remember` and `unenrolled` come. Each is empty unless that result matters to this sign-in."""
+    unenrolled_rule: _builtins.str
     @_builtins.property
     def requirement(self) -> _challenges_pb2.Requirement:
         """What Challenges.Assess would answer."""
@@ -579,10 +591,13 @@ class ExplainRulesResponse(_message.Message):
         permitted_groups: _abc.Iterable[_builtins.str] | None = ...,
         not_permitted: _builtins.bool = ...,
         membership_unknown: _builtins.bool = ...,
+        no_common_method: _builtins.bool = ...,
+        remember_rule: _builtins.str = ...,
+        unenrolled_rule: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["requirement", b"requirement"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["action", b"action", "groups", b"groups", "matches", b"matches", "membership_unknown", b"membership_unknown", "not_permitted", b"not_permitted", "permitted_groups", b"permitted_groups", "requirement", b"requirement", "revision", b"revision", "rule", b"rule", "user_ambiguous", b"user_ambiguous", "user_barred", b"user_barred", "user_exists", b"user_exists"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["action", b"action", "groups", b"groups", "matches", b"matches", "membership_unknown", b"membership_unknown", "no_common_method", b"no_common_method", "not_permitted", b"not_permitted", "permitted_groups", b"permitted_groups", "remember_rule", b"remember_rule", "requirement", b"requirement", "revision", b"revision", "rule", b"rule", "unenrolled_rule", b"unenrolled_rule", "user_ambiguous", b"user_ambiguous", "user_barred", b"user_barred", "user_exists", b"user_exists"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -598,12 +613,18 @@ class RuleMatch(_message.Message):
     UNKNOWN_FIELD_NUMBER: _builtins.int
     APPLIES_FIELD_NUMBER: _builtins.int
     SCHEDULE_FIELD_NUMBER: _builtins.int
+    CONTINUES_FIELD_NUMBER: _builtins.int
+    OVERRIDDEN_FIELD_NUMBER: _builtins.int
     rule: _builtins.str
     report_only: _builtins.bool
     applies: _builtins.bool
-    """The sign-in must satisfy this rule. If a fact is unknown, that can be true of several rules."""
+    """The sign-in must satisfy this rule. If rules continue or a fact is unknown, that can be true of several."""
     schedule: _builtins.str
     """The rule's weekdays, hours and time zone, as text. Empty if it has none."""
+    continues: _builtins.bool
+    """The rule has `continue = true`."""
+    overridden: _builtins.bool
+    """The rule applies and would skip the second factor, but an earlier one that continues requires it."""
     @_builtins.property
     def missed(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The conditions that don't hold: "applications", "groups", "users", "networks", "until", "hours". Empty if the rule
@@ -623,10 +644,12 @@ class RuleMatch(_message.Message):
         unknown: _abc.Iterable[_builtins.str] | None = ...,
         applies: _builtins.bool = ...,
         schedule: _builtins.str = ...,
+        continues: _builtins.bool = ...,
+        overridden: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["applies", b"applies", "missed", b"missed", "report_only", b"report_only", "rule", b"rule", "schedule", b"schedule", "unknown", b"unknown"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["applies", b"applies", "continues", b"continues", "missed", b"missed", "overridden", b"overridden", "report_only", b"report_only", "rule", b"rule", "schedule", b"schedule", "unknown", b"unknown"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -130,7 +130,7 @@ class RulesServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ExplainRules(self, request, context):
-        """Returns which rule decides a sign-in after a correct password, and why each other rule does not. Changes nothing.
+        """Returns which rules decide a sign-in after a correct password, and why each other rule does not. Changes nothing.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

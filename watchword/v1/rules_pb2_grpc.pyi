@@ -46,7 +46,7 @@ class RulesStub:
     with a passkey in the last ten minutes.
     """
     ExplainRules: _grpc.UnaryUnaryMultiCallable[_rules_pb2.ExplainRulesRequest, _rules_pb2.ExplainRulesResponse]
-    """Returns which rule decides a sign-in after a correct password, and why each other rule does not. Changes nothing."""
+    """Returns which rules decide a sign-in after a correct password, and why each other rule does not. Changes nothing."""
     ListForwarded: _grpc.UnaryUnaryMultiCallable[_rules_pb2.ListForwardedRequest, _rules_pb2.ListForwardedResponse]
     """Lists the users whose sign-ins were forwarded to another RADIUS server, and who still have no factor."""
     CheckGroups: _grpc.UnaryUnaryMultiCallable[_groups_pb2.CheckGroupsRequest, _groups_pb2.CheckGroupsResponse]
@@ -85,7 +85,7 @@ class RulesAsyncStub(RulesStub):
     with a passkey in the last ten minutes.
     """
     ExplainRules: _aio.UnaryUnaryMultiCallable[_rules_pb2.ExplainRulesRequest, _rules_pb2.ExplainRulesResponse]  # type: ignore[assignment]
-    """Returns which rule decides a sign-in after a correct password, and why each other rule does not. Changes nothing."""
+    """Returns which rules decide a sign-in after a correct password, and why each other rule does not. Changes nothing."""
     ListForwarded: _aio.UnaryUnaryMultiCallable[_rules_pb2.ListForwardedRequest, _rules_pb2.ListForwardedResponse]  # type: ignore[assignment]
     """Lists the users whose sign-ins were forwarded to another RADIUS server, and who still have no factor."""
     CheckGroups: _aio.UnaryUnaryMultiCallable[_groups_pb2.CheckGroupsRequest, _groups_pb2.CheckGroupsResponse]  # type: ignore[assignment]
@@ -145,7 +145,7 @@ class RulesServicer(metaclass=_abc_1.ABCMeta):
         request: _rules_pb2.ExplainRulesRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_rules_pb2.ExplainRulesResponse, _abc.Awaitable[_rules_pb2.ExplainRulesResponse]]:
-        """Returns which rule decides a sign-in after a correct password, and why each other rule does not. Changes nothing."""
+        """Returns which rules decide a sign-in after a correct password, and why each other rule does not. Changes nothing."""
 
     @_abc_1.abstractmethod
     def ListForwarded(

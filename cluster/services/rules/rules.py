@@ -40,6 +40,7 @@ from cluster.state.rules.records import (
     MEMBERSHIPS,
     OWN_APPLICATIONS,
     Action,
+    CombinedRule,
     GroupReport,
 )
 from cluster.state.rules.sourced_groups import SourcedGroup
@@ -128,6 +129,8 @@ class RulesService(group_calls.GroupCalls):
         if len(file) > CONTENT_BYTES_MAX:
             raise invalid("file", "must be at most 1 MiB")
         index = await self._pool.run(lambda: RuleIndex(rule_file.rules_in(file, state.identity.command_version)), 1)
+        if index.continuing:
+            refuse_newer(state, features.CONTINUING_RULES)
         if state.identity.command_version < features.EXTENDED_RULES and not revisions.are_valid(
             index.rules, features.ACCESS_RULES
         ):
@@ -262,7 +265,9 @@ def explained(state: State, user_id: str, place: AccessContext) -> messages.Expl
         "groups": enforcement.facts_of(state, index, user_id, now_ms).unknown_groups,
         "networks": 0 if place.user_address else index.with_networks,
     }
-    return messages.ExplainRulesResponse(
+    continuing = verdict.applied & index.continuing
+    overridden = verdict.applied & index.skipping & -(continuing & -continuing)  # those after the first that continues
+    answer = messages.ExplainRulesResponse(
         revision=index.revision,
         rule=verdict.rule.name if verdict.rule and not is_excluded else "",
         permitted_groups=permitted.of(state, place.key).active,
@@ -280,6 +285,8 @@ def explained(state: State, user_id: str, place: AccessContext) -> messages.Expl
                 unknown=[name for name, bits in unknown.items() if bits >> number & 1],
                 applies=bool(verdict.applied >> number & 1),
                 schedule=rule_file.schedule_text(rule.schedule) if rule.schedule else "",
+                continues=rule.continues,
+                overridden=bool(overridden >> number & 1),
             )
             for number, rule in enumerate(index.rules)
         ],
@@ -288,6 +295,13 @@ def explained(state: State, user_id: str, place: AccessContext) -> messages.Expl
         user_ambiguous=resolver.resolve(state, user_id).match is resolver.Match.AMBIGUOUS,
         user_barred=user is not None and (not user.enabled or blocks.is_blocked(state, key, now_ms)),
     )
+    if isinstance(combined := verdict.rule, CombinedRule):
+        answer.no_common_method = combined.action is Action.DENY
+        if required.methods and any(each.remember_ms for each in index.rules_of(verdict.applied)):
+            answer.remember_rule = combined.remember_from
+        if requirements.is_unenrolled(state, key, now_ms):
+            answer.unenrolled_rule = combined.unenrolled_from
+    return answer
 
 
 def _groups_of(state: State, key: bytes) -> list[str]:
