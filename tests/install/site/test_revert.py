@@ -52,8 +52,9 @@ def forgotten(company: Company) -> Iterator[None]:
     copy_state(site, "changes", "snapshot")
     site.settle(3)
     yield
+    first.run("watchword user add last-before-the-revert")
     applied = max(each["applied_index"] for each in nodes_of(first))
-    first.run(f"watchword user add last-before-{applied}")
+    first.run("watchword user add archived-at-once")  # routine entries alone would wait for their next turn
     wait_for(lambda: last_archived(site) > applied, "the archive")
     earlier = len(company.alerts())
     copy_state(site, "snapshot", "changes")
