@@ -78,6 +78,12 @@ def change_message(change: Change) -> people_pb2.PersonChange:
     )
 
 
+def _only_disabled(change: Change) -> people_pb2.PersonChange:
+    """A user whose new name is taken keeps the former one, but must not stay enabled for that reason."""
+    disabled = UserDetails(enabled=False)
+    return change_message(Change(Action.CHANGE, change.id, change.former_user_id, disabled, former_id=change.former_id))
+
+
 def batches(changes: Sequence[Change]) -> Iterator[Sequence[Change]]:
     """Batches in the order of the changes. Each has one kind of action, since the cluster reorders within a batch."""
     for _, alike in groupby(changes, key=lambda change: change.action):
@@ -117,11 +123,10 @@ async def apply(
     for batch in batches(changes):
         begun_s = monotonic()
         results = await _put(cluster, lease, [change_message(change) for change in batch], sleep)
-        problems += [
-            Problem(change.user_id, Trouble.REFUSED, error.message)
-            for change, error in zip(batch, results, strict=True)
-            if error is not None
-        ]
+        refused = [(change, error) for change, error in zip(batch, results, strict=True) if error is not None]
+        problems += [Problem(change.user_id, Trouble.REFUSED, error.message) for change, error in refused]
+        if disabled := [_only_disabled(each) for each, _ in refused if each.former_user_id and each.departs]:
+            await _put(cluster, lease, disabled, sleep)
         done += len(batch)
         await progress(done)
         if done < len(changes):
