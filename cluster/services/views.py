@@ -14,7 +14,7 @@ from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.reads import AttemptView
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens.reads import TokenView
-from cluster.state.users import standing
+from cluster.state.users import former_ties, standing
 from cluster.state.users.fields import ALLOWED, ENABLED, FIELDS
 from cluster.state.users.group_methods import methods_of
 from cluster.state.users.local_groups import is_name
@@ -67,6 +67,7 @@ def with_block(user: administration_pb2.User, state: State, now_ms: int) -> admi
     user.paused_until_ms = challenge_reads.paused_until_ms(state, user.user_id, now_ms)
     user.standing = Standing.ValueType(standing.of(state, user.user_id))
     user.groups.extend(group_messages(state, user.user_id))
+    user.former_groups.extend(former_ties.of(state, user.user_id.encode()).groups)
     return user
 
 

@@ -1,7 +1,11 @@
 """Mutants for disabled accounts, returning users, Watchword's own account and the tries of Windows logon."""
 
+from cluster.state.core.store import KEPT
 from cluster.state.first_factor import policies
-from cluster.state.users import watched_accounts
+from cluster.state.rules import named_users
+from cluster.state.rules.known_groups import KnownGroups
+from cluster.state.sign_in.records import RECENT_ADDRESSES
+from cluster.state.users import former_ties, watched_accounts
 from connectors.directory import run, unmatched
 from frontends.password.directory import Directory
 from frontends.radius.forwarding import Forwarding
@@ -11,6 +15,7 @@ from frontends.sign_in.binds import Binds
 from frontends.sign_in.logons import Logons
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
+from tests.raft.remedies import replacing
 
 
 def _of(promise, file, *rows):
@@ -20,6 +25,8 @@ def _of(promise, file, *rows):
 
 
 DISABLED, LEAVER = "a disabled account ends access, also for an unmatched user", "a leaver is enabled"
+RETURNING, LIFTED = "a returning user keeps every restriction, and gains nothing", "has lifted a restriction"
+_RULES = "rules_still_restrict_a_returning_user_and_grant_nothing"
 
 OWN, _SENT = "strangers can't lock Watchword's own account", "password has reached"
 _FRONT_ENDS = "no_front_end_sends_a_password_for_the_own_account"
@@ -66,6 +73,30 @@ MUTANTS = (
             editing(policies.has_lockout, "policy.threshold > 0", "True"),
             "windows_logon_has_its_own_count_and_a_limit_only_without_a_known_lockout",
             "wrong number of tries",
+        ),
+    ),
+    *_of(
+        RETURNING,
+        "tests/rules/test_returning_users.py",
+        ("former_groups_forgotten", editing(former_ties.at_deletion, ", *groups))", ",))"), _RULES, LIFTED),
+        ("former_rules_forgotten", editing(named_users.with_groups, "users | possible", "users"), _RULES, LIFTED),
+        (
+            "former_groups_grant",
+            editing(KnownGroups._in, "Membership.POSSIBLY if is_former", "Membership.YES if is_former"),
+            _RULES,
+            "has gained something",
+        ),
+        (
+            "former_overrides_forgotten",
+            replacing(former_ties, "_is_restriction", lambda *_: False),
+            "overrides_a_lockout_and_a_delayed_phone_outlast_a_deletion",
+            LIFTED,
+        ),
+        (
+            "familiar_after_a_loss",
+            lambda patch: patch.setattr(RECENT_ADDRESSES, "revoked", KEPT),
+            "a_lost_phone_makes_no_address_familiar_any_longer",
+            "still familiar",
         ),
     ),
     *_of(

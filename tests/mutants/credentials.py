@@ -9,13 +9,15 @@ import textwrap
 
 from cluster.state.challenges import challenges, rate_limits
 from cluster.state.clients import leases
+from cluster.state.core.store import KEPT
 from cluster.state.mail import outbox
 from cluster.state.sessions import enrollment, links, own_details, own_rights, portal_sign_ins, revocation, second_proof
 from cluster.state.sign_in import failure_budget, working_factors
+from cluster.state.sign_in.records import RECOVERY_CODES
 from cluster.state.staff import approvals as staff_approvals
 from cluster.state.staff import console as staff_console
 from cluster.state.staff import protection as staff_protection
-from cluster.state.tokens import device_trust, lost_phones, passkeys
+from cluster.state.tokens import device_trust, passkeys
 from cluster.state.tokens.records import AddedBy
 from cluster.state.users import details as user_details
 from cluster.state.users.records import UserDetails
@@ -152,7 +154,7 @@ CREDENTIALS = (
     _row(
         "keep_recovery_codes_of_a_lost_phone",
         REVOKED,
-        editing(lost_phones.report_lost, "transaction.delete(RECOVERY_CODES, key)", ""),
+        lambda patch: patch.setattr(RECOVERY_CODES, "revoked", KEPT),
         "revocation.py::test_a_lost_phone_gives_nothing",
         "ACCEPTED",
     ),

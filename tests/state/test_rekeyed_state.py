@@ -55,7 +55,7 @@ TABLES_BY_FATE = {
         leases locations lockout_notices lockout_policies logon_names logon_tries members notice_mails origins passkeys
         password_changes password_tries recent_addresses refusal_events refusals revoked_sign_ins self_enrolled
         serial_numbers site_head spraying tallies trial unwelcomed user_mails waiting_changes watched_accounts
-        wrong_passwords""",
+        wrong_passwords former_ties""",
 }
 # The generated secrets, without their prefix. One that an application trusts must be in `signing_keys`.
 TRUSTED = {"entra-key", "oidc-key", "saml-key.gate"}

@@ -15,6 +15,7 @@ from cluster.state.rules.commands import Assess, BindGroups, PutMemberships, Rep
 from cluster.state.rules.records import MISSES_UNTIL_GONE, Action, BoundGroup, Rule, Unenrolled
 from cluster.state.rules.revisions import packed
 from cluster.state.sessions.records import Proof
+from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in import continuations, tallies
 from cluster.state.sign_in.commands import PutContinuation
 from cluster.state.sign_in.records import CONTINUATIONS
@@ -28,7 +29,7 @@ from cluster.state.site.records import (
     Application,
     LaterFileFacts,
 )
-from cluster.state.users.commands import DeleteUser, EnableUser
+from cluster.state.users.commands import DeleteUser, DisableUser, EnableUser
 from cluster.state.users.fields import POSSIBLY
 from frontends.site import editable, services
 from tests.state.released_logs import Log
@@ -177,6 +178,18 @@ def a_user_joins_an_exempt_group(site):
     site.user("anna", group="Kiosks")
 
 
+def a_member_of_a_local_group_is_deleted(site):
+    site.ok(SetSettings((("deleted_users_days", 30),)))
+    site.user("anna", group="Contractors")
+    site.ok(DeleteUser("anna"))
+
+
+def a_user_with_a_familiar_address_is_disabled(site):
+    site.user("anna")
+    assert site.by_code("anna", "203.0.113.7")
+    site.ok(DisableUser("anna"))
+
+
 def a_rule_continues(site):
     site.run(ReplaceRules(0, site.upload(b"# rules"), site.upload(packed([Rule("rule", continues=True)]))))
 
@@ -251,6 +264,8 @@ SCENARIOS = {  # by the version of the cluster in which they run
     9: (
         a_rule_continues,
         a_gone_group_is_bound_anew,
+        a_member_of_a_local_group_is_deleted,
+        a_user_with_a_familiar_address_is_disabled,
     ),
 }
 

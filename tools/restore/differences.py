@@ -103,6 +103,7 @@ _LABELS: Final = {
     "blocks": "block of",
     "deleted_users": "restorable user",
     "former_accounts": "restrictions of the deleted user",
+    "former_ties": "former groups of",
     "former_users": "name of the deleted user",
     "local_users": "local mark of",
     "memberships": "directory groups of",

@@ -108,6 +108,9 @@ def detail_lines(user: "administration.User") -> list[str]:
     lines += [f"barred until `watchword user release`: {number}" for number in user.barred_phones]
     if any(each.name != user.person.group or each.source != "local" for each in user.groups):
         lines.append(f"member of {'; '.join(groups_of(user))}")
+    lines += [
+        f"still restricted by {name} from before a deletion, until added or removed" for name in user.former_groups
+    ]
     return [*lines, *contact_lines(user.person, user.source)]
 
 

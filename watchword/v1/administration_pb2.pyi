@@ -250,6 +250,7 @@ class User(_message.Message):
     ROLE_FIELD_NUMBER: _builtins.int
     BARRED_PHONES_FIELD_NUMBER: _builtins.int
     GROUPS_FIELD_NUMBER: _builtins.int
+    FORMER_GROUPS_FIELD_NUMBER: _builtins.int
     STANDING_FIELD_NUMBER: _builtins.int
     SCOPE_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
@@ -304,6 +305,12 @@ class User(_message.Message):
         """All of the user's groups that Console.ListGroups lists. Only from GetUser and ExplainPerson."""
 
     @_builtins.property
+    def former_groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The local groups from before a deletion, of a user whom the directory has added again. They restrict and protect
+        the user, and grant nothing, until People.SetMembership decides. Only from GetUser and ExplainPerson.
+        """
+
+    @_builtins.property
     def scope(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The groups to which the role ROLE_HELPDESK is limited; empty if it is not limited."""
 
@@ -328,12 +335,13 @@ class User(_message.Message):
         role: Global___Role.ValueType = ...,
         barred_phones: _abc.Iterable[_builtins.str] | None = ...,
         groups: _abc.Iterable[_groups_pb2.GroupName] | None = ...,
+        former_groups: _abc.Iterable[_builtins.str] | None = ...,
         standing: _identities_pb2.Standing.ValueType = ...,
         scope: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "block", b"block", "had_token", b"had_token", "lockout", b"lockout", "person", b"person", "pin", b"pin", "source", b"source"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "barred_phones", b"barred_phones", "block", b"block", "bypass_until_ms", b"bypass_until_ms", "created_ms", b"created_ms", "groups", b"groups", "had_token", b"had_token", "locked_without_password_until_ms", b"locked_without_password_until_ms", "lockout", b"lockout", "methods", b"methods", "paused_until_ms", b"paused_until_ms", "person", b"person", "pin", b"pin", "recovery_codes", b"recovery_codes", "role", b"role", "scope", b"scope", "source", b"source", "standing", b"standing", "state", b"state", "token_count", b"token_count", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "barred_phones", b"barred_phones", "block", b"block", "bypass_until_ms", b"bypass_until_ms", "created_ms", b"created_ms", "former_groups", b"former_groups", "groups", b"groups", "had_token", b"had_token", "locked_without_password_until_ms", b"locked_without_password_until_ms", "lockout", b"lockout", "methods", b"methods", "paused_until_ms", b"paused_until_ms", "person", b"person", "pin", b"pin", "recovery_codes", b"recovery_codes", "role", b"role", "scope", b"scope", "source", b"source", "standing", b"standing", "state", b"state", "token_count", b"token_count", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__had_token: _TypeAlias = _typing.Literal["had_token"]  # noqa: Y015
     _WhichOneofArgType__had_token: _TypeAlias = _typing.Literal["_had_token", b"_had_token"]  # noqa: Y015

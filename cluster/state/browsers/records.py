@@ -3,7 +3,7 @@
 from typing import Final
 
 from cluster.state.core.records import Record
-from cluster.state.core.store import DISCARDED, RESTORED, Table
+from cluster.state.core.store import DISCARDED, ENDED, KEPT, RESTORED, Table
 from cluster.state.sessions.records import Proof
 
 BROWSERS_MAX: Final = 10  # of one user; one more replaces the oldest
@@ -45,6 +45,7 @@ class Browsers(Record, frozen=True):
     spent_ms: int = 0
 
 
-BROWSERS: Final = Table("browsers", Browsers, of_user=DISCARDED)
-REVOKED: Final = Table("revoked_sign_ins", int, of_user=DISCARDED)  # no earlier sign-in may be completed
-FINISHED: Final = Table("finished_sign_ins", tuple[bytes, ...], of_user=RESTORED)  # the latest sign-ins' ids
+BROWSERS: Final = Table("browsers", Browsers, of_user=DISCARDED, revoked=ENDED)
+REVOKED: Final = Table("revoked_sign_ins", int, of_user=DISCARDED, revoked=ENDED)  # no earlier sign-in may be completed
+# The latest sign-ins' ids.
+FINISHED: Final = Table("finished_sign_ins", tuple[bytes, ...], of_user=RESTORED, revoked=KEPT)

@@ -6,7 +6,7 @@ from typing import Final
 
 from cluster.state.core.records import NO_ACCESS, AccessContext, Record
 from cluster.state.core.results import PHONE_CALL, TEXT_MESSAGE
-from cluster.state.core.store import DISCARDED, Table
+from cluster.state.core.store import DISCARDED, ENDED, Table
 from cluster.state.sessions.records import Proof
 from cluster.state.users.records import Method
 from factors.challenge import State
@@ -157,6 +157,6 @@ def _client(_key: bytes, packed: bytes) -> tuple[bytes]:
 
 
 CHALLENGES: Final[Table[Challenge]] = Table("challenges", Challenge, later_fields=3, terms=_client)  # by id
-USER_CHALLENGES: Final = Table("user_challenges", UserChallenges, of_user=DISCARDED)
+USER_CHALLENGES: Final = Table("user_challenges", UserChallenges, of_user=DISCARDED, revoked=ENDED)
 REACHED: Final = Table("reached", Reached)  # by hour and user, number or country
 COUNTRIES: Final = Table("countries", Country)  # the countries that were opened, by code

@@ -91,4 +91,6 @@ UNCOUNTED_TESTS: Final = 9  # verifying a phone number or a caller is no sign-in
 # Version 10, release 0.6.0
 CONTINUING_RULES: Final = 10  # an access rule can add to the later ones, with `continue = true`
 RETURNING_BINDINGS: Final = 10  # each revision of the site file keeps the bindings of its group names
+ERASED_ADDRESSES: Final = 10  # a revocation also forgets the user's familiar IP addresses
+FORMER_TIES: Final = 10  # a returning user is still restricted by former groups, rules, overrides and a lockout
 SITE_OPTIONS_AFTER_0_5: Final = 10  # the site file may have options that release 0.5.0 doesn't know

@@ -33,14 +33,40 @@ class AfterDeletion(Enum):
     DISCARDED = auto()
 
 
+class AfterRevocation(Enum):
+    """What happens to a user's record when the user loses a factor or the right to sign in. See `revocation`.
+
+    A record that a sign-in can earn, and that makes a later one easier, must not be KEPT.
+    """
+
+    KEPT = auto()
+    ERASED = auto()
+    ERASED_IF_LOST = auto()  # only when a phone is reported lost
+    ENDED = auto()  # it has parts that must stay, so `revocation.follow` has a step for it
+
+
 RESTORED: Final = AfterDeletion.RESTORED
 DISCARDED: Final = AfterDeletion.DISCARDED
+KEPT: Final = AfterRevocation.KEPT
+ERASED: Final = AfterRevocation.ERASED
+ERASED_IF_LOST: Final = AfterRevocation.ERASED_IF_LOST
+ENDED: Final = AfterRevocation.ENDED
 
 
 class Table(Generic[R]):
     """A table's name and the type of its records."""
 
-    __slots__ = ("_later_defaults", "decode", "later_fields", "name", "of_user", "single", "terms", "unpacked")
+    __slots__ = (
+        "_later_defaults",
+        "decode",
+        "later_fields",
+        "name",
+        "of_user",
+        "revoked",
+        "single",
+        "terms",
+        "unpacked",
+    )
 
     def __init__(
         self,
@@ -51,6 +77,7 @@ class Table(Generic[R]):
         unpacked: bool = False,
         later_fields: int = 0,
         of_user: AfterDeletion | None = None,
+        revoked: AfterRevocation | None = None,
         in_order: bool = False,
         terms: Terms | None = None,
     ) -> None:
@@ -59,10 +86,12 @@ class Table(Generic[R]):
         `single`: it has exactly one record, under the key SINGLE. `unpacked`: the state also keeps the records decoded.
         `later_fields`: how many fields at the end of the record the first release with this table does not have.
         `of_user`: its keys are user ids, and a record is renamed and deleted with its user.
+        `revoked`: what a revocation does to such a record. Each table `of_user` must say so.
         `in_order`: it may have a million records, and is read in the order of its keys.
         `terms`: what `find` finds a record by.
         """
         assert name not in TABLES, f"there is only one table {name}"
+        assert (of_user is None) == (revoked is None), f"{name} declares both `of_user` and `revoked`, or neither"
         TABLES[name] = self
         if of_user:
             OF_A_USER.append(self)
@@ -71,6 +100,7 @@ class Table(Generic[R]):
         self.name = name
         self.decode = msgspec.msgpack.Decoder(record).decode
         self.of_user = of_user
+        self.revoked = revoked
         self.single = single
         self.terms = terms
         self.unpacked = unpacked

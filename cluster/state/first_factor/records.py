@@ -4,7 +4,7 @@ from enum import IntEnum
 from typing import Final
 
 from cluster.state.core.records import Record
-from cluster.state.core.store import RESTORED, Table
+from cluster.state.core.store import KEPT, RESTORED, Table
 
 CHANGE_ID_BYTES: Final = 16
 # The limits of a LockoutPolicy.
@@ -80,6 +80,6 @@ class LockoutPolicy(Record, frozen=True):
 
 LOCKOUT_POLICIES: Final = Table("lockout_policies", LockoutPolicy)  # by the connector's lease
 # By `allowance.holder_of`, oldest first.
-TRIES: Final = Table("password_tries", tuple[PasswordTry, ...], of_user=RESTORED)
-LOGON_TRIES: Final = Table("logon_tries", tuple[PasswordTry, ...], of_user=RESTORED)  # likewise
-PASSWORD_CHANGES: Final = Table("password_changes", PasswordChanges, of_user=RESTORED)  # by user id
+TRIES: Final = Table("password_tries", tuple[PasswordTry, ...], of_user=RESTORED, revoked=KEPT)
+LOGON_TRIES: Final = Table("logon_tries", tuple[PasswordTry, ...], of_user=RESTORED, revoked=KEPT)  # likewise
+PASSWORD_CHANGES: Final = Table("password_changes", PasswordChanges, of_user=RESTORED, revoked=KEPT)  # by user id

@@ -4,7 +4,7 @@ from enum import IntEnum
 from typing import Final
 
 from cluster.state.core.records import Record
-from cluster.state.core.store import DISCARDED, RESTORED, Table
+from cluster.state.core.store import DISCARDED, ENDED, KEPT, RESTORED, Table
 
 MAILS_MAX: Final = 200_000
 MAILS_OF_A_USER_MAX: Final = 100
@@ -49,11 +49,12 @@ class Mail(Record, frozen=True):
 MAILS: Final = Table("mails", Mail, later_fields=2, in_order=True)  # waiting emails, by id
 MAILS_FAILED: Final = Table("mails_failed", Mail, later_fields=2, in_order=True)  # permanently failed emails, by id
 USER_MAILS: Final = Table(
-    "user_mails", tuple[bytes, ...], of_user=DISCARDED
+    "user_mails", tuple[bytes, ...], of_user=DISCARDED, revoked=ENDED
 )  # the ids of a user's emails in both tables, by user id
-UNWELCOMED: Final = Table("unwelcomed", bool, of_user=RESTORED)  # users who still await their welcome email
-INVITED: Final = Table("invited", bool, of_user=RESTORED)  # users who were sent a link to enroll
+# Users who still await their welcome email.
+UNWELCOMED: Final = Table("unwelcomed", bool, of_user=RESTORED, revoked=KEPT)
+INVITED: Final = Table("invited", bool, of_user=RESTORED, revoked=KEPT)  # users who were sent a link to enroll
 # Waiting emails that go before the others: a user is waiting for the first kind, and the second are security notices.
 AWAITED_MAILS: Final = Table("awaited_mails", bool, in_order=True)  # by id
 NOTICE_MAILS: Final = Table("notice_mails", bool, in_order=True)  # by id
-LOCKOUT_NOTICES: Final = Table("lockout_notices", int, of_user=DISCARDED)  # when the last one was written
+LOCKOUT_NOTICES: Final = Table("lockout_notices", int, of_user=DISCARDED, revoked=KEPT)  # when the last one was written

@@ -117,12 +117,12 @@ def as_written(rule: Rule | None) -> Rule | None:
 
 def facts_of(reads: Reads, index: RuleIndex, user_id: str, now_ms: int) -> UserFacts:
     """What is known about a user that the rules ask about."""
-    users, key = named_users.rules_for(reads, index, user_id), user_id.encode()
     if not index.groups.named:
-        return UserFacts(users, index.groups.free)
+        return named_users.with_groups(reads, index, user_id, index.groups.free, 0)
     known = known_groups.of(reads, now_ms, index)
-    groups, possible = known.rules_of(index, known_groups.account_of(reads, key))
-    return UserFacts(users, groups, possible if known.command_version >= features.EXTENDED_RULES else 0)
+    groups, possible = known.rules_of(index, known_groups.account_of(reads, user_id.encode()))
+    possible = possible if known.command_version >= features.EXTENDED_RULES else 0
+    return named_users.with_groups(reads, index, user_id, groups, possible)
 
 
 def is_lenient(reads: Reads) -> bool:

@@ -26,7 +26,7 @@ from cluster.state.rules.sourced_groups import BARE, LOCAL, SourcedGroup
 from cluster.state.settings.records import SETTINGS
 from cluster.state.site.records import NEEDS
 from cluster.state.users.fields import FOREIGN, POSSIBLY
-from cluster.state.users.records import NOBODY, USER_DETAILS, group_term
+from cluster.state.users.records import FORMER_TIES, NOBODY, USER_DETAILS, group_term
 from cluster.state.users.resolver import is_local
 
 DIRECTORY: Final = "directory"  # the service, and the beginning of the leases of the site's directories
@@ -67,6 +67,7 @@ class Account(NamedTuple):
     directory: str = ""  # empty if none manages the user, who is then matched by name with the accounts of all
     stored: tuple[tuple[str, tuple[str, ...]], ...] = ()  # as in MEMBERSHIPS
     is_local: bool = False
+    former_groups: frozenset[str] = frozenset()  # local ones from before a deletion: see `former_ties`
 
 
 def account_of(reads: Reads, key: bytes) -> Account:
@@ -76,7 +77,9 @@ def account_of(reads: Reads, key: bytes) -> Account:
         return Account(local, is_local=True)
     directory = details.source if reads.packed(DIRECTORY_REPORTS, details.source.encode()) is not None else ""
     stored = reads.read(MEMBERSHIPS, key) or ()
-    return Account(local, directory, tuple(each for each in stored if directory in ("", each[0])))
+    former = frozenset(map(folded, ties.groups)) if (ties := reads.read(FORMER_TIES, key)) else frozenset()
+    own = tuple(each for each in stored if directory in ("", each[0]))
+    return Account(local, directory, own, former_groups=former)
 
 
 def foreign_name(group: SourcedGroup) -> str:
@@ -244,7 +247,10 @@ class KnownGroups:
 
     def _in(self, group: SourcedGroup, account: Account, purpose: Purpose, *, must_exist: bool = False) -> Membership:
         if group.source == LOCAL:
-            return Membership.YES if group.name in account.local_groups else Membership.NO
+            if group.name in account.local_groups:
+                return Membership.YES
+            is_former = group.name in account.former_groups and purpose is not Purpose.CLAIM
+            return Membership.POSSIBLY if is_former else Membership.NO
         if account.is_local or (purpose is Purpose.CLAIM and self.is_gone(group)):
             return Membership.NO
         directory = self.directories.get(group.source)
@@ -321,6 +327,7 @@ class _RuleGroups:
 
 def _names_of(account: Account) -> Iterator[str]:
     yield from account.local_groups
+    yield from account.former_groups
     for _, names in account.stored:
         for name in (each.removeprefix(POSSIBLY) for each in names):
             yield name.partition(":")[2] if name.startswith(FOREIGN) else name

@@ -12,10 +12,10 @@ import msgspec
 from cluster.state.core import features
 from cluster.state.core.context import Reads, command_version_of
 from cluster.state.core.store import Transaction
-from cluster.state.rules.deciding import RuleIndex
+from cluster.state.rules.deciding import RuleIndex, UserFacts
 from cluster.state.rules.records import DELETED, RULE_ENTRIES, RULE_LISTS, Entries
 from cluster.state.site.contents import content_of
-from cluster.state.users.records import NamedIn
+from cluster.state.users.records import FORMER_TIES, NamedIn
 
 _REVISION_BYTES: Final = 8
 
@@ -26,6 +26,16 @@ def rules_for(reads: Reads, index: RuleIndex, user_id: str) -> int:
         return index.for_users((user_id,))
     entries = _entries(reads, index.revision, user_id)
     return index.for_users(entries.own) | (index.for_users(entries.inherited) & index.denying)
+
+
+def with_groups(reads: Reads, index: RuleIndex, user_id: str, groups: int, unknown_groups: int) -> UserFacts:
+    """A user's facts. A rule that named a returning user before the deletion may match, as with an unknown group."""
+    users = rules_for(reads, index, user_id)
+    if not index.users.named or not (ties := reads.read(FORMER_TIES, user_id.encode())) or not ties.names:
+        return UserFacts(users, groups, unknown_groups)
+    inherited = (each for name in (user_id, *ties.names) for each in _entries(reads, index.revision, name).inherited)
+    possible = index.for_users(tuple(inherited)) & ~users
+    return UserFacts(users | possible, groups & ~possible, unknown_groups | groups & possible)
 
 
 def current_names(reads: Reads, revision: int) -> dict[str, str]:

@@ -4,7 +4,7 @@ from enum import IntEnum
 from typing import Final, cast
 
 from cluster.state.core.records import Record
-from cluster.state.core.store import DISCARDED, RESTORED, Table
+from cluster.state.core.store import DISCARDED, ENDED, KEPT, RESTORED, Table
 
 SESSION_MS: Final = 15 * 60 * 1000  # from the proof
 SESSIONS_MAX: Final = 100_000
@@ -114,5 +114,5 @@ SESSIONS: Final[Table[Session]] = Table("sessions", Session, later_fields=9, in_
 LINKS: Final = Table("links", Link, later_fields=1, in_order=True)  # to the portal, by `expiring.key_of`
 # The challenges that were answered, by `expiring.key_of`. Each has its client, or True before features.SHARED_TABLES.
 SPENT: Final[Table[bool | str]] = Table("spent", cast("type[bool | str]", bool | str), in_order=True, terms=_spent_by)
-SELF_ENROLLED: Final = Table("self_enrolled", bool, of_user=RESTORED)  # see `self_enrollment`
-OWN_ACCESS: Final = Table("own_access", OwnAccess, later_fields=2, of_user=DISCARDED)
+SELF_ENROLLED: Final = Table("self_enrolled", bool, of_user=RESTORED, revoked=KEPT)  # see `self_enrollment`
+OWN_ACCESS: Final = Table("own_access", OwnAccess, later_fields=2, of_user=DISCARDED, revoked=ENDED)

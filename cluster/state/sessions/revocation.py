@@ -1,9 +1,10 @@
 """Revocation: whatever takes a factor or the right to sign in from a user also ends what was obtained with it.
 
 Apply calls `follow` after every command, and the command's events decide. So no handler can forget it.
+Each table of a user declares what a revocation does to it (`AfterRevocation`), so no table can be forgotten either.
 """
 
-from typing import Final
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -11,10 +12,11 @@ from cluster.state.app.records import ACTIVATIONS
 from cluster.state.browsers import forgetting
 from cluster.state.challenges import challenge_ends, challenges
 from cluster.state.challenges.records import CHALLENGES, USER_CHALLENGES
+from cluster.state.core import features
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Event, Reason, Result
-from cluster.state.core.store import Transaction
+from cluster.state.core.store import ERASED, ERASED_IF_LOST, OF_A_USER, Table, Transaction
 from cluster.state.mail import outbox
 from cluster.state.sessions import sessions
 from cluster.state.sessions.commands import OfSession
@@ -22,6 +24,7 @@ from cluster.state.sessions.records import LINKS
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import PINS
 from cluster.state.tokens.records import TOKENS, TokenStatus
+from cluster.state.users import deleted_users
 from cluster.state.users.records import NOBODY, USER_DETAILS
 
 _ALWAYS: Final = frozenset({"user_disabled", "user_left", "user_blocked", "phone_lost"})
@@ -40,6 +43,7 @@ def follow(before: Reads, transaction: Transaction, command: Command, result: Re
     for event in result.events:
         if event.kind in _WATCHED and event.user_id and _revokes(before, transaction, event):
             _end_sessions(transaction, event.user_id, command.session if isinstance(command, OfSession) else b"")
+            _erase(transaction, event, context)
             forgetting.forget_all(transaction, event.user_id, context)
             ended = _end_challenge(transaction, event.user_id, context)
             withheld = outbox.withhold_links(transaction, event.user_id, context) if event.kind in _OF_THEFT else ()
@@ -60,6 +64,17 @@ def _revokes(before: Reads, after: Reads, event: Event) -> bool:
     was, now = before.read(USER_DETAILS, key) or NOBODY, after.read(USER_DETAILS, key) or NOBODY
     keeps_phones = set(was.phones) <= set(now.phones) and working_factors.has_phone(after, now)
     return was.mail not in ("", now.mail) or (working_factors.has_phone(before, was) and not keeps_phones)
+
+
+def _erase(transaction: Transaction, event: Event, context: Context) -> None:
+    """Delete the records that are declared so. Restoring an earlier user of the account must not bring them back."""
+    erased = [each for each in OF_A_USER if each.revoked is ERASED_IF_LOST and event.kind == "phone_lost"]
+    if context.command_version >= features.ERASED_ADDRESSES:
+        always: list[Table[Any]] = [each for each in OF_A_USER if each.revoked is ERASED]
+        deleted_users.erase_kept(transaction, event.user_id, always)
+        erased += always
+    for table in erased:
+        transaction.delete(table, event.user_id.encode())
 
 
 def _end_sessions(transaction: Transaction, user_id: str, kept: bytes) -> None:

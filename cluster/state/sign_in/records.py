@@ -4,7 +4,7 @@ import re
 from typing import Final
 
 from cluster.state.core.records import Record
-from cluster.state.core.store import DISCARDED, RESTORED, Table
+from cluster.state.core.store import DISCARDED, ERASED, ERASED_IF_LOST, KEPT, RESTORED, Table
 from factors import pin as pins
 
 APPLICATION_BYTES_MAX: Final = 128
@@ -123,25 +123,28 @@ def _logon_names(_key: bytes, packed: bytes) -> list[bytes]:
     return [each.encode() for each in LOGON_NAMES.decode(packed)]
 
 
-FAILURES: Final = Table("failures", Failures, later_fields=1, of_user=RESTORED)
-FAILURES_APART: Final = Table("failures_apart", Failures, later_fields=1, of_user=RESTORED)  # for VerifyApart
-FAILED_CONFIRMATIONS: Final = Table("failed_confirmations", Failures, of_user=RESTORED)  # see `second_proof`
+FAILURES: Final = Table("failures", Failures, later_fields=1, of_user=RESTORED, revoked=KEPT)
+# For VerifyApart.
+FAILURES_APART: Final = Table("failures_apart", Failures, later_fields=1, of_user=RESTORED, revoked=KEPT)
+# See `second_proof`.
+FAILED_CONFIRMATIONS: Final = Table("failed_confirmations", Failures, of_user=RESTORED, revoked=KEPT)
 FAILURE_BUDGETS: Final = Table("failure_budgets", int)  # failures without a password, by hour and application
-RECENT_ADDRESSES: Final = Table("recent_addresses", tuple[bytes, ...], of_user=RESTORED)  # see `failure_budget`
-BOUND_CODES: Final = Table("bound_codes", tuple[bytes, ...], of_user=RESTORED)  # see `bound_codes`
+# See `failure_budget`.
+RECENT_ADDRESSES: Final = Table("recent_addresses", tuple[bytes, ...], of_user=RESTORED, revoked=ERASED)
+BOUND_CODES: Final = Table("bound_codes", tuple[bytes, ...], of_user=RESTORED, revoked=KEPT)  # see `bound_codes`
 # By user id: see `logon_names`.
 LOGON_NAMES: Final[Table[tuple[str, ...]]] = Table(
-    "logon_names", tuple[str, ...], of_user=DISCARDED, terms=_logon_names
+    "logon_names", tuple[str, ...], of_user=DISCARDED, revoked=KEPT, terms=_logon_names
 )
-ATTEMPTS: Final = Table("attempts", list[Attempt], of_user=DISCARDED)  # oldest first
-REFUSALS: Final = Table("refusals", UserRefusals, of_user=DISCARDED)
+ATTEMPTS: Final = Table("attempts", list[Attempt], of_user=DISCARDED, revoked=KEPT)  # oldest first
+REFUSALS: Final = Table("refusals", UserRefusals, of_user=DISCARDED, revoked=KEPT)
 REFUSAL_EVENTS: Final = Table("refusal_events", tuple[int, int])  # by reason: an hour, and the events left in it
-WRONG_PASSWORDS: Final = Table("wrong_passwords", int, of_user=DISCARDED)  # a minute; see `spraying`
+WRONG_PASSWORDS: Final = Table("wrong_passwords", int, of_user=DISCARDED, revoked=KEPT)  # a minute; see `spraying`
 SPRAYING: Final = Table("spraying", Spraying)  # at most one record
-PINS: Final = Table("pins", Pin, later_fields=1, of_user=RESTORED)
-RECOVERY_CODES: Final = Table("recovery_codes", RecoveryCodes, of_user=RESTORED)
+PINS: Final = Table("pins", Pin, later_fields=1, of_user=RESTORED, revoked=KEPT)
+RECOVERY_CODES: Final = Table("recovery_codes", RecoveryCodes, of_user=RESTORED, revoked=ERASED_IF_LOST)
 # Recovery codes and bypasses that a restore closed, by user id.
-CLOSED_CODES: Final = Table("closed_codes", tuple[RecoveryCodes, ...], of_user=RESTORED)
-BYPASSES: Final = Table("bypasses", Bypass, later_fields=1, of_user=DISCARDED)
+CLOSED_CODES: Final = Table("closed_codes", tuple[RecoveryCodes, ...], of_user=RESTORED, revoked=KEPT)
+BYPASSES: Final = Table("bypasses", Bypass, later_fields=1, of_user=DISCARDED, revoked=ERASED_IF_LOST)
 CONTINUATIONS: Final = Table("continuations", bytes)  # data that front ends have encrypted, by id
 TALLIES: Final = Table("tallies", int, in_order=True)  # of sign-ins, by hour: see `tallies`

@@ -21,7 +21,7 @@ from cluster.state.sessions.records import SESSIONS
 from cluster.state.settings.declarations import NEEDING, Needs
 from cluster.state.settings.records import SETTINGS
 from cluster.state.staff import console, protection
-from cluster.state.users.records import GROUP_METHODS, NOBODY, USER_DETAILS, USERS
+from cluster.state.users.records import FORMER_TIES, GROUP_METHODS, NOBODY, USER_DETAILS, USERS
 
 _GROUP_FIELDS: Final = ("group", "further_groups")
 
@@ -63,6 +63,7 @@ def _ties(reads: Reads, lists: tuple[RuleIndex, ...], user_id: str) -> list[obje
     details = reads.read(USER_DETAILS, key) or NOBODY
     found = (
         ("groups", memberships.with_sources(reads, key, details)),
+        ("former", reads.packed(FORMER_TIES, key)),
         ("overrides", [each for each in details.overrides if each in _GROUP_FIELDS]),
         *(("rules", named_users.rules_for(reads, index, user_id) & ~index.users.free) for index in lists),
     )

@@ -3,7 +3,7 @@
 from typing import Final
 
 from cluster.state.core.records import Record, Role
-from cluster.state.core.store import DISCARDED, RESTORED, Table
+from cluster.state.core.store import DISCARDED, KEPT, RESTORED, Table
 
 STAFF_ROLES: Final = frozenset({Role.OPERATOR, Role.HELPDESK, Role.AUDITOR})
 STAFF_MAX: Final = 10_000
@@ -34,5 +34,5 @@ class WaitingChange(Record, frozen=True):
     renamed: bool = False
 
 
-STAFF: Final = Table("staff", StaffRole, later_fields=2, of_user=DISCARDED)
-WAITING_CHANGES: Final = Table("waiting_changes", WaitingChange, of_user=RESTORED)
+STAFF: Final = Table("staff", StaffRole, later_fields=2, of_user=DISCARDED, revoked=KEPT)
+WAITING_CHANGES: Final = Table("waiting_changes", WaitingChange, of_user=RESTORED, revoked=KEPT)

@@ -15,8 +15,8 @@ from cluster.state.core.names import SOURCED_GROUPS_BYTES_MAX
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused
 from cluster.state.core.store import SINGLE
-from cluster.state.rules.known_groups import Membership, Purpose, membership
-from cluster.state.rules.sourced_groups import SourcedGroup, groups_in, is_spelling
+from cluster.state.rules.known_groups import Membership, Purpose, account_of, membership
+from cluster.state.rules.sourced_groups import BARE, LOCAL, SourcedGroup, groups_in, is_spelling
 from cluster.state.settings.records import SETTINGS
 from cluster.state.staff import protection
 from cluster.state.staff.records import SCOPE_GROUPS_MAX, STAFF
@@ -57,10 +57,16 @@ def _check_unprotected(reads: Reads, user_id: str, now_ms: int) -> None:
     found = {
         membership(reads, group, name, now_ms, Purpose.HELPDESK) for group in protected_groups(reads) for name in names
     }
-    if Membership.YES in found:
+    # No synchronization ends the possible membership in a local group, so that is nothing to wait for.
+    if Membership.YES in found or (Membership.POSSIBLY in found and _was_protected(reads, names)):
         raise Refused(Code.PERMISSION_DENIED, "protected_user")
     if Membership.POSSIBLY in found:
         raise Refused(Code.PERMISSION_DENIED, "protection_pending")
+
+
+def _was_protected(reads: Reads, names: Sequence[str]) -> bool:
+    former = {each for name in names for each in account_of(reads, name.encode()).former_groups}
+    return any(each.name in former and each.source in (BARE, LOCAL) for each in protected_groups(reads))
 
 
 def _is_within(reads: Reads, scope: Sequence[SourcedGroup], user_id: str, now_ms: int) -> bool:

@@ -10,7 +10,6 @@ from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.sessions import own_rights
 from cluster.state.sign_in import working_factors
-from cluster.state.sign_in.records import BYPASSES, RECOVERY_CODES
 from cluster.state.tokens import deleted_tokens, lifecycle
 from cluster.state.tokens.commands import ReleasePhones, ReportLost
 from cluster.state.tokens.records import TOKENS
@@ -23,7 +22,7 @@ BARRED_MAX: Final = 16  # the latest numbers of a user
 
 @handles(ReportLost)
 def report_lost(transaction: Transaction, command: ReportLost, context: Context) -> Result:
-    """Revoke what a lost phone gives access to. Its event also ends sessions and links: see `sessions.revocation`."""
+    """Revoke what a lost phone gives access to. Its event revokes the rest: see `sessions.revocation`."""
     key = command.user_id.encode()
     user = transaction.read(USERS, key)
     if user is None:
@@ -37,8 +36,6 @@ def report_lost(transaction: Transaction, command: ReportLost, context: Context)
             deleted_tokens.remember(transaction, token, context)
             lifecycle.remove_token(transaction, token_id, token)
             events.append(context.event("token_deleted", command.user_id, token_id))
-    transaction.delete(RECOVERY_CODES, key)
-    transaction.delete(BYPASSES, key)
     deleted_users.follow_lost_phone(transaction, command.user_id)
     details = transaction.read(USER_DETAILS, key) or NOBODY
     # The numbers that still count after a directory's change are barred too.

@@ -4,7 +4,7 @@ from enum import IntEnum
 from typing import Final
 
 from cluster.state.core.records import Record
-from cluster.state.core.store import RESTORED, Table
+from cluster.state.core.store import KEPT, RESTORED, Table
 from cluster.state.sessions.records import Proofs
 from factors.otp import STEP_NONE, Algorithm, Otp
 
@@ -93,4 +93,5 @@ TOKENS: Final = Table("tokens", Token, later_fields=13)  # by token id
 SERIAL_NUMBERS: Final = Table("serial_numbers", str, in_order=True)  # token ids, by `names.serial_key`
 DELETED_TOKENS: Final = Table("deleted_tokens", bool)  # by a hash of the secret: see `deleted_tokens`
 PASSKEYS: Final = Table("passkeys", bool)  # the token ids of all passkeys
-ADDED_WITH: Final = Table("added_with", tuple[tuple[str, Proofs], ...], of_user=RESTORED)  # see `provenance.listed`
+# See `provenance.listed`.
+ADDED_WITH: Final = Table("added_with", tuple[tuple[str, Proofs], ...], of_user=RESTORED, revoked=KEPT)

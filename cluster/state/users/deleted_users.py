@@ -3,9 +3,10 @@
 No sign-in reads them. A secret is never both kept here and given out anew, so a kept token's counter stays exact.
 """
 
+from collections.abc import Iterable
 from hashlib import sha256
 from itertools import islice, takewhile
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
 from msgspec.structs import replace
 
@@ -120,6 +121,15 @@ def follow_lost_phone(transaction: Transaction, user_id: str) -> None:
         if deleted := transaction.read(DELETED_USERS, key):
             numbered = tuple(each for each in deleted.devices if each.token is None)
             transaction.write(DELETED_USERS, key, replace(without_recovery_codes(deleted), devices=numbered))
+
+
+def erase_kept(transaction: Transaction, user_id: str, tables: Iterable[Table[Any]]) -> None:
+    """Erase these tables' records of the deleted users who had this user's directory account."""
+    names = {each.name for each in tables}
+    for key in transaction.find(DELETED_USERS, account_term(resolver.bound_account(transaction, user_id))):
+        if deleted := transaction.read(DELETED_USERS, key):
+            others = tuple(each for each in deleted.records if each[0] not in names)
+            transaction.write(DELETED_USERS, key, replace(deleted, records=others))
 
 
 def without_recovery_codes(deleted: DeletedUser) -> DeletedUser:

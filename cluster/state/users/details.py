@@ -371,7 +371,7 @@ def _taken_over(reads: Reads, user: User, details: UserDetails, command: PutUser
         return replace(details, overrides=tuple(name for name in details.overrides if name != ENABLED))
     is_taken_disabled = command.lease and not details.source and not user.enabled
     if is_taken_disabled and not watched_accounts.is_held(reads, command.user_id.encode()):
-        return replace(details, overrides=(ENABLED,))
+        return replace(details, overrides=tuple(sorted({*details.overrides, ENABLED})))
     return details
 
 

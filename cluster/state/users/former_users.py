@@ -1,8 +1,7 @@
 """The names of deleted users, so that reports and the audit trail can still tell who left.
 
-A connector may add such a user again. So that a deletion lifts no restriction, it is also kept whether the user had
-enrolled, was blocked, was disabled by staff or had lost a phone. The setting `former_names_days` says for how long, and
-an operator can erase all of this earlier.
+A connector may add such a user again. So that a deletion lifts no restriction, the user's restrictions are kept too
+(`FormerAccount`). The setting `former_names_days` says for how long, and an operator can erase all of this earlier.
 """
 
 from msgspec.structs import replace
@@ -14,7 +13,8 @@ from cluster.state.core.store import SINGLE, Store, Table, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.settings.records import SETTINGS, Settings
 from cluster.state.sign_in import working_factors
-from cluster.state.users import resolver, standing, watched_accounts
+from cluster.state.sign_in.records import FAILURES, Failures
+from cluster.state.users import former_ties, resolver, standing, watched_accounts
 from cluster.state.users.commands import ForgetUser
 from cluster.state.users.deleted_users import DAY_MS
 from cluster.state.users.fields import ENABLED
@@ -24,10 +24,13 @@ from cluster.state.users.records import (
     FORMER_ACCOUNTS,
     FORMER_USERS,
     NOBODY,
+    PHONE_DELAY_MS,
     USER_DETAILS,
     USERS,
+    WITHHELD,
     Block,
     FormerAccount,
+    FormerTies,
     FormerUser,
     account_term,
     existing_user,
@@ -41,21 +44,33 @@ def keep(transaction: Transaction, user_id: str, context: Context) -> None:
     if context.command_version >= features.FORMER_USERS and settings.former_names_days:
         transaction.write(FORMER_USERS, user_id.encode(), FormerUser(context.now_ms, context.client_short))
     if settings.deleted_users_days or standing.is_tightened(transaction):
-        _keep_restrictions(transaction, user_id, context.now_ms)
+        _keep_restrictions(transaction, user_id, context)
 
 
-def _keep_restrictions(transaction: Transaction, user_id: str, now_ms: int) -> None:
-    key = user_id.encode()
+def _keep_restrictions(transaction: Transaction, user_id: str, context: Context) -> None:
+    key, now_ms = user_id.encode(), context.now_ms
     had_enrolled, block = working_factors.has_enrolled(transaction, key), transaction.read(BLOCKS, key)
     details = transaction.read(USER_DETAILS, key) or NOBODY
     is_by_staff = (ENABLED in details.overrides or not details.source) and not watched_accounts.is_held(
         transaction, key
     )
     is_disabled = is_by_staff and not existing_user(transaction, user_id).enabled
-    if had_enrolled or block or details.barred or is_disabled:
-        former = FormerAccount(user_id, now_ms, had_enrolled, block, details.barred, is_disabled)
-        place = _key(user_id, resolver.bound_account(transaction, user_id))
-        transaction.write(FORMER_ACCOUNTS, place, former)
+    former = FormerAccount(user_id, now_ms, had_enrolled, block, details.barred, is_disabled)
+    if context.command_version >= features.FORMER_TIES:
+        ties, locked_until_ms = former_ties.at_deletion(transaction, user_id), _locked_until_ms(transaction, key)
+        former = replace(
+            former,
+            ties=ties,
+            locked_until_ms=locked_until_ms if now_ms < locked_until_ms else 0,
+            phones_changed_ms=details.phones_changed_ms if now_ms < details.phones_changed_ms + PHONE_DELAY_MS else 0,
+            methods=tuple(sorted(details.methods)) if "method" in ties.withheld else (),
+        )
+    if former != FormerAccount(user_id, now_ms, had_enrolled=False, block=None, barred=(), was_disabled=False):
+        transaction.write(FORMER_ACCOUNTS, _key(user_id, resolver.bound_account(transaction, user_id)), former)
+
+
+def _locked_until_ms(reads: Reads, key: bytes) -> int:
+    return failures.locked_until_ms if (failures := reads.read(FAILURES, key)) else 0
 
 
 def _key(user_id: str, account: str) -> bytes:
@@ -71,12 +86,29 @@ def follow_return(transaction: Transaction, user_id: str, account: str, context:
             continue
         transaction.delete(FORMER_ACCOUNTS, place)
         _restrict(transaction, key, former)
+        _hold_back(transaction, key, former)
         user = existing_user(transaction, user_id)
         if former.was_disabled and user.enabled:
             user = replace(user, enabled=False)
             events.append(context.event("user_disabled", user_id))
         transaction.write(USERS, key, replace(user, returned=user.returned or former.had_enrolled))
     return events
+
+
+def _hold_back(transaction: Transaction, key: bytes, former: FormerAccount) -> None:
+    """Pass on what a restored user has in the own records. An adopted user keeps the values that an operator gave."""
+    details, ties = transaction.read(USER_DETAILS, key) or NOBODY, former.ties
+    if details.source_id:  # the connector has just added the user
+        withheld = tuple(each for each in ties.withheld if each != "method" or details.method not in former.methods)
+        ties = replace(ties, withheld=withheld)
+        values = {name: WITHHELD[name] for name in withheld}
+        details = replace(details, **values, phones_changed_ms=former.phones_changed_ms or details.phones_changed_ms)
+    transaction.write(
+        USER_DETAILS, key, replace(details, overrides=tuple(sorted({*details.overrides, *ties.withheld})))
+    )
+    former_ties.add(transaction, key, ties)
+    if _locked_until_ms(transaction, key) < former.locked_until_ms:
+        transaction.write(FAILURES, key, Failures((), former.locked_until_ms))
 
 
 def follow_new_user(transaction: Transaction, key: bytes) -> None:
@@ -89,6 +121,7 @@ def follow_restore(transaction: Transaction, user_id: str, account: str) -> None
     """A restored user has the restrictions again, and also those of a later user of the same account."""
     if account and (former := transaction.read(FORMER_ACCOUNTS, account_term(account))):
         _restrict(transaction, user_id.encode(), former)
+        former_ties.add(transaction, user_id.encode(), FormerTies(former.ties.groups))
     transaction.delete(FORMER_ACCOUNTS, _key(user_id, account))
 
 

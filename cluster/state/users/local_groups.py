@@ -13,6 +13,7 @@ from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.rules.deciding import folded
+from cluster.state.users import former_ties
 from cluster.state.users.commands import SetMembership
 from cluster.state.users.details import store
 from cluster.state.users.fields import FIELDS, FURTHER_GROUPS_BYTES_MAX
@@ -32,19 +33,22 @@ def set_membership(transaction: Transaction, command: SetMembership, context: Co
 
     FAILED_PRECONDITION: `user_groups_max`, `not_in_group`, or `group_managed` if a connector would undo the change.
     """
+    key = command.user_id.encode()
     if not is_name(command.group):
         raise Refused(Code.INVALID_ARGUMENT, "group")
     existing_user(transaction, command.user_id)
-    key = command.user_id.encode()
     before = transaction.read(USER_DETAILS, key) or NOBODY
     after = _added(before, command.group) if command.member else _removed(before, folded(command.group))
+    was_possible = former_ties.decide_group(transaction, key, command.group)
+    event = context.change("group_joined" if command.member else "group_left", command.group, command.user_id)
+    if after == before and was_possible:
+        return Result(Code.OK, events=(event,))
     if after == before and not command.member:  # a misspelled name must not look as if access was taken away
         raise Refused(Code.FAILED_PRECONDITION, "not_in_group")
     if after == before:
         return RESULT_OK
     # A group may be what allows calls, so this is a change of the user like any other, and may end sessions.
     changed = store(transaction, command.user_id, before, after, context, always=False)
-    event = context.change("group_joined" if command.member else "group_left", command.group, command.user_id)
     return Result(Code.OK, events=(event, *changed))
 
 

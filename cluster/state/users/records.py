@@ -1,14 +1,15 @@
 """The records and tables of users. The rules in `core.records` apply."""
 
+from collections.abc import Mapping
 from enum import IntEnum, StrEnum
 from functools import lru_cache
-from typing import Final
+from typing import Any, Final
 from unicodedata import combining, normalize
 
 from cluster.state.app.records import AppDevice
 from cluster.state.core.records import Record
 from cluster.state.core.results import Code, Refused
-from cluster.state.core.store import RESTORED, Table, Transaction
+from cluster.state.core.store import KEPT, RESTORED, Table, Transaction
 from cluster.state.tokens.records import Token
 from cluster.state.users.fields import Method as Method  # noqa: PLC0414 - exported with the records that hold it
 from cluster.state.users.spellings import split_name
@@ -139,6 +140,21 @@ class Binding(Record, frozen=True):
     bound_by: str  # an identity, stored as in Attempt
 
 
+class FormerTies(Record, frozen=True):
+    """What a returning user had before a deletion. It restricts and protects the user, and grants nothing."""
+
+    groups: tuple[str, ...] = ()  # local ones that no directory had given; the user is a possible member
+    names: tuple[str, ...] = ()  # under which rules have named the user; those rules may match
+    withheld: tuple[str, ...] = ()  # overridden fields, which have their values in WITHHELD instead of the directory's
+
+
+WITHHELD: Final[Mapping[str, Any]] = {
+    "method": Method.OATH_TOKEN,
+    "pin_mode": True,
+    **dict.fromkeys(("phone", "backup_phone", "mail", "group", "further_groups"), ""),
+}
+
+
 class FormerAccount(Record, frozen=True):
     """What still applies to a deleted user whom a connector adds again. `former_users` has the table's key."""
 
@@ -148,6 +164,10 @@ class FormerAccount(Record, frozen=True):
     block: Block | None
     barred: tuple[str, ...]
     was_disabled: bool  # by staff
+    ties: FormerTies = FormerTies()  # this and the following since command version 10
+    locked_until_ms: int = 0
+    phones_changed_ms: int = 0  # of new numbers that were not in effect yet
+    methods: tuple[Method, ...] = ()  # if the field `method` is withheld
 
 
 class Hold(IntEnum):
@@ -270,29 +290,31 @@ def _unheld(_key: bytes, packed: bytes) -> list[bytes]:
 UNHELD: Final = b"unheld"  # the index term of the users with a disabled account that has not disabled them
 _USER_FIELDS_AT_FIRST: Final = 12  # in release 0.1.0
 
-USERS: Final = Table("users", User, later_fields=3, of_user=RESTORED, in_order=True, terms=_short_name)
+USERS: Final = Table("users", User, later_fields=3, of_user=RESTORED, revoked=KEPT, in_order=True, terms=_short_name)
 USER_DETAILS: Final = Table(
     "people",
     UserDetails,
     later_fields=len(UserDetails.__struct_fields__) - _USER_FIELDS_AT_FIRST,
     of_user=RESTORED,
+    revoked=KEPT,
     terms=_terms_of_details,
 )  # by user id
 GROUP_METHODS: Final = Table("group_methods", tuple[Method, ...])  # by the group's name
-BLOCKS: Final = Table("blocks", Block, of_user=RESTORED)
-FRAUD_REPORTS: Final = Table("fraud_reports", FraudReport, of_user=RESTORED, in_order=True)
+BLOCKS: Final = Table("blocks", Block, of_user=RESTORED, revoked=KEPT)
+FRAUD_REPORTS: Final = Table("fraud_reports", FraudReport, of_user=RESTORED, revoked=KEPT, in_order=True)
 FORMER_USERS: Final = Table("former_users", FormerUser, terms=_short_name)  # by user id
-FORMER_ACCOUNTS: Final = Table("former_accounts", FormerAccount, terms=_name_of_former)
+FORMER_ACCOUNTS: Final = Table("former_accounts", FormerAccount, later_fields=4, terms=_name_of_former)
+FORMER_TIES: Final = Table("former_ties", FormerTies, of_user=RESTORED, revoked=KEPT)
 DELETED_USERS: Final = Table("deleted_users", DeletedUser, in_order=True, terms=_terms_of_deleted)
 DELETIONS: Final = Table("deletions", Deletions)  # at most one record
-FORMER_NAMES: Final = Table("former_names", tuple[str, ...], of_user=RESTORED, terms=_former_short_names)
+FORMER_NAMES: Final = Table("former_names", tuple[str, ...], of_user=RESTORED, revoked=KEPT, terms=_former_short_names)
 PERMANENT_IDS: Final = Table(
-    "permanent_ids", bytes, of_user=RESTORED
+    "permanent_ids", bytes, of_user=RESTORED, revoked=KEPT
 )  # of users who were renamed, by user id: see `identities`
-LOCAL_USERS: Final = Table("local_users", bool, of_user=RESTORED)  # see `standing`
-ADOPTED: Final = Table("adopted_users", bool, of_user=RESTORED)  # existed before a directory had the user
-WATCHED_ACCOUNTS: Final = Table("watched_accounts", WatchedAccounts, of_user=RESTORED, terms=_unheld)
-BINDINGS: Final = Table("bindings", Binding, of_user=RESTORED)
+LOCAL_USERS: Final = Table("local_users", bool, of_user=RESTORED, revoked=KEPT)  # see `standing`
+ADOPTED: Final = Table("adopted_users", bool, of_user=RESTORED, revoked=KEPT)  # existed before a directory had the user
+WATCHED_ACCOUNTS: Final = Table("watched_accounts", WatchedAccounts, of_user=RESTORED, revoked=KEPT, terms=_unheld)
+BINDINGS: Final = Table("bindings", Binding, of_user=RESTORED, revoked=KEPT)
 BOUND_USERS: Final = Table("bound_users", str)  # the user ids of all bindings, by account
 
 

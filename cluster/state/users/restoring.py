@@ -14,7 +14,7 @@ from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in.records import PINS
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens.records import PASSKEYS, TOKENS, TokenStatus, TokenType
-from cluster.state.users import accounts, deleted_users, former_users, resolver
+from cluster.state.users import accounts, deleted_users, former_ties, former_users, resolver
 from cluster.state.users.commands import RestoreUser
 from cluster.state.users.fields import ENABLED
 from cluster.state.users.records import (
@@ -28,6 +28,7 @@ from cluster.state.users.records import (
     USER_DETAILS,
     USERS,
     DeletedUser,
+    FormerTies,
     KeptDevice,
     Lost,
     User,
@@ -52,7 +53,8 @@ def restore_user(transaction: Transaction, command: RestoreUser, context: Contex
 
     # The directory may have added the user again. What staff have decided about that user stays in force.
     interim, block = transaction.read(USERS, key), transaction.read(BLOCKS, key)
-    interim_details = transaction.read(USER_DETAILS, key) or NOBODY
+    ties = former_ties.of(transaction, key)
+    interim_details = former_ties.without_withheld(transaction.read(USER_DETAILS, key) or NOBODY, ties)
     pin, report = transaction.read(PINS, key), transaction.read(FRAUD_REPORTS, key)
     withheld = accounts.erase_records(transaction, user_id, interim, context) if interim else ()
     transaction.delete(DELETED_USERS, found[0])
@@ -64,6 +66,7 @@ def restore_user(transaction: Transaction, command: RestoreUser, context: Contex
         transaction.write(FRAUD_REPORTS, key, report)
     if deleted.account:
         _await_directory(transaction, deleted, interim, interim_details, context)
+    former_ties.add(transaction, key, FormerTies(ties.groups))  # from a later deletion
 
     former = transaction.read(FORMER_USERS, key)
     is_latest = found == namesakes[-1:] and (not former or former.deleted_ms == deleted_users.deleted_ms(found[0]))
@@ -87,6 +90,14 @@ def is_replaced(reads: Reads, deleted: DeletedUser) -> bool:
     tokens = (reads.read(TOKENS, each.encode()) for each in user.token_ids)
     has_device = any(each and each.status is not TokenStatus.PENDING for each in tokens)
     return holders != [key] or has_device or reads.packed(STAFF, key) is not None
+
+
+def restorable(reads: Reads, user_id: str, now_ms: int) -> tuple[bytes, DeletedUser] | None:
+    """The latest deleted user with devices who could take this user's place, and the key of that record."""
+    for key in reversed(deleted_users.named(reads, user_id, now_ms)):
+        if (deleted := reads.read(DELETED_USERS, key)) and deleted.devices and not is_replaced(reads, deleted):
+            return key, deleted
+    return None
 
 
 def _put_back(transaction: Transaction, deleted: DeletedUser) -> list[Lost]:
