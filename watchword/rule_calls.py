@@ -1,6 +1,7 @@
 """The client's calls for access rules."""
 
-from collections.abc import Iterable, Mapping, Sequence
+import time
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
 from typing import Final
@@ -51,6 +52,7 @@ class ProposedChange:
     at_once: bool = False
     bindings: GroupBindings | None = None
     replaces: int = 0
+    application_tables: bytes = b""  # as in ReplaceRulesRequest
 
 
 class RuleCalls(Calls):
@@ -135,15 +137,33 @@ class RuleCalls(Calls):
         await self._attach_rules(request, file)
         return await self._replace_rules(request)
 
-    async def review_change(self, change: ProposedChange) -> rules.ReplaceRulesResponse:
+    async def review_change(self, change: ProposedChange, *, reading_s: float = 0) -> rules.ReplaceRulesResponse:
         """The dry run of a change: who gains and who loses, and the warnings. It has the errors of the real change.
 
+        With `reading_s`, new directory groups are read first, for about this long at most.
         The answer has no `review` if a node of an earlier release has compared nothing, or too little to find anybody.
         """
-        checked = await self._replace_rules(await self._request_for(change, dry_run=True))
+        request, deadline = await self._request_for(change, dry_run=True), time.monotonic() + reading_s
+        request.read_groups = reading_s > 0
+        while (checked := await self._replace_rules(request)).HasField("still_reading"):
+            request.read_groups = checked.still_reading and time.monotonic() < deadline
         if change.site is not None and not (checked.review.with_site or checked.review.changes):
             checked.ClearField("review")
         return checked
+
+    async def list_affected(self, change: ProposedChange) -> AsyncIterator[rules.AccessReview]:
+        """Yield the review with all its users, page by page. `watchword.affected_users` reads the pages."""
+        request = await self._request_for(change, dry_run=True)
+        request.list_after = ""
+        while True:
+            page = (await self._replace_rules(request)).review
+            if not page.is_page:
+                advice = "upgrade all nodes, then try again"
+                raise errors.FailedPrecondition("a node is too old for this", reason="CLUSTER_VERSION", advice=advice)
+            yield page
+            if not page.next_after:
+                return
+            request.list_after = page.next_after
 
     async def repeat_access(self, change: ProposedChange) -> None:
         """Change the rules, the site file and the bindings of group names in one step, as `watchword rejoin` does."""
@@ -156,6 +176,7 @@ class RuleCalls(Calls):
             bindings=change.bindings,
             at_once=change.at_once,
             keeps_rules=change.rules is None,
+            application_tables=change.application_tables,
             permitted_groups=_permitted(change.permitted_groups),
         )
         await self._attach_rules(request, change.rules or b"")
@@ -252,6 +273,11 @@ class RuleCalls(Calls):
         """Report the groups whose members are stored."""
         request = rules.ReportGroupsRequest(request_id=self._request_id(None), lease=lease, epoch=epoch, groups=groups)
         await self._call(lambda stubs: stubs.rules.ReportGroups, request)
+
+
+def has_gains(checked: rules.ReplaceRulesResponse) -> bool:
+    """Whether anybody gains anything through a change. That can't be ruled out if nothing was compared."""
+    return not checked.HasField("review") or checked.review.has_gains or any(e.gain for e in checked.review.changes)
 
 
 def _permitted(groups: Mapping[str, Iterable[str]]) -> dict[str, PermittedGroups]:

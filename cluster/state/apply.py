@@ -57,7 +57,15 @@ from cluster.state.members.records import COMPARED, COMPARISON
 from cluster.state.rules import exempt_groups, group_uses
 from cluster.state.rules import revisions as rule_revisions
 from cluster.state.rules.deciding import NO_RULES
-from cluster.state.rules.records import ACTIVE, DIRECTORY_REPORTS, GROUP_LISTS, GROUP_NAMES, RULE_LISTS, RuleList
+from cluster.state.rules.records import (
+    ACTIVE,
+    DIRECTORY_REPORTS,
+    GROUP_LISTS,
+    GROUP_NAMES,
+    REVIEWED_GROUPS,
+    RULE_LISTS,
+    RuleList,
+)
 from cluster.state.sessions import revocation, sessions
 from cluster.state.settings.records import SETTINGS, Rules, Settings
 from cluster.state.sign_in import continuations, tallies
@@ -83,6 +91,7 @@ _ROUTINE: Final = frozenset(
         DIRECTORY_REPORTS,
         GROUP_LISTS,
         GROUP_NAMES,
+        REVIEWED_GROUPS,
         LOCKOUT_POLICIES,
         COMPARISON,
         COMPARED,

@@ -29,8 +29,8 @@ from cluster.state.site.records import (
     Details,
     options_of,
 )
-from frontends.console import rule_texts
-from frontends.console.application_names import id_for, names_of
+from frontends.console import reviews, rule_texts
+from frontends.console.application_names import id_for, labels_of, names_of
 from frontends.console.group_checks import unusable
 from frontends.console.pages import Console, Staff, address, number_in, signed_in, with_passkey
 from frontends.errors import ConfigurationError
@@ -43,10 +43,12 @@ from frontends.web.forms import form_of
 from frontends.web.languages import said, translated
 from frontends.web_applications import check_groups
 from watchword import errors
+from watchword.rule_calls import ProposedChange, has_gains
 from watchword.v1.site_pb2 import ApplicationDetails, EditableApplication, GetSiteResponse, SamlChoices
 
 APPLICATIONS: Final = "/console/applications"
 APPLICATION: Final = "/console/application"
+_IN_FORM: Final = ("password", "first_factor", "checked_service_accounts")  # the options that decide who gets in
 
 
 class Kind(NamedTuple):
@@ -290,6 +292,8 @@ class ApplicationPages:
             return self._form(staff, site, tables, entered, **objections)
         if wrong := await unusable(staff, entered.details.groups if entered.details else ()):
             return self._form(staff, site, tables, entered, groups=wrong)
+        if entered.revision == site.revision and (review := await self._review(request, staff, tables, entered)):
+            return review
         message = _message_of(entered.application, entered.details)
         if (saml := entered.saml) and (saml.name_id, saml.acs_indexes, saml.attributes) != ("name", None, {}):
             choices = SamlChoices(name_id=saml.name_id, acs_indexes=saml.acs_indexes, attributes=saml.attributes)
@@ -313,6 +317,25 @@ class ApplicationPages:
         return self.console.go(
             address(APPLICATION, name=entered.name), staff.visit.but(next="", notice="application_saved")
         )
+
+    async def _review(self, request: Request, staff: Staff, tables: Tables, entered: Entered) -> Response | None:
+        """The page that asks first, if a change to an application lets users in more easily; or that page's lists."""
+        form, name, stored = await form_of(request), entered.name, tables.get("applications", {}).get(entered.name)
+        is_download = "download" in request.query_params
+        if entered.is_new or stored is None or ("reviewed" in form and not is_download):
+            return None
+        written = options_of(name, entered.application, entered.details)
+        options = {each: value for each, value in stored.items() if each not in _IN_FORM} | {
+            each: written[each] for each in _IN_FORM if each in written
+        }
+        change = ProposedChange(application_tables=texts.dumped({"applications": {name: options}}).encode())
+        if is_download:
+            return await reviews.download(staff, change)
+        if options == stored or not has_gains(checked := await reviews.tried(staff, change)):
+            return None
+        fields = {field: value for field, value in form.items() if field not in {"attempt", "back"}}
+        review = reviews.review_of(checked, await labels_of(staff), staff.clock)
+        return self.console.page("application-preview", staff, name=name, fields=fields, review=review)
 
     @signed_in
     @with_passkey

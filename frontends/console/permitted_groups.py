@@ -22,6 +22,8 @@ from frontends.console.rules import VALID_S
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from watchword import errors
+from watchword.rule_calls import ProposedChange
+from watchword.v1.rules_pb2 import GetRulesResponse
 
 GROUPS: Final = f"{APPLICATION}/groups"
 SEALED: Final = "console permitted groups"
@@ -43,6 +45,11 @@ class Change(msgspec.Struct, frozen=True, array_like=True):
     pair: tuple[int, ...] = ()
 
 
+async def _proposed(present: GetRulesResponse, change: Change) -> ProposedChange:
+    rules = await asyncio.to_thread(rule_texts.without, present.file, change.pair) if change.pair else None
+    return ProposedChange(rules, permitted_groups={change.name: change.groups})
+
+
 @dataclass(frozen=True, slots=True)
 class PermittedGroupPages:
     console: Console
@@ -51,6 +58,7 @@ class PermittedGroupPages:
         return (
             *self.console.route(GROUPS, self.console_permitted_form, self.console_permitted_previewed),
             self.console.form(f"{GROUPS}/save", self.console_permitted_saved),
+            self.console.form(f"{GROUPS}/affected", self.console_permitted_affected),
         )
 
     @signed_in
@@ -100,11 +108,7 @@ class PermittedGroupPages:
         if wrong := await unusable(staff, change.groups):
             return await refused(wrong)
         try:
-            if pair:
-                file = await asyncio.to_thread(rule_texts.without, found.file, pair)
-                checked = await staff.client.replace_rules(file, dry_run=True, permitted_groups={name: change.groups})
-            else:
-                checked = await staff.client.review_permitted_groups({name: change.groups})
+            checked = await reviews.tried(staff, await _proposed(found, change))
         except errors.InvalidArgument:
             return await refused(WRONG_GROUPS)
         return self.console.page(
@@ -135,6 +139,14 @@ class PermittedGroupPages:
         return self.console.go(
             page, staff.visit.but(next="", notice="permitted_wait" if saved.waits else "permitted_saved")
         )
+
+    @signed_in
+    async def console_permitted_affected(self, request: Request, staff: Staff) -> Response:
+        change = self.console.site.forms.open(SEALED, (await form_of(request)).get("change", ""), Change)
+        found = await staff.client.get_rules()
+        if change is None or found.revision != change.rules_revision:
+            return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="changed_meanwhile"))
+        return await reviews.download(staff, await _proposed(found, change))
 
     def _gone(self, staff: Staff) -> Response:
         return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="no_application"))

@@ -1,12 +1,18 @@
 """Words a dry run in the reader's language: who gains and who loses at each application, and the warnings."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import AsyncIterator, Hashable, Iterable, Mapping
 from datetime import UTC, datetime
-from itertools import groupby
 from typing import Final, NamedTuple
 
+from starlette.responses import Response, StreamingResponse
+
 from frontends.console.clock import Clock
+from frontends.console.pages import Staff
 from frontends.web.languages import said, translated
+from frontends.web.method_labels import LABELS
+from watchword.affected_users import csv_of
+from watchword.methods import BYPASS, NAMES
+from watchword.rule_calls import ProposedChange, has_gains
 from watchword.v1.rules_pb2 import AccessChange, ReplaceRulesResponse, RuleWarning
 
 OTHERS: Final = said("Other applications")
@@ -14,7 +20,7 @@ OTHERS: Final = said("Other applications")
 EFFECTS: Final = {
     ("access", True): said("Gain access"),
     ("access", False): said("Lose access"),
-    ("method", True): said("Get a usable method"),
+    ("method", True): said("Can sign in with a method that wasn’t accepted before"),
     ("method", False): said("Are left without a usable method"),
     ("exemption", True): said("No longer need a second factor"),
     ("exemption", False): said("Now need a second factor"),
@@ -22,7 +28,15 @@ EFFECTS: Final = {
     ("enroll", False): said("Can no longer enroll with their password alone"),
     ("remember", True): said("Can have a browser remembered"),
     ("remember", False): said("Can no longer have a browser remembered"),
+    ("remember_longer", True): said("Can have a browser remembered for longer"),
+    ("weaker_methods", True): said("May use weaker methods"),
+    ("option", True): said("An option lets more sign-ins through"),
 }
+_METHODS: Final = {name: LABELS[method] for method, name in NAMES.items()} | {NAMES[BYPASS]: said("Bypass code")}
+_WITHOUT_PASSWORD: Final = said("Watchword no longer checks the password")
+_FIRST: Final = ("access", "exemption", "weaker_methods", "option")
+UP_TO: Final = said("up to %(number)s")
+READING_S: Final = 20.0  # how long a page waits for a directory group that is being read
 # By the kind of warning, and its variant.
 WARNINGS: Final = {
     ("overruled", ""): said(
@@ -32,6 +46,38 @@ WARNINGS: Final = {
     ("overruled", "unconfirmed"): said(
         "The rule “%(rule)s” may not deny all members of its groups, because the rule “%(detail)s” is checked first. "
         "To deny them all, move the rule up."
+    ),
+    ("preempted", ""): said(
+        "The rule “%(rule)s” isn’t reached when the earlier rule “%(detail)s” matches. Users whom both rules cover: "
+        "%(users)s. To apply both, edit the earlier rule, and select “Also apply later rules”."
+    ),
+    ("preempted", "final"): said(
+        "The rule “%(rule)s” isn’t reached when the earlier rule “%(detail)s” matches. Users whom both rules cover: "
+        "%(users)s."
+    ),
+    ("preempted", "unenrolled"): said(
+        "The rule “%(rule)s” doesn’t decide what happens to users who have not enrolled when the earlier rule "
+        "“%(detail)s” matches. Users whom both rules cover: %(users)s."
+    ),
+    ("preempted", "remember"): said(
+        "The rule “%(rule)s” doesn’t decide whether browsers are remembered when the earlier rule “%(detail)s” "
+        "matches. Users whom both rules cover: %(users)s."
+    ),
+    ("still_exempt", "allow"): said(
+        "The later rule “%(detail)s” still accepts the password alone from users of “%(rule)s” who have not enrolled. "
+        "Users whom both rules cover: %(users)s."
+    ),
+    ("still_exempt", "enroll"): said(
+        "The later rule “%(detail)s” still lets users of “%(rule)s” enroll with their password alone. Users whom both "
+        "rules cover: %(users)s."
+    ),
+    ("still_exempt", "forward"): said(
+        "The later rule “%(detail)s” still forwards users of “%(rule)s” who have not enrolled to the other RADIUS "
+        "server. Users whom both rules cover: %(users)s."
+    ),
+    ("still_exempt", "remember"): said(
+        "The later rule “%(detail)s” still remembers the browsers of users of “%(rule)s”. Users whom both rules cover: "
+        "%(users)s."
     ),
     ("ends_without_method", ""): said(
         "%(application)s: a rule ends after %(day)s. Users who will then have no usable method: %(users)s."
@@ -90,8 +136,8 @@ WARNINGS: Final = {
         "The rule “%(rule)s” covers all of IPv4 and none of IPv6. To cover everyone, remove its networks."
     ),
     ("waits", "dry_run"): said(
-        "The change takes effect when these groups have been read from the directory: %(detail)s. Until then, their "
-        "members are unknown."
+        "The directory hasn’t provided the members of these groups yet: %(detail)s. The numbers are upper limits, and "
+        "the change takes effect when the groups have been read. Check that the directory connector is running."
     ),
     ("waits", ""): said(
         "The latest rules take effect when the group “%(subject)s” has been synchronized. Check that the directory "
@@ -125,25 +171,51 @@ class Row(NamedTuple):
     change: AccessChange
     effect: str
     day: str  # after which it begins; empty if it begins at once
+    methods: list[str]
+    applications: list[str]  # their display names
 
 
 class Review(NamedTuple):
-    """`applications` has the rows by display name. `is_compared` is false with a node of an earlier release."""
+    """`is_compared` is false with a node of an earlier release."""
 
     is_compared: bool
-    applications: list[tuple[str, list[Row]]]
+    rows: list[Row]
     omitted: int
     warnings: list[Sentence]
+    has_gains: bool
 
 
 def review_of(checked: ReplaceRulesResponse, labels: Mapping[str, str], clock: Clock) -> Review:
-    applications = [
-        (_label(key, labels), [_row(each, clock) for each in changes])
-        for key, changes in groupby(checked.review.changes, lambda each: each.application)
-    ]
+    alike: dict[Hashable, Row] = {}  # a rule for all applications has the same effect in most of them
+    for each in checked.review.changes:
+        key = (each.kind, each.gain, each.option, each.from_ms, each.partial, each.unconfirmed, *each.methods)
+        row = alike.setdefault((key, each.users, *each.examples), _row(each, clock))
+        row.applications.append(_label(each.application, labels))
+    rows = sorted(
+        alike.values(), key=lambda row: (not row.change.gain, (*_FIRST, row.change.kind).index(row.change.kind))
+    )
     is_compared = checked.HasField("review")
     shown = (each for each in checked.warnings if each.kind != "no_usable_method" or not is_compared)
-    return Review(is_compared, applications, checked.review.omitted, sentences_of(shown, labels, clock))
+    return Review(is_compared, rows, checked.review.omitted, sentences_of(shown, labels, clock), has_gains(checked))
+
+
+async def tried(staff: Staff, change: ProposedChange) -> ReplaceRulesResponse:
+    """The dry run of a change, after its new directory groups have been read."""
+    return await staff.client.review_change(change, reading_s=READING_S)
+
+
+async def download(staff: Staff, change: ProposedChange) -> Response:
+    """All users whom a change affects. A later error breaks the download off, so that no part looks complete."""
+    parts = csv_of(staff.client.list_affected(change))
+    first = await anext(parts)
+
+    async def content() -> AsyncIterator[bytes]:
+        yield first
+        async for each in parts:
+            yield each
+
+    headers = {"content-disposition": 'attachment; filename="affected-users.csv"'}
+    return StreamingResponse(content(), media_type="text/csv", headers=headers)
 
 
 def sentences_of(warnings: Iterable[RuleWarning], labels: Mapping[str, str], clock: Clock) -> list[Sentence]:
@@ -155,13 +227,17 @@ def sentences_of(warnings: Iterable[RuleWarning], labels: Mapping[str, str], clo
             continue
         values = {name: getattr(each, name) for name in ("rule", "subject", "detail", "users")}
         values |= {"application": _label(each.subject, labels), "day": _last_day(each.from_ms, clock)}
+        if each.unconfirmed:
+            values["users"] = translated(UP_TO) % {"number": each.users}
         found.append(Sentence(translated(wording) % values))
     return list(dict.fromkeys(found))
 
 
 def _row(change: AccessChange, clock: Clock) -> Row:
-    effect = translated(EFFECTS.get((change.kind, change.gain), change.kind))
-    return Row(change, effect, _last_day(change.from_ms, clock))
+    effect = EFFECTS.get((change.kind, change.gain), change.kind)
+    effect = translated(_WITHOUT_PASSWORD if change.option in {"password", "first_factor"} else effect)
+    methods = [translated(_METHODS.get(each, each)) for each in change.methods]
+    return Row(change, effect, _last_day(change.from_ms, clock), methods, [])
 
 
 def _label(key: str, labels: Mapping[str, str]) -> str:

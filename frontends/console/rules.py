@@ -19,6 +19,7 @@ from frontends.web.languages import said
 from frontends.web.method_labels import LABELS, PROOFS
 from watchword import errors
 from watchword.methods import BYPASS, NAMES
+from watchword.rule_calls import ProposedChange
 from watchword.user_search import user_meant
 from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1.rules_pb2 import GetRulesResponse
@@ -91,6 +92,7 @@ class RulePages:
             *self.console.route(f"{RULES}/edit", self.console_rule_form, self.console_rule_previewed),
             *self.console.route(f"{RULES}/move", self.console_rule_moved),
             self.console.form(f"{RULES}/save", self.console_rules_saved),
+            self.console.form(f"{RULES}/affected", self.console_rules_affected),
         )
 
     @signed_in
@@ -187,7 +189,7 @@ class RulePages:
     async def _preview(self, staff: Staff, found: GetRulesResponse, before: Sequence[Rule], edit: Edit) -> Response:
         """Show the list as it would be. Raises InvalidArgument if the cluster would not accept it."""
         file = await asyncio.to_thread(rule_texts.edited, found.file, edit)
-        checked = await staff.client.replace_rules(file, dry_run=True)
+        checked = await reviews.tried(staff, ProposedChange(file))
         rules = await asyncio.to_thread(rule_texts.rules_in, file)
         count, labels = len(rules) - len(before) + (edit.removed is not None), await labels_of(staff)
         return self.console.page(
@@ -205,15 +207,26 @@ class RulePages:
     @signed_in
     async def console_rules_saved(self, request: Request, staff: Staff) -> Response:
         """Save exactly the change that the preview has shown."""
-        edit = self.console.site.forms.open(SEALED, (await form_of(request)).get("edit", ""), Edit)
-        found = await staff.client.get_rules()
-        if edit is None or edit.replaces != found.revision:
+        if (previewed := await self._previewed(request, staff)) is None:
             return self._outdated(staff)
-        file = await asyncio.to_thread(rule_texts.edited, found.file, edit)
-        saved = await staff.client.replace_rules(file, edit.replaces)
+        saved = await staff.client.replace_rules(*previewed)
         return self.console.go(
             RULES, staff.visit.but(next="", notice="rules_wait" if saved.awaited_groups else "rules_saved")
         )
+
+    @signed_in
+    async def console_rules_affected(self, request: Request, staff: Staff) -> Response:
+        if (previewed := await self._previewed(request, staff)) is None:
+            return self._outdated(staff)
+        return await reviews.download(staff, ProposedChange(previewed[0]))
+
+    async def _previewed(self, request: Request, staff: Staff) -> tuple[bytes, int] | None:
+        """The file that a preview has shown, and the revision that it replaces. None if that is not the latest."""
+        edit = self.console.site.forms.open(SEALED, (await form_of(request)).get("edit", ""), Edit)
+        found = await staff.client.get_rules()
+        if edit is None or edit.replaces != found.revision:
+            return None
+        return await asyncio.to_thread(rule_texts.edited, found.file, edit), edit.replaces
 
     def _outdated(self, staff: Staff) -> Response:
         return self.console.go(RULES, staff.visit.but(next="", notice="changed_meanwhile"))

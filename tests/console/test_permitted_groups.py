@@ -83,7 +83,8 @@ async def test_a_pair_of_rules_is_converted(desk: Desk) -> None:
     assert await reasons(desk) == ["ACCEPTED", "NOT_PERMITTED"]
 
 
-async def test_a_pair_of_rules_stays_while_the_groups_wait(desk: Desk) -> None:
+async def test_a_pair_of_rules_stays_while_the_groups_wait(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(reviews, "READING_S", 0)  # this connector never reads
     await add_vpn(desk)
     await desk.cluster.apply(PAIR)
     await (await Connector.of(desk.cluster)).store_groups({}, [])

@@ -134,7 +134,20 @@ def test_an_administrator_adds_a_vpn_and_limits_it_to_a_group(office: Office) ->
     press(page, "Save rules")
     page.get_by_text("The rules were saved").wait_for()
     seen(page, "rules")
+    reviews_an_option(office, page)
     looks_at_the_other_pages(office, page)
+
+
+def reviews_an_option(office: Office, page: Page) -> None:
+    page.goto(f"{office.url}/console/application/edit?kind=radius")
+    page.get_by_label("Name", exact=True).fill("Branch")
+    page.get_by_label("IP addresses").fill("127.0.0.9")
+    press(page, "Add application")
+    page.goto(f"{office.url}/console/application/edit?name=branch")
+    page.get_by_label("A code. The gateway").check()
+    press(page, "Save")
+    page.get_by_text("Watchword no longer checks the password").wait_for()
+    seen(page, "application-preview")
 
 
 def looks_at_the_answers_to_forms(office: Office, page: Page) -> None:

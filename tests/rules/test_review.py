@@ -12,13 +12,14 @@ import tomli_w
 from cluster.state.core.records import AccessContext
 from cluster.state.rules import enforcement, requirements
 from cluster.state.rules.requirements import Outcome
+from cluster.state.sessions.records import Proof
 from cluster.state.users.fields import POSSIBLY
 from tests.rules.random_lists import ADDRESSES, random_rules
 from tests.support.rules.directory import Connector
 from tests.support.rules.examples import BY_PHONE, rule
 from tests.support.rules.organization import DAY_MS, Organization
 from tests.support.rules.permitting import permit
-from watchword.v1.rules_pb2 import ReplaceRulesResponse
+from tests.support.rules.reviews import changes_in
 from watchword.v1.settings_pb2 import Settings
 
 VPN = 'applications = ["vpn"]'
@@ -26,23 +27,32 @@ PAIR = rule(VPN, 'groups = ["remote"]', name="Members") + rule(VPN, 'action = "d
 USERS = {"anna": "sales", "ben": "sales; admins", "carl": "admins", "dora": "", "emil": "sales", "fay": "sales"}
 SOURCED = ["local:sales", "local:admins", "directory:field", "directory:office"]
 APPLICATIONS = ("vpn", "wiki", "entra", "")
-
-
-def changes_in(checked: ReplaceRulesResponse) -> list[tuple[Any, ...]]:
-    return [(e.application, "+" * e.gain + e.kind, e.users, *e.examples) for e in checked.review.changes]
+BY_STRENGTH = [
+    Proof[each] for each in ("PASSKEY", "APP", "CODE", "PHONE_CALL", "TEXT_MESSAGE", "RECOVERY_CODE", "BYPASS")
+]
 
 
 def requirements_of(org: Organization, start_ms: int) -> dict[tuple[str, str, str, int], requirements.Requirement]:
-    """What the cluster now requires of each user, everywhere, at both times of the day, and after the rules' end."""
+    """What the cluster now requires of each user, everywhere, at both times of the day, and after the rules' end.
+
+    `methods` are all that a sign-in is not refused for.
+    """
     state, found = org.node.state, {}
     moments = [start_ms + days * DAY_MS + hours * 3_600_000 for days in (0, 10) for hours in (1, 13)]
     for application, user, address, at_ms in product(APPLICATIONS, USERS, ("", *ADDRESSES), moments):
         deciding = enforcement.verdict_at(state, state.access_rules, AccessContext(application, address), user, at_ms)
         asks = requirements.assumed_front_end(state, application)
+        allowed = frozenset(each for each in BY_STRENGTH if not enforcement.refusal(deciding.rule, each))
         found[application, user, address, at_ms] = requirements.requirement_of(
             state, deciding.rule, user, asks, start_ms
-        )
+        )._replace(methods=allowed)
     return found
+
+
+def weaker_methods(old: requirements.Requirement, new: requirements.Requirement) -> set[Proof]:
+    if {old.outcome, new.outcome} & {Outcome.DENY, Outcome.ACCEPT, Outcome.FORWARD}:
+        return set()
+    return {each for each in new.methods - old.methods if old.methods & set(BY_STRENGTH[: BY_STRENGTH.index(each)])}
 
 
 def real_differences(old: requirements.Requirement, new: requirements.Requirement) -> set[str]:
@@ -57,6 +67,8 @@ def real_differences(old: requirements.Requirement, new: requirements.Requiremen
 
     before, after = has(old), has(new)
     found = {"+" * after[kind] + kind for kind in before if before[kind] != after[kind]}
+    found |= {"+remember_longer"} if 0 < old.remember_ms < new.remember_ms else set()
+    found |= {"+weaker_methods"} if weaker_methods(old, new) else set()
     if "access" in found:
         return {"access"}
     if "+access" in found:
@@ -104,14 +116,12 @@ async def compare_random_changes(org: Organization, rounds: int) -> None:
             for kind in real_differences(before[place], after):
                 real[place[0], kind].add(place[1])
         for application, kind, users, *examples in changes_in(checked):
-            if kind in {"+weaker_methods", "+remember_longer"}:
-                continue
             reviewed[application, kind] += examples + [None] * (users - len(examples))
         counts = [{key: len(users) for key, users in each.items()} for each in (reviewed, real)]
         assert counts[0] == counts[1], f"the review differs: {text}"
         assert all(set(each) - {None} <= real[key] for key, each in reviewed.items()), text
         seen |= {kind for _, kind in real}
-    assert {"access", "+access", "exemption", "+exemption", "method", "+method"} <= seen
+    assert {"access", "+access", "exemption", "+exemption", "method", "+method", "+weaker_methods"} <= seen
 
 
 async def test_a_stricter_rule_that_opens_the_vpn_is_noticed(org: Organization, tmp_path: Path, capsys: Any) -> None:
@@ -140,6 +150,67 @@ async def test_a_denial_that_an_earlier_rule_overrules_is_noticed(org: Organizat
     assert not await org.warnings(denial + PAIR, "overruled")
     await org.apply(PAIR + denial)
     assert not await org.warnings(PAIR + denial, "overruled"), "it is no longer new"
+
+
+async def test_a_lifted_requirement_for_passkeys_is_noticed(org: Organization, tmp_path: Path, capsys: Any) -> None:
+    await org.add("fiona", token=False, group="finance; remote")
+    await org.add_passkey(await org.session_by_link("fiona"))
+    await org.apply(passkeys := rule('applications = ["wiki"]', 'groups = ["finance"]', 'methods = ["passkey"]'))
+    lines = 'groups = ["remote"]', 'methods = ["passkey", "code", "call"]'
+    (file := tmp_path / "rules.toml").write_text(rule(*lines, name="No texts") + passkeys)
+    assert await org.command("rules", "apply", str(file), "--dry-run") == 0
+    assert "\nwiki:\n  1 user will be able to use weaker methods (code, call): fiona\n" in capsys.readouterr().out
+    adding = await org.apply(rule(*lines, "continue = true", name="No texts") + passkeys, dry_run=True)
+    assert (changes_in(adding), adding.review.has_gains) == ([], False)
+    await org.apply(rule('methods = ["call", "text"]'))
+    stronger = await org.apply(rule('methods = ["code", "call", "text"]'), dry_run=True)
+    assert not changes_in(stronger), "a stronger method is not weaker"
+
+
+async def overlaps(org: Organization, text: str) -> list[tuple[Any, ...]]:
+    found = (await org.apply(text, dry_run=True)).warnings
+    return [(e.kind, e.variant, e.rule, e.detail, e.users) for e in found if e.kind in {"preempted", "still_exempt"}]
+
+
+async def test_an_earlier_rule_that_takes_users_from_a_new_one_is_named(org: Organization) -> None:
+    for name, group in {"sam": "sales", "sue": "sales", "otto": ""}.items():
+        await org.add(name, group=group)
+    sales, rollout = ('groups = ["sales"]', 'methods = ["code"]'), rule('unenrolled = "allow"', name="Rollout")
+    await org.apply(first := rule(*sales, name="Sales"))
+    assert await overlaps(org, first + rollout) == [("preempted", "", "Rollout", "Sales", 2)], "a rule is not named"
+    await org.apply(first := rule(*sales, "continue = true", name="Sales"))
+    assert not await overlaps(org, first + rollout)
+    await org.apply(first := rule(*sales, "continue = true", 'unenrolled = "email-link"', name="Sales"))
+    assert await overlaps(org, first + rollout) == [("preempted", "unenrolled", "Rollout", "Sales", 2)]
+    assert not await overlaps(org, first + rule('methods = ["code"]', name="Codes")), "it states no other result"
+
+
+async def test_a_later_exemption_that_reaches_a_new_rule_is_named(org: Organization) -> None:
+    await org.add("fiona", group="finance")
+    await org.add("otto")
+    office = rule('networks = ["10.0.0.0/8"]', 'action = "skip"', name="Office")
+    later = (
+        rule('remember = "7d"', "continue = true", name="Week") + office + rule('unenrolled = "allow"', name="Grace")
+    )
+    await org.apply(later)
+    lines = 'groups = ["finance"]', 'methods = ["code"]', "continue = true"
+    assert await overlaps(org, rule(*lines) + later) == [
+        ("still_exempt", "remember", "One", "Week", 1),
+        ("still_exempt", "allow", "One", "Grace", 1),
+    ], "a rule is not named"
+    assert not await overlaps(org, rule(*lines, 'remember = "never"', 'unenrolled = "email-link"') + later)
+    assert not await overlaps(org, rule(*lines, 'applications = ["portal"]') + later), "the portal exempts no one"
+
+
+async def test_a_gain_is_not_hidden_by_another_unread_group(org: Organization) -> None:
+    await org.add("anna")
+    await (await Connector.of(org)).store_groups({}, [])
+    text = rule('groups = ["directory:a"]', 'action = "deny"') + rule(
+        'groups = ["directory:b"]', 'action = "skip"', name="B"
+    )
+    assert changes_in(await org.apply(text, dry_run=True)) == [("", "access", 1), ("", "+exemption", 1)], (
+        "was overlooked"
+    )
 
 
 async def test_the_members_of_an_unread_group_are_not_guessed(org: Organization) -> None:

@@ -50,12 +50,12 @@ TABLES_BY_FATE = {
         plugin_origins revision_bindings rule_entries rule_lists settings staff users""",
     "they have no key, and grant nothing": """access_changed application_groups attempts awaited_mails blocks
         bound_codes closed_codes countries deleted_tokens deletions directory_reports failed_confirmations failures
-        failures_apart finished_sign_ins foreign_entries former_accounts former_members former_names former_users
-        forwarded fraud_reports group_lists group_names identity invited last_backup last_drill last_offsite_drill
-        leases locations lockout_notices lockout_policies logon_names logon_tries members notice_mails origins passkeys
-        password_changes password_tries recent_addresses refusal_events refusals revoked_sign_ins self_enrolled
-        serial_numbers site_head spraying tallies trial unwelcomed user_mails waiting_changes watched_accounts
-        wrong_passwords former_ties""",
+        failures_apart finished_sign_ins foreign_entries former_accounts former_members former_names former_ties
+        former_users forwarded fraud_reports group_lists group_names identity invited last_backup last_drill
+        last_offsite_drill leases locations lockout_notices lockout_policies logon_names logon_tries members
+        notice_mails origins passkeys password_changes password_tries recent_addresses refusal_events refusals
+        reviewed_groups revoked_sign_ins self_enrolled serial_numbers site_head spraying tallies trial unwelcomed
+        user_mails waiting_changes watched_accounts wrong_passwords""",
 }
 # The generated secrets, without their prefix. One that an application trusts must be in `signing_keys`.
 TRUSTED = {"entra-key", "oidc-key", "saml-key.gate"}

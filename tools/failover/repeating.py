@@ -30,7 +30,7 @@ async def offer(client: Client, found: Sequence[Revocation], output: Output, *, 
     for place, each in enumerate(offers):
         if isinstance(each.repeat, Repetition):
             try:
-                review = await client.review_change(await _proposed(client, each.repeat))
+                review = await reviews.tried(client, await _proposed(client, each.repeat))
             except WatchwordError as error:
                 _warn(each, error, output)
                 offers[place] = replace(each, repeat=None)

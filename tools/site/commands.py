@@ -76,6 +76,7 @@ async def apply(
     file: Annotated[Path, typer.Argument(metavar="FILE", help="The whole site file.", show_default=False)],
     dry_run: DryRunOption = False,
     yes: YesOption = False,
+    affected: reviews.AffectedOption = None,
 ) -> ExitCode:
     """Check a site file, store it, and wait until the machines run it.
 
@@ -95,7 +96,7 @@ async def apply(
 
     given = texts.written(read_file(file))
     async with session.client() as client:
-        return await apply_written(client, given, session.output, dry_run=dry_run, yes=yes)
+        return await apply_written(client, given, session.output, dry_run=dry_run, yes=yes, affected=affected)
 
 
 async def apply_written(
@@ -105,6 +106,7 @@ async def apply_written(
     *,
     dry_run: bool = False,
     yes: bool = False,
+    affected: Path | None = None,
     kept: "KeptWithRevision | None" = None,
 ) -> ExitCode:
     """Do what `site apply` does. `kept`: the secrets and rules to restore with the file."""
@@ -135,7 +137,7 @@ async def apply_written(
     diff += rule_lines + (await _restored(client, kept) if kept else [])
     differs = bool(lines or (kept and (kept.secrets or kept.groups or kept.HasField("rules"))))
     destinations = _show(diff, present.file, given.text, output)
-    review = await _reviewed(client, given.text if differs else None, rules, kept, output)
+    review = await _reviewed(client, given.text if differs else None, rules, kept, output, affected)
     if not (yes or dry_run):
         _refuse_empty(given, old)
     _confirm(
@@ -295,17 +297,22 @@ async def _checked_rules(client: "Client", given: "Written") -> tuple[list[str],
 
 
 async def _reviewed(
-    client: "Client", text: str | None, rules: str | None, kept: "KeptWithRevision | None", output: Output
+    client: "Client",
+    text: str | None,
+    rules: str | None,
+    kept: "KeptWithRevision | None",
+    output: Output,
+    affected: Path | None,
 ) -> "ReplaceRulesResponse | None":
     """Show the dry run of a new site file and new rules together. None if neither changes."""
     from tools.site import changes
     from watchword.v1.rules_pb2 import ReplaceRulesResponse
 
-    if text is None and rules is None:
+    if text is None and rules is None and affected is None:
         return None
     change = await changes.proposed(client, text, None if rules is None else rules.encode(), kept)
     try:
-        review = await client.review_change(change)
+        review = await reviews.tried(client, change, affected)
     except Unavailable as error:
         if kept is None:  # a console session could store rules that take too long, in order to prevent a revert
             raise
@@ -412,6 +419,7 @@ async def revert(
     revision: Annotated[int, typer.Argument(min=1, metavar="N", help="From `site history`.", show_default=False)],
     dry_run: DryRunOption = False,
     yes: YesOption = False,
+    affected: reviews.AffectedOption = None,
 ) -> ExitCode:
     """Apply an earlier revision again.
 
@@ -428,4 +436,6 @@ async def revert(
         found = await client.get_site(revision)
         given = Written(found.file.decode(errors="replace"), {})
         kept = found.returning if found.HasField("returning") else found.kept if found.HasField("kept") else None
-        return await apply_written(client, given, session.output, dry_run=dry_run, yes=yes, kept=kept)
+        return await apply_written(
+            client, given, session.output, dry_run=dry_run, yes=yes, affected=affected, kept=kept
+        )

@@ -1,17 +1,30 @@
 """Prints a dry run: who gains and who loses at each application, and the warnings."""
 
+import asyncio
+import os
 from itertools import groupby
-from typing import TYPE_CHECKING, Any, Final
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any, Final
+
+import typer
 
 from tools.output import Output, indented
+from watchword.errors import InvalidArgument
 
 if TYPE_CHECKING:
+    from watchword.client import Client
+    from watchword.rule_calls import ProposedChange
     from watchword.v1.rules_pb2 import AccessChange, ReplaceRulesResponse, RuleWarning
+
+AffectedOption = Annotated[
+    Path | None, typer.Option(metavar="FILE", help="Write all affected users to a new CSV file.", show_default=False)
+]
+READING_S: Final = 60.0  # how long a review waits for a directory group that is being read
 
 # By the kind of change: what happens to users who gain, and to those who lose.
 _EFFECTS: Final = {
     "access": ("gain access", "lose access"),
-    "method": ("get a usable method", "be left without a usable method"),
+    "method": ("be able to sign in with a method that was not accepted before", "be left without a usable method"),
     "exemption": ("no longer need a second factor", "now need a second factor"),
     "enroll": ("be able to enroll with a password alone", "no longer be able to enroll with a password alone"),
     "remember": ("be able to have a browser remembered", "no longer have a browser remembered"),
@@ -20,7 +33,32 @@ _EFFECTS: Final = {
 }
 _NO_CHANGE: Final = "No user gains or loses access, an exemption or a last method, or may use weaker methods."
 _WARNING_FIELDS: Final = ("kind", "rule", "subject", "users", "from_ms", "text")
-_CHANGE_FIELDS: Final = ("application", "kind", "gain", "users", "from_ms", "partial", "unconfirmed")
+_CHANGE_FIELDS: Final = ("application", "kind", "gain", "users", "from_ms", "partial", "unconfirmed", "while_waiting")
+
+
+async def tried(client: "Client", change: "ProposedChange", affected: Path | None = None) -> "ReplaceRulesResponse":
+    """The dry run of a change, after its new directory groups have been read. `affected`: see AffectedOption."""
+    found = await client.review_change(change, reading_s=READING_S)
+    if affected is not None:
+        await _write_lists(client, change, affected)
+    return found
+
+
+async def _write_lists(client: "Client", change: "ProposedChange", path: Path) -> None:
+    from watchword.affected_users import csv_of
+
+    try:
+        descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+        try:
+            with os.fdopen(descriptor, "wb") as file:
+                async for part in csv_of(client.list_affected(change)):
+                    await asyncio.to_thread(file.write, part)
+        except BaseException:
+            await asyncio.to_thread(path.unlink)  # a partial file would look complete
+            raise
+    except OSError as error:
+        advice = "name a new file with --affected"
+        raise InvalidArgument(f"{path} can't be written ({error.strerror})", field="affected", advice=advice) from error
 
 
 def show(checked: "ReplaceRulesResponse", output: Output) -> None:
@@ -37,8 +75,9 @@ def show(checked: "ReplaceRulesResponse", output: Output) -> None:
 
 def gains(checked: "ReplaceRulesResponse") -> bool:
     """Whether anybody gains anything. That can't be ruled out if nothing was compared."""
-    found = checked.review
-    return not checked.HasField("review") or found.has_gains or any(each.gain for each in found.changes)
+    from watchword.rule_calls import has_gains
+
+    return has_gains(checked)
 
 
 def risks(checked: "ReplaceRulesResponse") -> list[str]:
@@ -60,6 +99,8 @@ def lines_of(checked: "ReplaceRulesResponse") -> list[str]:
 def _sentence(change: "AccessChange") -> str:
     from cluster.services.rules.rule_file import last_day
 
+    if change.option:
+        return f"the option {change.option} will let more sign-ins through"
     words = [
         "up to" * change.unconfirmed,
         "1 user will" if change.users == 1 else f"{change.users:,} users will",
@@ -67,6 +108,7 @@ def _sentence(change: "AccessChange") -> str:
         f"({', '.join(change.methods)})" if change.methods else "",
         "from some networks or at some times" * change.partial,
         f"after {last_day(change.from_ms)}" if change.from_ms else "",
+        "until the whole change is in effect" * change.while_waiting,
     ]
     examples = ", ".join(change.examples) + ", …" * (change.users > len(change.examples))
     return " ".join(filter(None, words)) + (f": {examples}" if change.examples else "")
@@ -76,7 +118,7 @@ def changes_document(checked: "ReplaceRulesResponse") -> list[dict[str, Any]]:
     return [
         {name: getattr(each, name) for name in _CHANGE_FIELDS}
         | {"application": each.application or None, "from_ms": each.from_ms or None, "examples": list(each.examples)}
-        | {"methods": list(each.methods)}
+        | {"methods": list(each.methods), "option": each.option or None}
         for each in checked.review.changes
     ]
 

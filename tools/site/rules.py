@@ -78,25 +78,27 @@ async def apply(
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only check it, and show what would change.")] = False,
     yes: YesOption = False,
     now: Annotated[bool, typer.Option("--now", help="Don't wait until directory groups are synchronized.")] = False,
+    affected: reviews.AffectedOption = None,
 ) -> ExitCode:
     """Check a rule file, and replace all rules with it.
 
-    It shows who gains and who loses access, an exemption or their last usable method, for each application. It warns of
-    rules that can never match, of new denials that an earlier rule overrules, of unknown groups and applications, and
-    of applications that escape the rules by their own options. Rules that name a new directory group take effect once
-    the directory connector has read it. A file from `rules show` is refused if the rules have changed since.
+    It shows who gains and who loses access, an exemption or their last usable method, and who may use weaker methods,
+    for each application. New directory groups are read first. It warns of rules that can never match, of other rules
+    that limit a new one, of unknown groups and applications, and of applications that escape the rules by their own
+    options. A file from `rules show` is refused if the rules have changed since.
 
     Exit codes: 1 if you decline, if another operator was first, or if no operator could open the console; 2 if the
     file is wrong.
 
     With --json: {"revision", "changed", "in_effect", "diff", "warnings", "changes": [{"application", "kind", "gain",
-    "users", "examples", "from_ms", "partial", "unconfirmed"}]}; warnings are as in `rules show`
+    "users", "examples", "from_ms", "partial", "unconfirmed", "while_waiting", "methods", "option"}]}; warnings are as
+    in `rules show`
 
     For example: watchword rules apply rules.toml --dry-run
     """
     data = read_file(file)
     async with session.client() as client:
-        return await _apply(client, data, session.output, dry_run=dry_run, yes=yes, at_once=now)
+        return await _apply(client, data, session.output, dry_run=dry_run, yes=yes, at_once=now, affected=affected)
 
 
 @command(rules, "edit")
@@ -119,9 +121,17 @@ def edit(session: Session, yes: YesOption = False) -> ExitCode:
 
 
 async def _apply(
-    client: "Client", data: bytes, output: Output, *, yes: bool, dry_run: bool = False, at_once: bool = False
+    client: "Client",
+    data: bytes,
+    output: Output,
+    *,
+    yes: bool,
+    dry_run: bool = False,
+    at_once: bool = False,
+    affected: Path | None = None,
 ) -> ExitCode:
     from frontends.site.texts import difference, repaired
+    from watchword.rule_calls import ProposedChange
     from watchword.text_files import UnusableFile
     from watchword.toml_files import settings_in
 
@@ -131,7 +141,7 @@ async def _apply(
         raise InvalidArgument(f"the rule file can't be read: {error}", advice=error.advice) from error
     stamp, present = _REVISION.search(text), await client.get_rules()
     text = repaired(_REVISION.sub("", text, 1))
-    checked = await client.replace_rules(text.encode(), dry_run=True, at_once=at_once)
+    checked = await reviews.tried(client, ProposedChange(text.encode(), at_once=at_once), affected)
     diff = difference(present.file.decode(errors="replace"), text)
     if diff and stamp and int(stamp[1]) != present.revision:
         advice = "get the present file with `watchword rules show`, and make your change there"

@@ -58,10 +58,13 @@ class RuleWarning(_message.Message):
     FROM_MS_FIELD_NUMBER: _builtins.int
     VARIANT_FIELD_NUMBER: _builtins.int
     DETAIL_FIELD_NUMBER: _builtins.int
+    UNCONFIRMED_FIELD_NUMBER: _builtins.int
     kind: _builtins.str
     """One of: never_matches, unknown_group, unknown_application, unknown_user, no_effect, escapes, no_usable_method, waits,
     ends_soon, group_unreadable, shuts_out, deleted_user, renamed_user, unknown_address, ipv6_missing, time_zone_changed,
-    overruled, ends_without_method, permitted_groups_wait, ambiguous_group.
+    overruled, ends_without_method, permitted_groups_wait, ambiguous_group, preempted, still_exempt.
+    overruled and preempted: the earlier rule `detail` takes users away from a new denial, or from another new rule.
+    still_exempt: an exemption of the later rule `detail` reaches the users of a new rule that continues.
     no_usable_method is a total for programs, which includes users whom the change doesn't affect.
     """
     rule: _builtins.str
@@ -78,6 +81,8 @@ class RuleWarning(_message.Message):
     value, such as another rule's name. Later releases may have others, so fall back on `text`.
     """
     detail: _builtins.str
+    unconfirmed: _builtins.bool
+    """As in AccessChange."""
     def __init__(
         self,
         *,
@@ -89,10 +94,11 @@ class RuleWarning(_message.Message):
         from_ms: _builtins.int = ...,
         variant: _builtins.str = ...,
         detail: _builtins.str = ...,
+        unconfirmed: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["detail", b"detail", "from_ms", b"from_ms", "kind", b"kind", "rule", b"rule", "subject", b"subject", "text", b"text", "users", b"users", "variant", b"variant"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["detail", b"detail", "from_ms", b"from_ms", "kind", b"kind", "rule", b"rule", "subject", b"subject", "text", b"text", "unconfirmed", b"unconfirmed", "users", b"users", "variant", b"variant"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -114,6 +120,9 @@ class AccessChange(_message.Message):
     PARTIAL_FIELD_NUMBER: _builtins.int
     UNCONFIRMED_FIELD_NUMBER: _builtins.int
     METHODS_FIELD_NUMBER: _builtins.int
+    WHILE_WAITING_FIELD_NUMBER: _builtins.int
+    MEMBERS_FIELD_NUMBER: _builtins.int
+    OPTION_FIELD_NUMBER: _builtins.int
     application: _builtins.str
     """The application's key; empty for all that neither the site file nor a rule names."""
     display_name: _builtins.str
@@ -126,6 +135,7 @@ class AccessChange(_message.Message):
     - remember: a browser can be remembered.
     - remember_longer: it can be remembered for longer than before. This is always a gain.
     - weaker_methods: the user may newly use `methods`, whether or not the user has them yet. This is always a gain.
+    - option: an option of the application lets more sign-ins through, also of unknown users. So `users` is 0.
     """
     gain: _builtins.bool
     users: _builtins.int
@@ -135,6 +145,12 @@ class AccessChange(_message.Message):
     """It applies only from some IP addresses, or at some times of the week."""
     unconfirmed: _builtins.bool
     """It depends on the members of a group that has not been read yet, so `users` is an upper limit."""
+    while_waiting: _builtins.bool
+    """The gain lasts only until the rest of the change is in effect, such as rules that follow a site file."""
+    members: _builtins.bytes
+    """With `list_after`: bit N % 8 of byte N / 8 says whether the user at place N of `user_ids` is affected."""
+    option: _builtins.str
+    """For the kind "option": its name in the site file."""
     @_builtins.property
     def examples(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Up to three of them. There are none if the change is unconfirmed."""
@@ -156,10 +172,13 @@ class AccessChange(_message.Message):
         partial: _builtins.bool = ...,
         unconfirmed: _builtins.bool = ...,
         methods: _abc.Iterable[_builtins.str] | None = ...,
+        while_waiting: _builtins.bool = ...,
+        members: _builtins.bytes = ...,
+        option: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "display_name", b"display_name", "examples", b"examples", "from_ms", b"from_ms", "gain", b"gain", "kind", b"kind", "methods", b"methods", "partial", b"partial", "unconfirmed", b"unconfirmed", "users", b"users"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "display_name", b"display_name", "examples", b"examples", "from_ms", b"from_ms", "gain", b"gain", "kind", b"kind", "members", b"members", "methods", b"methods", "option", b"option", "partial", b"partial", "unconfirmed", b"unconfirmed", "users", b"users", "while_waiting", b"while_waiting"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -176,12 +195,18 @@ class AccessReview(_message.Message):
     HAS_GAINS_FIELD_NUMBER: _builtins.int
     REMOVED_APPLICATIONS_FIELD_NUMBER: _builtins.int
     WITH_SITE_FIELD_NUMBER: _builtins.int
+    IS_PAGE_FIELD_NUMBER: _builtins.int
+    USER_IDS_FIELD_NUMBER: _builtins.int
+    NEXT_AFTER_FIELD_NUMBER: _builtins.int
     omitted: _builtins.int
     """The number of further changes."""
     has_gains: _builtins.bool
     """Whether any change is a gain, including those that are omitted."""
     with_site: _builtins.bool
     """The request's `site` was considered."""
+    is_page: _builtins.bool
+    """With `list_after`: the users that this page has examined, and where the next page begins; empty after the last."""
+    next_after: _builtins.str
     @_builtins.property
     def changes(self) -> _containers.RepeatedCompositeFieldContainer[Global___AccessChange]:
         """At most 500, by application."""
@@ -190,6 +215,8 @@ class AccessReview(_message.Message):
     def removed_applications(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The keys of the applications that the site would no longer have."""
 
+    @_builtins.property
+    def user_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     def __init__(
         self,
         *,
@@ -198,10 +225,13 @@ class AccessReview(_message.Message):
         has_gains: _builtins.bool = ...,
         removed_applications: _abc.Iterable[_builtins.str] | None = ...,
         with_site: _builtins.bool = ...,
+        is_page: _builtins.bool = ...,
+        user_ids: _abc.Iterable[_builtins.str] | None = ...,
+        next_after: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["changes", b"changes", "has_gains", b"has_gains", "omitted", b"omitted", "removed_applications", b"removed_applications", "with_site", b"with_site"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["changes", b"changes", "has_gains", b"has_gains", "is_page", b"is_page", "next_after", b"next_after", "omitted", b"omitted", "removed_applications", b"removed_applications", "user_ids", b"user_ids", "with_site", b"with_site"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -384,6 +414,9 @@ class ReplaceRulesRequest(_message.Message):
     KEEPS_RULES_FIELD_NUMBER: _builtins.int
     SITE_FIELD_NUMBER: _builtins.int
     SITE_PARTS_FIELD_NUMBER: _builtins.int
+    READ_GROUPS_FIELD_NUMBER: _builtins.int
+    LIST_AFTER_FIELD_NUMBER: _builtins.int
+    APPLICATION_TABLES_FIELD_NUMBER: _builtins.int
     BINDINGS_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     """Up to 56 visible ASCII characters; otherwise as in VerifyRequest."""
@@ -395,6 +428,12 @@ class ReplaceRulesRequest(_message.Message):
     """Don't wait for directory groups to be synchronized. Until they are, it is unknown who their members are."""
     keeps_rules: _builtins.bool
     """For a dry run: the request has no file, and the rules stay as they are, or as `site` restores them."""
+    read_groups: _builtins.bool
+    """For a dry run: have the directory connectors read the groups that the change adds, and wait a few seconds for that."""
+    list_after: _builtins.str
+    """For a dry run: return one page of the full lists, for the users after this name. The first page has an empty name."""
+    application_tables: _builtins.bytes
+    """For a dry run: tables of the site file, in TOML, that replace those of the same applications. They are not checked."""
     @_builtins.property
     def parts(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """The rule file has up to 1 MiB. It consists of the stored parts with these SHA-256 digests, followed by `file`."""
@@ -432,13 +471,18 @@ class ReplaceRulesRequest(_message.Message):
         keeps_rules: _builtins.bool = ...,
         site: _site_pb2.ActivateSiteRequest | None = ...,
         site_parts: _abc.Iterable[_builtins.bytes] | None = ...,
+        read_groups: _builtins.bool = ...,
+        list_after: _builtins.str | None = ...,
+        application_tables: _builtins.bytes = ...,
         bindings: _groups_pb2.GroupBindings | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["bindings", b"bindings", "site", b"site"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_list_after", b"_list_after", "bindings", b"bindings", "list_after", b"list_after", "site", b"site"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_once", b"at_once", "bindings", b"bindings", "dry_run", b"dry_run", "file", b"file", "keeps_rules", b"keeps_rules", "parts", b"parts", "permitted_groups", b"permitted_groups", "replaces", b"replaces", "request_id", b"request_id", "site", b"site", "site_parts", b"site_parts"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_list_after", b"_list_after", "application_tables", b"application_tables", "at_once", b"at_once", "bindings", b"bindings", "dry_run", b"dry_run", "file", b"file", "keeps_rules", b"keeps_rules", "list_after", b"list_after", "parts", b"parts", "permitted_groups", b"permitted_groups", "read_groups", b"read_groups", "replaces", b"replaces", "request_id", b"request_id", "site", b"site", "site_parts", b"site_parts"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
+    _WhichOneofReturnType__list_after: _TypeAlias = _typing.Literal["list_after"]  # noqa: Y015
+    _WhichOneofArgType__list_after: _TypeAlias = _typing.Literal["_list_after", b"_list_after"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__list_after) -> _WhichOneofReturnType__list_after | None: ...
 
 Global___ReplaceRulesRequest: _TypeAlias = ReplaceRulesRequest  # noqa: Y015
 
@@ -452,10 +496,13 @@ class ReplaceRulesResponse(_message.Message):
     WARNINGS_FIELD_NUMBER: _builtins.int
     TIGHTENED_FIELD_NUMBER: _builtins.int
     REVIEW_FIELD_NUMBER: _builtins.int
+    STILL_READING_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     """The new revision; 0 after a dry run."""
     rules: _builtins.int
     """The number of rules in the file."""
+    still_reading: _builtins.bool
+    """Set in place of a review if `read_groups` had to wait. Ask again; without `read_groups` unless this is true."""
     @_builtins.property
     def awaited_groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The groups for which the rules wait, or would wait. The previous list stays in effect until then."""
@@ -481,12 +528,15 @@ class ReplaceRulesResponse(_message.Message):
         warnings: _abc.Iterable[Global___RuleWarning] | None = ...,
         tightened: _abc.Iterable[Global___RuleWarning] | None = ...,
         review: Global___AccessReview | None = ...,
+        still_reading: _builtins.bool | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["review", b"review"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_still_reading", b"_still_reading", "review", b"review", "still_reading", b"still_reading"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["awaited_groups", b"awaited_groups", "review", b"review", "revision", b"revision", "rules", b"rules", "tightened", b"tightened", "warnings", b"warnings"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_still_reading", b"_still_reading", "awaited_groups", b"awaited_groups", "review", b"review", "revision", b"revision", "rules", b"rules", "still_reading", b"still_reading", "tightened", b"tightened", "warnings", b"warnings"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
+    _WhichOneofReturnType__still_reading: _TypeAlias = _typing.Literal["still_reading"]  # noqa: Y015
+    _WhichOneofArgType__still_reading: _TypeAlias = _typing.Literal["_still_reading", b"_still_reading"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__still_reading) -> _WhichOneofReturnType__still_reading | None: ...
 
 Global___ReplaceRulesResponse: _TypeAlias = ReplaceRulesResponse  # noqa: Y015
 

@@ -7,20 +7,20 @@ time of the week, and after each `until`.
 from collections import defaultdict
 from collections.abc import Generator, Hashable, Iterator
 from enum import IntFlag, auto
-from functools import lru_cache, reduce
+from functools import lru_cache
 from itertools import pairwise, product
-from operator import and_
 from typing import Final, NamedTuple
 
 from cluster.services.rules import population
 from cluster.services.rules.applications import Application
+from cluster.services.rules.overlaps import Overlap, Overlaps
 from cluster.services.rules.population import Population, Users
 from cluster.services.rules.rule_file import METHODS
 from cluster.state.apply import State
 from cluster.state.rules import devices as device_rules
 from cluster.state.rules import enforcement, permitted, requirements
 from cluster.state.rules.deciding import RuleIndex, UserFacts, Verdict, decide
-from cluster.state.rules.records import Action, Rule
+from cluster.state.rules.records import Rule
 from cluster.state.rules.requirements import Outcome
 from cluster.state.rules.revisions import edges_of
 from cluster.state.rules.worst_case import results_of
@@ -72,21 +72,13 @@ class Change(NamedTuple):
     methods: tuple[Proof, ...] = ()
 
 
-class Overruling(NamedTuple):
-    """The place of a new rule that denies, and that of the earlier rule which decides instead."""
-
-    denial: int
-    earlier: int
-    is_unconfirmed: bool
-
-
 class Stranding(NamedTuple):
     """A rule of the new list ends at this moment, and leaves the user without a usable method."""
 
     at_ms: int
 
 
-Finding = Change | Overruling | Stranding
+Finding = Change | Overlap | Stranding
 Applications = tuple[Application | None, Application | None]  # before and after; None if only the other site has it
 
 
@@ -98,9 +90,9 @@ class _Situation(NamedTuple):
 
 
 class _Case(NamedTuple):
-    """The numbers of the deciding rules, now and after each `until`. `as_member`: of the groups that are unread."""
+    """The numbers of the deciding rules, now and after each `until`. Supposition 0: the user is in no unread group."""
 
-    as_member: bool
+    supposition: int
     are_exempt: tuple[bool, ...]
     rules: tuple[tuple[int, int], ...]
 
@@ -136,6 +128,7 @@ class Comparison:
     def __init__(self, users: Population, name: str, applications: Applications, unread: int, now_ms: int):
         self._users, self._name, self._applications = users, name, applications
         self._before, self._after = users.before.index, users.after.index
+        self._overlaps = Overlaps(self._before, self._after, applications[_AFTER])
         self._unread, self._now_ms = unread, now_ms
         self._sides = users.before, users.after
         self._lenient = [enforcement.is_lenient(each.state) for each in self._sides]
@@ -149,16 +142,16 @@ class Comparison:
 
     def findings(self, kinds: dict[int, Users]) -> Generator[None, None, dict[Finding, Users]]:
         situations = yield from self._situations()
-        decided: dict[int, tuple[frozenset[_Case], list[Overruling]]] = {}
+        decided: dict[int, tuple[frozenset[_Case], list[Overlap]]] = {}
         known: dict[tuple[frozenset[_Case], int], list[Finding]] = {}
         found: dict[Finding, Users] = defaultdict(list)
         for kind, users in kinds.items():
             if (rules := population.without_devices(kind)) not in decided:
                 decided[rules] = yield from self._decided(rules, situations)
-            (cases, overrulings), devices = decided[rules], population.devices_of(kind)
+            (cases, overlaps), devices = decided[rules], population.devices_of(kind)
             if (cases, devices) not in known:
                 known[cases, devices] = [*self._changes(cases, devices), *self._strandings(cases, devices)]
-            for each in (*known[cases, devices], *overrulings):
+            for each in (*known[cases, devices], *overlaps):
                 found[each] += users
             yield
         return found
@@ -186,24 +179,30 @@ class Comparison:
 
     def _decided(
         self, kind: int, situations: list[_Situation]
-    ) -> Generator[None, None, tuple[frozenset[_Case], list[Overruling]]]:
-        before, after = self._users.before.facts(kind), self._users.after.facts(kind)
-        unread = after.unknown_groups & self._unread
-        read = after._replace(unknown_groups=after.unknown_groups & ~unread)
-        supposed = [read, read._replace(groups=read.groups | unread)] if unread else [read]
-        cases, overruled = set[_Case](), [set[tuple[int, int]]() for _ in supposed]
-        for (as_member, user), each in product(enumerate(supposed), situations):
+    ) -> Generator[None, None, tuple[frozenset[_Case], list[Overlap]]]:
+        before, supposed = self._users.before.facts(kind), self._supposed(self._users.after.facts(kind))
+        cases, overlaps = set[_Case](), [set[Overlap]() for _ in supposed]
+        for (supposition, user), each in product(enumerate(supposed), situations):
             rules = []
             for at_ms in self._moments:
                 old = self._verdict(_BEFORE, before, each.address, at_ms, each.hours_before)
                 new = self._verdict(_AFTER, user, each.address, at_ms, each.hours_after)
                 rules.append((self._number(old), self._number(new)))
-                if at_ms == self._now_ms:
-                    overruled[as_member].update(self._overruled(user, new))
+                if at_ms == self._now_ms and (watched := self._users.after.watched & user.groups):
+                    overlaps[supposition].update(self._overlaps.of(new, watched))
                 yield
-            cases.add(_Case(bool(as_member), each.are_exempt, tuple(rules)))
-        certain = set.intersection(*overruled)
-        return frozenset(cases), [Overruling(*each, each not in certain) for each in set().union(*overruled)]
+            cases.add(_Case(supposition, each.are_exempt, tuple(rules)))
+        certain = set.intersection(*overlaps)
+        return frozenset(cases), [each._replace(is_unconfirmed=each not in certain) for each in set().union(*overlaps)]
+
+    def _supposed(self, user: UserFacts) -> list[UserFacts]:
+        """The user in none of the unread groups, in all, and in those of one rule, which another may not outweigh."""
+        if not (unread := user.unknown_groups & self._unread):
+            return [user]
+        read = user._replace(unknown_groups=user.unknown_groups & ~unread)
+        limit = unread & self._users.after.limit(self._name)
+        single = (unread & 1 << place | limit for place in range(unread.bit_length()))
+        return [read._replace(groups=read.groups | each) for each in dict.fromkeys((0, unread, *single))]
 
     def _seen(self, number: int, address: bytes) -> bytes:
         """The address as the application knows it on one side."""
@@ -215,20 +214,6 @@ class Comparison:
             return Verdict(permitted.NO_MEMBER)
         lenient = self._lenient[number] and not address
         return decide(side.index, self._name, user, address, at_ms, lenient=lenient, hours=hours)
-
-    def _overruled(self, user: UserFacts, verdict: Verdict) -> Iterator[tuple[int, int]]:
-        matching = reduce(and_, verdict.holds, self._users.after.watched & user.groups)
-        if matching and verdict.rule is not None and verdict.rule.action is not Action.DENY:
-            places = (place for place in range(matching.bit_length()) if matching >> place & 1)
-            pairs = ((place, verdict.applied.bit_length() - 1) for place in places)
-            yield from (pair for pair in pairs if not self._is_intended(*pair))
-
-    def _is_intended(self, denial_place: int, earlier_place: int) -> bool:
-        """Whether the two rules come together, and say "these users, and nobody else"."""
-        denial, earlier = self._after.rules[denial_place], self._after.rules[earlier_place]
-        is_for_the_rest = not (denial.groups or denial.users or denial.networks or denial.schedule)
-        is_exception = bool(earlier.applications) or not denial.applications
-        return is_for_the_rest and is_exception and all(each.name != earlier.name for each in self._before.rules)
 
     def _number(self, verdict: Verdict) -> int:
         rule = verdict.rule
@@ -256,10 +241,10 @@ class Comparison:
         """Each gain and loss, and each weaker method, once: from the first moment at which it occurs."""
         seen, seen_methods = set[tuple[Grant, bool]](), set[Proof]()
         for moment, at_ms in enumerate(self._moments):
-            found: dict[bool, list[_Difference]] = defaultdict(list)
+            found: dict[int, list[_Difference]] = defaultdict(list)
             for each in cases:
                 old, new = (self._terms_of(side, each, moment, devices) for side in (_BEFORE, _AFTER))
-                found[each.as_member].append(_difference(old, new))
+                found[each.supposition].append(_difference(old, new))
             if not any(map(any, (one for own in found.values() for one in own))):
                 continue
             if weaker := {method for own in found.values() for one in own for method in one.weaker} - seen_methods:
@@ -278,7 +263,7 @@ class Comparison:
         for each in cases:
             grants = (self._terms_of(_AFTER, each, moment, devices).grant for moment in range(len(self._moments)))
             for at_ms, (earlier, later) in zip(self._moments[1:], pairwise(grants), strict=True):
-                if not each.as_member and Grant.METHOD in differences(earlier, later)[1]:
+                if not each.supposition and Grant.METHOD in differences(earlier, later)[1]:
                     found.add(Stranding(at_ms))
         return found
 

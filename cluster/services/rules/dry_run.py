@@ -2,13 +2,16 @@
 
 from collections import defaultdict
 from collections.abc import Generator, Hashable, Iterator, Mapping, Sequence
+from heapq import nsmallest
 from itertools import chain, islice
 from typing import Final, NamedTuple
 
 from cluster.services.core.slices import at_once
 from cluster.services.rules import policies, population, review, totals, traits
 from cluster.services.rules.applications import Application, Options, application_of, has_address
-from cluster.services.rules.comparing import Change, Comparison, Finding, Overruling, Stranding
+from cluster.services.rules.comparing import Change, Comparison, Finding, Stranding
+from cluster.services.rules.loosening import loosened
+from cluster.services.rules.overlaps import Overlap, warning_about
 from cluster.services.rules.population import Population, Side, Sides, Users
 from cluster.services.rules.review import WARNINGS_MAX, counted, listed
 from cluster.services.rules.rule_file import last_day
@@ -26,12 +29,29 @@ EXAMPLES: Final = 3
 _OTHERS: Final = "other applications"
 
 
+class Row(NamedTuple):
+    """A change, and all of its users."""
+
+    change: AccessChange
+    users: Users
+
+
 class DryRun(NamedTuple):
-    """ReplaceRulesResponse describes the fields."""
+    """ReplaceRulesResponse describes the warnings. `removed` are applications."""
 
     warnings: list[RuleWarning]
     tightened: list[RuleWarning]
-    review: AccessReview
+    rows: list[Row]
+    removed: list[str]
+
+    @property
+    def review(self) -> AccessReview:
+        return AccessReview(
+            changes=[each.change for each in self.rows[:CHANGES_MAX]],
+            omitted=len(self.rows[CHANGES_MAX:]),
+            has_gains=any(each.change.gain for each in self.rows),
+            removed_applications=self.removed,
+        )
 
 
 class _Counts(NamedTuple):
@@ -59,27 +79,67 @@ def tried(sides: Sides, samples: traits.Samples, now_ms: int, *, waits: bool = T
     names = _examined(sides)
     users = yield from population.sorted_into_kinds(sides, samples if names else ())
     counts = yield from _by_application(users, names, unread, now_ms)
-    first = yield from _overruled(index, counts)
-    changes, tightened = list[AccessChange](), list[RuleWarning]()
+    first = yield from _overlapping(index, counts)
+    rows, tightened, stranded = list[Row](), list[RuleWarning](), list[RuleWarning]()
     for name, each in counts.items():
         options = after.applications.get(name) or before.applications.get(name, {})
+        for option in loosened(before.applications.get(name, {}), after.applications.get(name, {})):
+            change = AccessChange(application=name, display_name=display_name_of(name, options), gain=True)
+            change.kind, change.option = "option", option
+            rows.append(Row(change, []))
         for finding in sorted(one for one in each.findings if isinstance(one, Change)):
-            changes.append(_change(name, options, finding, each.findings[finding]))
+            rows.append(_row(_change(name, options, finding), each.findings[finding]))
             yield
         if keeps_rules or (name in before.of_site and name not in after.of_site):
             continue
-        first += _stranded(name, each.findings)
+        stranded += _stranded(name, each.findings)
         warnings += _without_method(name, each.without_method, now_ms)
         warnings += review.of_application(state, index, name, options, now_ms)
         tightened += _tightened(index, name, options, *each.tightened)
         yield
-    found = AccessReview(
-        changes=changes[:CHANGES_MAX],
-        omitted=len(changes[CHANGES_MAX:]),
-        has_gains=any(each.gain for each in changes),
-        removed_applications=sorted(before.of_site - after.of_site),
-    )
-    return DryRun([*first, *warnings][:WARNINGS_MAX], tightened[:WARNINGS_MAX], found)
+    covered = {(each.rule, each.detail) for each in warnings if each.kind == "never_matches"}
+    first = [each for each in first if each.kind != "preempted" or (each.rule, each.detail) not in covered]
+    # Many rules can have many overlaps, which must not push the other warnings out.
+    shown = [*first[: WARNINGS_MAX // 2], *stranded, *warnings, *first[WARNINGS_MAX // 2 :]][:WARNINGS_MAX]
+    return DryRun(shown, tightened[:WARNINGS_MAX], rows, sorted(before.of_site - after.of_site))
+
+
+def with_interim(final: DryRun, interim: DryRun) -> Generator[None, None, DryRun]:
+    """Add the gains that users have only while a part of the change is not in effect yet."""
+    lasting: dict[tuple[str, str], list[Row]] = defaultdict(list)
+    for row in final.rows:
+        if row.change.gain and not (row.change.unconfirmed or row.change.from_ms):
+            lasting[row.change.application, row.change.kind].append(row)
+    rows = list(final.rows)
+    for change, users in (each for each in interim.rows if each.change.gain and not each.change.from_ms):
+        reported = set[bytes]()
+        for row in lasting[change.application, change.kind]:
+            if row.change.partial <= change.partial and set(change.methods) <= set(row.change.methods):
+                for keys in row.users:
+                    reported.update(keys)
+                    yield
+        others: Users = []
+        for keys in users:
+            others.append([each for each in keys if each not in reported])
+            yield
+        if any(others):
+            change.while_waiting = True
+            rows.append(_row(change, others))
+    return final._replace(rows=sorted(rows, key=lambda each: (not each.change.application, each.change.application)))
+
+
+def listed_in_full(found: DryRun, keys: Sequence[bytes]) -> Generator[None, None, AccessReview]:
+    """All changes, each with its `members` among `keys`, which are the only users that the dry run has examined."""
+    places, page = {key: place for place, key in enumerate(keys)}, AccessReview(is_page=True)
+    page.user_ids.extend(map(bytes.decode, keys))
+    for change, users in found.rows:
+        members = bytearray((len(keys) + 7) // 8)
+        for place in map(places.__getitem__, chain.from_iterable(users)):
+            members[place >> 3] |= 1 << (place & 7)
+        change.members = bytes(members)
+        page.changes.append(change)
+        yield
+    return page
 
 
 def _examined(sides: Sides) -> list[str]:
@@ -101,6 +161,9 @@ def _awaited(sides: Sides, now_ms: int, *, waits: bool) -> tuple[list[str], int]
     for name, groups in after.permitted.items():
         if own := permitted.awaited(after.state, Permission(groups, before.permitted.get(name, ())), now_ms):
             names, unread = [*names, *map(str, own)], unread | after.limit(name)
+    if (old := before.policy.known) is not (new := after.policy.known):  # a name may stand for another group now
+        rebound = {each for each in before.groups() & after.groups() if new.is_awaited(each) > old.is_awaited(each)}
+        names, unread = [*names, *sorted(map(str, rebound))], unread | after.naming(rebound)
     return list(dict.fromkeys(names)), unread
 
 
@@ -134,15 +197,12 @@ def _application(side: Side, other: Side, name: str) -> Application | None:
     return application_of(side.state, name, side.applications.get(name, {}))
 
 
-def _change(name: str, options: Options, change: Change, users: Users) -> AccessChange:
-    examples = () if change.is_unconfirmed else islice(chain.from_iterable(users), EXAMPLES)
+def _change(name: str, options: Options, change: Change) -> AccessChange:
     return AccessChange(
         application=name,
         display_name=display_name_of(name, options),
         kind=str(change.grant.name).lower(),
         gain=change.is_gain,
-        users=population.count(users),
-        examples=sorted(each.decode() for each in examples),
         from_ms=change.from_ms,
         partial=change.is_partial,
         unconfirmed=change.is_unconfirmed,
@@ -150,32 +210,27 @@ def _change(name: str, options: Options, change: Change, users: Users) -> Access
     )
 
 
-def _overruled(index: RuleIndex, counts: Mapping[str, _Counts]) -> Generator[None, None, list[RuleWarning]]:
-    """One warning for each pair of rules. It counts a user once, and names the application if there is only one."""
-    sizes: dict[Overruling, dict[int, int]] = defaultdict(dict)
-    places: dict[Overruling, list[str]] = defaultdict(list)
+def _row(change: AccessChange, users: Users) -> Row:
+    examples = () if change.unconfirmed else islice(chain.from_iterable(users), EXAMPLES)
+    change.users, change.examples[:] = population.count(users), sorted(each.decode() for each in examples)
+    return Row(change, users)
+
+
+def _overlapping(index: RuleIndex, counts: Mapping[str, _Counts]) -> Generator[None, None, list[RuleWarning]]:
+    """One warning for each pair of rules, with those about denials first. It counts a user once."""
+    sizes: dict[Overlap, dict[int, int]] = defaultdict(dict)
+    places: dict[Overlap, list[str]] = defaultdict(list)
     for name, each in counts.items():
         for finding, users in each.findings.items():
-            if isinstance(finding, Overruling):
+            if isinstance(finding, Overlap):
                 sizes[finding].update(zip(map(id, users), map(len, users), strict=True))
                 places[finding].append(name)
                 yield
+    shown = (each for each in sizes if not (each.is_unconfirmed and each._replace(is_unconfirmed=False) in sizes))
     return [
-        _about_denial(index, finding, sum(sizes[finding].values()), places[finding])
-        for finding in sorted(sizes)
-        if not (finding.is_unconfirmed and finding._replace(is_unconfirmed=False) in sizes)
+        warning_about(index, each, sum(sizes[each].values()), places[each])
+        for each in nsmallest(WARNINGS_MAX, shown, key=lambda one: (one.kind != "overruled", one))
     ]
-
-
-def _about_denial(index: RuleIndex, finding: Overruling, users: int, applications: Sequence[str]) -> RuleWarning:
-    denial, earlier = index.rules[finding.denial], index.rules[finding.earlier].name
-    subject, variant = "" if applications[1:] else applications[0], "unconfirmed" * finding.is_unconfirmed
-    effect = "may not deny all members of its groups" if variant else f"doesn't deny {counted(users)}"
-    place = f' in "{subject}"' if subject else ""
-    text = f'{effect}{place}, because the rule "{earlier}" matches first; move it up'
-    found = review.about(denial, "overruled", text, subject, variant, earlier)
-    found.users = 0 if variant else users
-    return found
 
 
 def _stranded(name: str, findings: Mapping[Finding, Users]) -> Iterator[RuleWarning]:

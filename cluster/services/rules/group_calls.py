@@ -14,7 +14,7 @@ from cluster.services.rules import directory_lists, group_checks
 from cluster.state.apply import State
 from cluster.state.clients.records import CONNECTORS, Connector
 from cluster.state.core import features
-from cluster.state.rules import group_uses, known_groups
+from cluster.state.rules import group_uses, known_groups, reviewed_groups
 from cluster.state.rules.commands import BindGroups, PutGroupNames, RebindGroup
 from cluster.state.rules.group_uses import Use
 from cluster.state.rules.known_groups import KnownGroups, foreign_name
@@ -95,9 +95,10 @@ def wanted(state: State, lease: str, *, with_digests: bool) -> rules_pb2.GetWant
     """What a connector must follow, and how its groups are bound."""
     now_ms = state.position.stamp_ms
     known = known_groups.of(state, now_ms)
+    groups = reviewed_groups.beside(state, now_ms, group_uses.in_use(state, now_ms))
     return rules_pb2.GetWantedGroupsResponse(
         requested_ms=(state.read(CONNECTORS, lease.encode()) or Connector()).requested_ms,
-        names=sorted(group_uses.wanted_from(known, group_uses.in_use(state, now_ms), lease)),
+        names=sorted(group_uses.wanted_from(known, groups, lease)),
         binds=known.command_version >= features.GROUP_IDENTITIES,
         bound=(messages.BoundGroup(**asdict(each)) for group, each in known.bound.items() if group.source == lease),
         foreign=_foreign(known, lease),

@@ -24,6 +24,7 @@ class Policy:
     known: KnownGroups
     site_file: bytes
     services: Mapping[str, tuple[str, ...]]
+    other_tables: bytes = b""  # of some applications, in place of those in the site file
 
     def proposing(self, index: RuleIndex | None, groups: Groups) -> "Policy":
         """The policy with other rules, if any are given, and with other groups for some applications."""
@@ -34,6 +35,12 @@ def in_effect(state: State, now_ms: int) -> Policy:
     groups = {name: each.active for name, each in permitted.by_application(state).items()}
     services = {key.decode(): need.applications for key in state.keys(NEEDS) if (need := state.read(NEEDS, key))}
     return Policy(state, state.access_rules, groups, known_groups.of(state, now_ms), site_file(state), services)
+
+
+def is_settled(policy: Policy, now_ms: int) -> bool:
+    """Whether all of the policy is in effect in its state."""
+    present = in_effect(policy.state, now_ms)
+    return present.index is policy.index and present.permitted == policy.permitted
 
 
 def coming(before: State, after: State, now_ms: int) -> Policy:

@@ -5,8 +5,10 @@ lists of permitted groups match the user. So a mask drops what an application do
 """
 
 from collections import defaultdict
-from collections.abc import Generator, Hashable, Iterable, Sequence
+from collections.abc import Collection, Generator, Hashable, Iterable, Sequence
+from functools import reduce
 from itertools import chain, islice
+from operator import or_
 from typing import Final, NamedTuple
 
 from cluster.services.rules import traits
@@ -18,6 +20,7 @@ from cluster.state.rules.deciding import RuleIndex, UserFacts, folded
 from cluster.state.rules.known_groups import Account, KnownGroups
 from cluster.state.rules.permitted import groups_in
 from cluster.state.rules.records import CONSOLE, MEMBERSHIPS, PORTAL, Rule
+from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.staff import protection
 from cluster.state.staff.records import STAFF
 from cluster.state.users import resolver
@@ -39,7 +42,8 @@ class Side:
     """
 
     def __init__(self, policy: Policy, shift: int, watched: int = 0) -> None:
-        self.policy, self.state, self.applications = policy, policy.state, applications_in(policy.site_file)
+        self.policy, self.state = policy, policy.state
+        self.applications = applications_in(policy.site_file) | applications_in(policy.other_tables)
         own = (PORTAL, CONSOLE)
         self.of_site = {*self.applications, *chain(*policy.services.values()), *policy.services.keys() & own}
         self.index = index = policy.index
@@ -61,6 +65,14 @@ class Side:
         """The conditions that hold for an account's groups, and after them those that may hold."""
         certain, possible = self.policy.known.rules_of(self.conditions, account)
         return (certain | possible << self.width) << self._shift
+
+    def naming(self, groups: Collection[SourcedGroup]) -> int:
+        """The rules and lists of permitted groups that name one of these groups."""
+        named = self.conditions.groups.named.items() if groups else ()
+        return reduce(or_, (bits for text, bits in named if self.policy.known.in_rule(text) in groups), 0)
+
+    def groups(self) -> set[SourcedGroup]:
+        return set(map(self.policy.known.in_rule, self.conditions.groups.named.keys() - {_NO_GROUP}))
 
     def bits(self, user_id: str, holding: int) -> int:
         """Rules are left out if an earlier one decides all sign-ins of this user."""
@@ -94,7 +106,7 @@ def sides_of(before: Policy, after: Policy) -> Sides:
     present, index = set(before.index.rules), after.index
     new = sum((rule not in present) << place for place, rule in enumerate(index.rules))
     old = Side(before, _DEVICE_BITS)
-    return Sides(old, Side(after, old.end, watched=new & index.denying & ~index.reporting))
+    return Sides(old, Side(after, old.end, watched=new & ~index.reporting))
 
 
 def _as_in_rule(known: KnownGroups, texts: tuple[str, ...]) -> tuple[str, ...]:

@@ -1,12 +1,18 @@
 """Answers the dry run of ReplaceRules: it tries the proposed change on the state, and compares the two states."""
 
-from collections.abc import Awaitable, Callable, Iterable
-from typing import Final
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from dataclasses import replace
+from itertools import islice
+from typing import Any, Final
 
+from grpc import aio
+
+from cluster.services import limits
+from cluster.services.core import fields
 from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
-from cluster.services.rules import dry_run, policies, population, traits
+from cluster.services.rules import dry_run, group_reading, policies, population, traits
 from cluster.services.sign_in.hashing import HashPool
 from cluster.services.site import permitted_groups
 from cluster.services.site.site import activation_of
@@ -15,8 +21,10 @@ from cluster.state.rules.deciding import RuleIndex
 from cluster.state.site.commands import PutPart
 from cluster.state.site.permitted_option import Groups
 from cluster.state.site.records import APPLICATIONS_MAX, SECRET_NAME
-from watchword.v1.rules_pb2 import ReplaceRulesRequest, ReplaceRulesResponse
+from watchword.v1.rules_pb2 import AccessReview, ReplaceRulesRequest, ReplaceRulesResponse
 
+PAGE_USERS: Final = 5_000
+_PAGE_BYTES_MAX: Final = limits.MESSAGE_SENT_BYTES_MAX * 3 // 4
 _SITE_PARTS_MAX: Final = 2
 
 
@@ -33,6 +41,7 @@ class Reviews:
         request: ReplaceRulesRequest,
         index: RuleIndex | None,
         answer: ReplaceRulesResponse,
+        context: aio.ServicerContext[Any, Any],
         after: State | None = None,
     ) -> ReplaceRulesResponse:
         """Add the results to the answer. `index` has the request's rules, unless it keeps them or `after` has them."""
@@ -40,12 +49,30 @@ class Reviews:
         state = self._gateway.state
         now_ms = state.position.stamp_ms
         old, new = policies.in_effect(state, now_ms), policies.coming(state, after, now_ms).proposing(index, groups)
-        sides = await self._pool.run(lambda: population.sides_of(old, new), 1)
-        samples = await self._samples(await in_slices(traits.apart(state, after, new.index, now_ms)))
-        found = await in_slices(dry_run.tried(sides, samples, now_ms, waits=not request.at_once))
-        answer.warnings.extend(found.warnings)
-        answer.tightened.extend(found.tightened)
-        answer.review.CopyFrom(found.review)
+        new = replace(new, other_tables=request.application_tables)
+        stages = [await self._pool.run(lambda: population.sides_of(old, new), 1)]
+        if request.read_groups and (unread := group_reading.unread(stages[0])):
+            answer.still_reading = await group_reading.read(self._gateway, unread, request.request_id, context)
+            return answer
+        if after is not state and not policies.is_settled(new, now_ms):
+            interim = policies.in_effect(after, now_ms)
+            stages.append(await self._pool.run(lambda: population.sides_of(old, interim), 1))
+        apart = await in_slices(traits.apart(state, after, new.index, now_ms))
+
+        async def tried(keys: Sequence[bytes] | None) -> dry_run.DryRun:
+            found = []
+            for sides in stages:
+                samples = await self._samples(apart) if keys is None else traits.of_keys(state, keys, apart)
+                found.append(await in_slices(dry_run.tried(sides, samples, now_ms, waits=not request.at_once)))
+            return await in_slices(dry_run.with_interim(*found)) if found[1:] else found[0]
+
+        if request.HasField("list_after"):
+            answer.review.CopyFrom(await _page(state, request.list_after, tried))
+        else:
+            found = await tried(None)
+            answer.MergeFrom(
+                ReplaceRulesResponse(warnings=found.warnings, tightened=found.tightened, review=found.review)
+            )
         answer.review.with_site = request.HasField("site")
         return answer
 
@@ -64,6 +91,20 @@ class Reviews:
         for part in (*request.site_parts, *further):
             state = self._gateway.after(state, PutPart(part))
         return state
+
+
+async def _page(
+    state: State, after: str, tried: Callable[[Sequence[bytes]], Awaitable[dry_run.DryRun]]
+) -> AccessReview:
+    """One page of the full lists. It has fewer users if there are very many changes."""
+    start = fields.bounded("list_after", after, limits.USER_ID_BYTES_MAX).encode()
+    keys, size = list(islice(traits.users_after(state, start), PAGE_USERS + 1)), PAGE_USERS
+    while True:
+        page = await in_slices(dry_run.listed_in_full(await tried(keys[:size]), keys[:size]))
+        if page.ByteSize() <= _PAGE_BYTES_MAX or size == 1:
+            page.next_after = keys[size - 1].decode() if keys[size:] else ""
+            return page
+        size = max(size // 4, 1)
 
 
 def _groups_in(state: State, request: ReplaceRulesRequest) -> Groups:

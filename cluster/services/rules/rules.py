@@ -124,7 +124,7 @@ class RulesService(group_calls.GroupCalls):
         if request.keeps_rules and repeats:
             return await self._repeated(request, (), context)
         if request.keeps_rules:
-            return await self._reviews.answer(request, None, messages.ReplaceRulesResponse())
+            return await self._reviews.answer(request, None, messages.ReplaceRulesResponse(), context)
         file = _content(state, tuple(request.parts)) + request.file
         if len(file) > CONTENT_BYTES_MAX:
             raise invalid("file", "must be at most 1 MiB")
@@ -147,7 +147,7 @@ class RulesService(group_calls.GroupCalls):
         if request.dry_run:
             if not awaited and revisions.shuts_out_operators(state, index, state.position.stamp_ms):
                 raise CallError(ErrorKind.RULES_SHUT_OUT)
-            return await self._reviews.answer(request, index, answer)
+            return await self._reviews.answer(request, index, answer, context)
         stored = (
             await self._stored(file, f"{request_id}/f", context),
             await self._stored(packed, f"{request_id}/r", context),
@@ -165,7 +165,7 @@ class RulesService(group_calls.GroupCalls):
         if request.dry_run:
             state = self._reviews.with_parts(request, (part for each in contents for part in _split(each)))
             after = gateway.after(state, *await repeating.command_of(state, request, rules))
-            return await self._reviews.answer(request, None, messages.ReplaceRulesResponse(), after)
+            return await self._reviews.answer(request, None, messages.ReplaceRulesResponse(), context, after)
         command, facts = await repeating.command_of(gateway.state, request, rules)
         for name, each in zip("fr", contents, strict=False):
             await self._stored(each, f"{request.request_id}/{name}", context)

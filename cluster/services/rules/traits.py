@@ -89,7 +89,11 @@ def apart(state: State, after: State, index: RuleIndex, now_ms: int) -> Generato
 
 def everyone(state: State, apart: set[bytes]) -> Samples:
     """Samples without an index, which take longer."""
-    for key in users_after(state, b""):
+    return of_keys(state, users_after(state, b""), apart)
+
+
+def of_keys(state: State, keys: Iterable[bytes], apart: set[bytes]) -> Samples:
+    for key in keys:
         if (user := state.read(USERS, key)) is not None:
             yield [(key, None if key in apart else of_user(state, key, user, state.read(USER_DETAILS, key) or NOBODY))]
 

@@ -119,6 +119,16 @@ class RebindGroup(Command, frozen=True):
     name: str
 
 
+class ReadGroups(Command, frozen=True):
+    """Asks the connectors to follow some groups for a while, for a review: pairs of a lease and a name."""
+
+    KIND = 1130
+    SINCE = 10
+    ACCESS = ReplaceRules.ACCESS
+    COST = 20
+    groups: tuple[tuple[str, str], ...]
+
+
 class PutGroupNames(UnderLease, frozen=True):
     """Replaces some parts of the list of all groups in this connector's directory: pairs of a number and its names."""
 

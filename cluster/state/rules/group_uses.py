@@ -16,7 +16,7 @@ from cluster.state.clients.records import ROLES
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.store import IDENTITY, SINGLE, Table, Transaction
-from cluster.state.rules import bindings, directory_groups, known_groups, permitted, revisions
+from cluster.state.rules import bindings, directory_groups, known_groups, permitted, reviewed_groups, revisions
 from cluster.state.rules.deciding import folded
 from cluster.state.rules.known_groups import KnownGroups
 from cluster.state.rules.records import (
@@ -141,7 +141,7 @@ def _bind(transaction: Transaction, now_ms: int) -> None:
             directory_groups.drop_names(transaction, lease)  # it was removed
         if before := transaction.read(BOUND_GROUPS, lease.encode()):
             # Until the connector has dropped a group's members, its binding says what they are worth.
-            wanted = wanted_from(known, groups, lease)
+            wanted = wanted_from(known, [*groups, *reviewed_groups.current(transaction, now_ms)], lease)
             after = tuple(e for e in before if e.name in wanted or SourcedGroup(lease, e.name) in known.reports)
             if after != before:
                 transaction.write(BOUND_GROUPS, lease.encode(), after)

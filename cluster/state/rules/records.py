@@ -208,6 +208,14 @@ class Bindings(Record, frozen=True):
         return is_small and are_bare and all(0 < len(each) <= GROUP_CHARACTERS_MAX for each in texts)
 
 
+class ReviewedGroup(Record, frozen=True):
+    """A directory group that is followed until `until_ms`, although nothing uses it: see `reviewed_groups`."""
+
+    lease: str
+    name: str
+    until_ms: int
+
+
 class Forwarded(Record, frozen=True):
     """A user's latest sign-in that was forwarded to another RADIUS server. The table's key is the user's name."""
 
@@ -222,6 +230,7 @@ BOUND_NAMES: Final = Table("bound_names", tuple[BoundName, ...])  # at most one 
 BOUND_GROUPS: Final = Table("bound_groups", tuple[BoundGroup, ...])  # by the directory's lease
 REVISION_BINDINGS: Final = Table("revision_bindings", Bindings)  # by the key of a revision of the site file
 ACCESS_CHANGED: Final = Table("access_changed", int)  # a time, under the key SINGLE: see `bindings.note_change`
+REVIEWED_GROUPS: Final = Table("reviewed_groups", tuple[ReviewedGroup, ...])  # at most one record, under SINGLE
 GROUP_LISTS: Final = Table("group_lists", bool)  # by lease: whether GROUP_NAMES has all groups of the directory
 GROUP_NAMES: Final = Table("group_names", str)  # see `group_lists`
 # These two are keyed by name, and also hold directory accounts that are no users of the cluster. A membership
