@@ -1,5 +1,7 @@
 """A rule with `continue = true` adds to the later ones."""
 
+import json
+
 import pytest
 from msgspec.structs import replace
 
@@ -126,6 +128,30 @@ async def test_a_rule_for_passkeys_still_offers_no_setup_link(org: Organization)
     await org.apply(adding('methods = ["code", "bypass"]') + rule('methods = ["passkey", "bypass"]'))
     assert (await org.assess("new", "wiki")).kind == "NO_FACTOR"
     assert not (await org.frontend.request_setup_link(SignIn("new", WIKI, "Wiki"), by_email=True)).granted
+
+
+async def test_explain_shows_all_contributing_rules(org: Organization, capsys: pytest.CaptureFixture[str]) -> None:
+    async def explained(user: str, *options: str) -> str:
+        assert await org.command("rules", "explain", user, "--application", "wiki", *options) == 0
+        return capsys.readouterr().out
+
+    rollout = adding('unenrolled = "allow"', 'remember = "7d"', name="Rollout")
+    await org.apply(NO_TEXTS + rule("report_only = true", name="Tried") + rollout + SKIP + rule('action = "deny"'))
+    assert (await explained("anna")).splitlines()[1:-1] == [
+        "hit   No texts (must be satisfied, and continues)",
+        "hit   Tried (report only)",
+        "hit   Rollout (must be satisfied, and continues)",
+        "hit   Skip (an earlier rule overrides its skip)",
+        "hit   One (not reached)",
+        "3 rules decide together (revision 1): require.",
+        '`remember` comes from the rule "Rollout".',
+    ]
+    assert '`unenrolled` comes from the rule "Rollout".' in await explained("new")
+    assert json.loads(await explained("anna", "--json"))["contributing"] == ["No texts", "Rollout", "Skip"]
+    await org.apply(NO_TEXTS + rule('methods = ["text"]'))
+    assert "No method satisfies all 2 rules that apply (revision 2): deny." in await explained("anna")
+    await org.apply(NO_TEXTS + rule('action = "deny"'))
+    assert 'The rule "One" decides (revision 3): deny.' in await explained("anna")
 
 
 async def test_the_history_names_all_rules_of_a_refusal(org: Organization) -> None:

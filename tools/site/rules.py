@@ -245,14 +245,14 @@ async def explain(
     ],
     address: Annotated[str, typer.Option(metavar="IP", help="The user's IP address.", show_default="unknown")] = "",
 ) -> ExitCode:
-    """Show which rule decides a user's sign-in.
+    """Show which rules decide a user's sign-in.
 
     The application's permitted groups come first. Each rule is listed with the reason why it does or doesn't apply. The
     result assumes that the password is correct.
 
     With --json: {"action", "rule", "revision", "outcome", "methods", "remember_ms", "locked_until_ms", "groups",
-    "permitted_groups", "permitted", "rules": [{"name", "hit", "missed", "unknown", "schedule", "report_only"}]}; "rule"
-    is null if none decides
+    "permitted_groups", "permitted", "contributing", "rules": [{"name", "hit", "missed", "unknown", "schedule",
+    "report_only", "continue"}]}; "rule" is null if none decides, and "contributing" names all rules that apply
 
     For example: watchword rules explain alice --application vpn --address 192.0.2.7
     """
@@ -274,6 +274,7 @@ async def explain(
         "groups": list(found.groups),
         "permitted_groups": list(found.permitted_groups) or None,
         "permitted": not found.not_permitted,
+        "contributing": [each.rule for each in found.matches if each.applies],
         "rules": [
             {
                 "name": each.rule,
@@ -282,16 +283,33 @@ async def explain(
                 "unknown": list(each.unknown),
                 "schedule": each.schedule or None,
                 "report_only": each.report_only,
+                "continue": each.continues,
             }
             for each in found.matches
         ],
     }
-    decides = f'The rule "{found.rule}" decides (revision {found.revision})' if found.rule else "No rule matches"
-    decides = "The permitted groups decide" if found.not_permitted else decides
     lines = [f"Groups: {', '.join(found.groups) or 'none'}", *_permitted(found), *_matches(found)]
-    lines.append(f"{decides}: {document['action']}.")
+    lines += [f"{_deciding(found)}: {document['action']}.", *_sources(found)]
     session.output.answer(document, *lines, f"The user {_outcome(found, required.kind, methods)}.")
     return ExitCode.OK
+
+
+def _deciding(found: "ExplainRulesResponse") -> str:
+    from watchword.v1.rules_pb2 import RULE_ACTION_DENY
+
+    if found.not_permitted or not found.rule:
+        return "The permitted groups decide" if found.not_permitted else "No rule matches"
+    applying = [each for each in found.matches if each.applies]
+    if found.no_common_method:
+        return f"No method satisfies all {len(applying)} rules that apply (revision {found.revision})"
+    if applying[1:] and any(each.continues for each in applying) and found.action != RULE_ACTION_DENY:
+        return f"{len(applying)} rules decide together (revision {found.revision})"
+    return f'The rule "{found.rule}" decides (revision {found.revision})'
+
+
+def _sources(found: "ExplainRulesResponse") -> list[str]:
+    sources = {"remember": found.remember_rule, "unenrolled": found.unenrolled_rule}
+    return [f'`{result}` comes from the rule "{name}".' for result, name in sources.items() if name]
 
 
 def _permitted(found: "ExplainRulesResponse") -> list[str]:
@@ -303,11 +321,12 @@ def _permitted(found: "ExplainRulesResponse") -> list[str]:
 
 def _matches(found: "ExplainRulesResponse") -> list[str]:
     lines, is_decided = [], found.not_permitted
-    is_combined = any(each.applies and each.unknown and not each.missed for each in found.matches)
+    is_combined = any(each.applies and (each.continues or (each.unknown and not each.missed)) for each in found.matches)
     for each in found.matches:
         why = "report only" if each.report_only and not is_decided else "not reached"
         if each.applies or each.rule == found.rule:
-            why, is_decided = "must be satisfied" if is_combined else "decides", not each.unknown
+            why, is_decided = "must be satisfied" if is_combined else "decides", not (each.unknown or each.continues)
+            why = "an earlier rule overrides its skip" if each.overridden else why + ", and continues" * each.continues
         notes = [", ".join(each.missed) or why, *(_UNKNOWN.get(name, name) for name in each.unknown)]
         lines.append(f"{'miss' if each.missed else 'hit':6}{each.rule} ({'; '.join(notes)})")
         if each.schedule:
