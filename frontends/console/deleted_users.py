@@ -41,11 +41,11 @@ class DeletedUserPages:
 
     @signed_in
     async def console_deleted(self, request: Request, staff: Staff) -> Response:
-        text = request.query_params.get("text", "").strip()
+        text, chosen = request.query_params.get("text", "").strip(), request.query_params.get("id", "")
         users = [
             each
             for each in reversed(await staff.client.list_deleted_users())
-            if text.casefold() in f"{each.user_id} {each.display_name}".casefold()
+            if text.casefold() in f"{each.user_id} {each.display_name}".casefold() and chosen in ("", each.permanent_id)
         ]
         return self.console.page(
             "deleted",
@@ -54,6 +54,7 @@ class DeletedUserPages:
             number=len(users),
             text=text,
             tick=TICK,
+            chosen=chosen,
             days=(await staff.client.get_settings()).deleted_users_days,
             has_passkey=self.console.has_passkey(staff.visit),
         )

@@ -61,7 +61,7 @@ ELSEWHERE: Final[Mapping[int, tuple[str, str]]] = {
 FOR_OPERATORS: Final = frozenset(
     {
         *(console.REMEDY_ENABLE, console.REMEDY_DISABLE, console.REMEDY_BLOCK, console.REMEDY_CHANGE_PERSON),
-        *(console.REMEDY_OPEN_COUNTRY, console.REMEDY_RETRY_MAIL),
+        *(console.REMEDY_OPEN_COUNTRY, console.REMEDY_RETRY_MAIL, console.REMEDY_RESTORE_USER),
     }
 )
 OTHER_ACCOUNTS: Final = frozenset({console.HINDRANCE_KIND_UNKNOWN, console.HINDRANCE_KIND_SAME_MAIL})
@@ -77,6 +77,8 @@ def fixes_for(problem: Hindrance, may: Iterable[int]) -> list[Button]:
         if remedy in ELSEWHERE and (remedy in allowed or remedy not in FOR_OPERATORS):
             label, page = ELSEWHERE[remedy]
             buttons.append(Button(label, page=page))
+        elif remedy in allowed and remedy == console.REMEDY_RESTORE_USER:
+            buttons.append(Button(said("Restore…"), page=address("/console/people/deleted", id=problem.detail)))
         elif remedy in allowed and remedy in BUTTONS:
             buttons.append(BUTTONS[remedy])
         elif remedy in allowed and remedy in FOR_DEVICE and problem.token_id:
@@ -101,6 +103,10 @@ def for_device(token: Token, may: Iterable[int]) -> list[Button]:
     if token.serial and console.REMEDY_DELETE_TOKEN in useful:
         found[-1] = TAKE_BACK._replace(token_id=token.token_id)
     return found
+
+
+def for_former_group(name: str) -> list[Button]:
+    return [Button(said("Add again"), "join", token_id=name), Button(said("Remove"), "leave", token_id=name)]
 
 
 def is_for_operators(problem: Hindrance, may: Iterable[int], *, for_staff: bool) -> bool:

@@ -41,9 +41,13 @@ KINDS: Final[Mapping[str, Plain]] = {
     "DISABLED": Plain(said("Disabled.")),
     "LEFT_DIRECTORY": Plain(
         said("No longer in the directory since %(since)s."),
+        said("If the user still works here, find out why the directory no longer lists the account."),
+    ),
+    "RESTORABLE": Plain(
+        said("The user’s devices can be restored."),
         said(
-            "If the user still works here, find out why the directory no longer lists the account. A restored user "
-            "waits for the next synchronization."
+            "The user was deleted (%(since)s), and the directory has added the user again. Restoring is possible "
+            "until %(until)s, unless the user sets up a new device first."
         ),
     ),
     "BLOCKED": Plain(said("Blocked until %(until)s."), said("Reason: “%(detail)s”.")),
@@ -375,6 +379,13 @@ LINK_OPENED: Final = Plain(
     said("The setup link was opened, but no method was added."),
     said("It is valid until %(until)s, in the browser where it was opened."),
 )
+AWAITS_DIRECTORY: Final = Plain(
+    said("Waiting for the directory."),
+    said(
+        "The user was restored (%(since)s), and can sign in once a synchronization has found the account. If this "
+        "takes more than a few minutes, find out why the directory doesn’t list it."
+    ),
+)
 MAIL_GOES: Final = Plain(said("An email is being sent."), said("Created: %(since)s."))
 NOT_SET_UP: Final = Plain(
     said("The user’s method is a call or text message, but these are not set up."),
@@ -415,6 +426,8 @@ def _plain(problem: Hindrance) -> Plain:
         return OTHER
     if name == "LINK_UNUSED" and problem.count:
         return LINK_OPENED
+    if name == "LEFT_DIRECTORY" and problem.count:
+        return AWAITS_DIRECTORY
     if name == "MAIL_WAITS" and not problem.remedies and not problem.detail:
         return MAIL_GOES
     if name == "NOT_SEEN" and problem.since_ms and not problem.detail:

@@ -26,8 +26,10 @@ from watchword.v1 import console_pb2 as console
 from watchword.v1.identities_pb2 import STANDING_LOCAL, STANDING_UNMATCHED
 
 THE_DEVICE: Final = said("The device")  # without a name, at the beginning of a sentence
-# While a setup link is on its way, the button that sends another one is not emphasized.
-INVITED: Final = frozenset({console.HINDRANCE_KIND_LINK_UNUSED, console.HINDRANCE_KIND_MAIL_WAITS})
+# While a setup link is on its way, or devices can be restored, the button that sends a link is not emphasized.
+INVITED: Final = frozenset(
+    {console.HINDRANCE_KIND_LINK_UNUSED, console.HINDRANCE_KIND_MAIL_WAITS, console.HINDRANCE_KIND_RESTORABLE}
+)
 SIMILAR_MAX: Final = 10
 SEPARATORS: Final = re.compile(r"[\W_]+")
 PART_MIN: Final = 3  # characters
@@ -42,6 +44,14 @@ CHANGES: Final[dict[str, tuple[Change, str]]] = {
     "unblock": (lambda client, user, _, id_: client.unblock_user(user, request_id=id_), "unblocked"),
     "release-phones": (lambda client, user, _, id_: client.release_phones(user, request_id=id_), "phones_released"),
     "forget-browser": (lambda client, user, one, id_: client.forget_browser(user, one, request_id=id_), "unremembered"),
+    "join": (
+        lambda client, user, one, id_: client.set_membership(user, one, member=True, request_id=id_),
+        "person_changed",
+    ),
+    "leave": (
+        lambda client, user, one, id_: client.set_membership(user, one, member=False, request_id=id_),
+        "person_changed",
+    ),
     "send-link": (lambda client, user, _, id_: client.send_enrolment(user, request_id=id_), "link_sent"),
     "enable-device": (lambda client, _, token, id_: client.enable_token(token, request_id=id_), "device_enabled"),
     "disable-device": (lambda client, _, token, id_: client.disable_token(token, request_id=id_), "device_disabled"),
@@ -111,6 +121,7 @@ class UserPage:
             devices=devices,
             described=attempts.described,
             forget=lambda browser: remedies.Button(said("Forget"), "forget-browser", token_id=browser.browser_id),
+            deciding=remedies.for_former_group,
             page_of=remedies.page_of,
             accepted=authentication.DECISION_ACCEPT,
             last=next((each for each in found.attempts if each.decision == authentication.DECISION_ACCEPT), None),

@@ -11,6 +11,7 @@ from tests.support.rules.examples import rule
 from tests.support.rules.fixtures import org
 from tests.support.rules.organization import PHONE
 from watchword import errors
+from watchword.v1 import console_pb2 as console
 from watchword.v1.people_pb2 import METHOD_OATH_TOKEN, METHOD_PHONE_CALL, Person, PersonChange
 from watchword.v1.settings_pb2 import Settings
 
@@ -59,6 +60,19 @@ async def test_rules_still_restrict_a_returning_user_and_grant_nothing(org, sync
     assert found == ["RULE_DENIED", "RULE_METHOD", "ACCEPTED"], LIFTED
     assert not (await org.assess(name, "kiosk")).accepted, GAINED
     assert not [*violations(org.node.state)]
+
+
+@pytest.mark.parametrize("condition", ['groups = ["local:Contractors"]', 'users = ["karla"]'])
+async def test_the_review_knows_who_is_restricted_by_a_former_tie(org, sync, condition):
+    await org.operator.set_membership("karla", "Contractors", member=True)
+    await org.apply(rule('applications = ["vpn"]', condition, 'action = "deny"'))
+    await org.operator.delete_user("karla")
+    await org.add("alike")
+    await sync("renamed")
+    await org.add("renamed")
+    review = str(await org.apply(rule('applications = ["vpn"]'), dry_run=True))
+    assert "renamed" in review, "the review has missed a gain"
+    assert "alike" not in review
 
 
 async def test_a_former_group_protects_until_an_operator_decides(org, sync):
@@ -110,6 +124,18 @@ async def test_restoring_an_earlier_user_keeps_the_groups_of_a_later_one(org, sy
     await sync()
     await org.operator.restore_user("karla", permanent_id=earlier.permanent_id)
     assert list((await org.operator.get_user("karla")).user.former_groups) == ["Contractors"], LIFTED
+
+
+async def test_a_restore_is_offered_until_the_user_has_a_new_device(org, sync):
+    await org.operator.delete_user("karla")
+    await sync()
+    for role, may in (("operator", True), ("helpdesk", False)):
+        found = await org.role(role).explain_person("karla")
+        assert (found.hindrances[0].kind, found.hindrances[0].count) == (console.HINDRANCE_KIND_RESTORABLE, 1)
+        assert (console.REMEDY_RESTORE_USER in found.may) == may
+    await org.add("karla")
+    found = await org.operator.explain_person("karla")
+    assert console.HINDRANCE_KIND_RESTORABLE not in [each.kind for each in found.hindrances]
 
 
 @pytest.mark.parametrize("is_deleted", [False, True])

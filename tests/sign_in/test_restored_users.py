@@ -81,6 +81,36 @@ async def test_a_user_who_is_restored_in_the_console_signs_in_with_the_old_passk
         assert await paths.saml("saml", Attempt(firm, guest, CODE, guest.user), paths.with_pin)
 
 
+async def test_the_page_of_a_returning_user_offers_the_restore_and_the_former_groups(tmp_path):
+    async with company(tmp_path) as firm:
+        client, operator, karla, tab = (
+            firm.org.operator,
+            await firm.hire(PASSKEY),
+            await firm.hire(CODE),
+            Tab(firm, ADDRESS),
+        )
+        await client.set_user_role(operator.user, ROLE_OPERATOR)
+        for group in ("Board", "Sales"):
+            await client.set_membership(karla.user, group, member=True)
+        await client.delete_user(karla.user)
+        directory, page = Connector(firm.org, firm.leases["directory"]), f"/console/person?user={karla.user}"
+        await directory.put(karla.user, karla.account.id)
+
+        await tab.open("/console/sign-in")
+        await paths.with_passkey(tab, Attempt(firm, operator, PASSKEY, ""))
+        await tab.open(page)
+        await tab.press("//tr[th='Board']//button[@value='leave']")
+        await tab.press("//tr[th='Sales']//button[@value='join']")
+        user = (await client.get_user(karla.user)).user
+        assert ([each.name for each in user.groups], list(user.former_groups)) == (["Sales"], [])
+
+        assert "devices can be restored." in tab.text("//section[@class='hindrance']")
+        await tab.open(tab.text("//a[.='Restore…']/@href"))
+        await tab.press("//button[.='Restore selected users']", **{tab.text("//input[@checked]/@name"): karla.user})
+        await tab.open(page)
+        assert tab.text("//section[contains(@class, 'hindrance')]").strip().startswith("Waiting for the directory.")
+
+
 async def test_the_connector_enables_only_the_restored_users_whose_accounts_it_finds_enabled(org):
     await org.operator.set_settings(Settings(deleted_users_days=30))
     directory, client, names = await Connector.of(org), org.role("connector"), ("anna", "gone", "expired", "disabled")

@@ -97,7 +97,9 @@ class _HindranceKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Hindran
     HINDRANCE_KIND_DISABLED: _HindranceKind.ValueType  # 3
     """`detail`: the connector, if the account is disabled in its directory."""
     HINDRANCE_KIND_LEFT_DIRECTORY: _HindranceKind.ValueType  # 4
-    """The user is no longer in the directory `detail`."""
+    """The user is no longer in the directory `detail`. `count` is 1 if the user was restored, and no synchronization has
+    found the account since.
+    """
     HINDRANCE_KIND_BLOCKED: _HindranceKind.ValueType  # 5
     """The user reported fraud, or an operator blocked the user. `by` says who did, and `detail` why."""
     HINDRANCE_KIND_LOCKED: _HindranceKind.ValueType  # 6
@@ -106,10 +108,14 @@ class _HindranceKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Hindran
     """PINs are required, and the user has none."""
     HINDRANCE_KIND_DELETED: _HindranceKind.ValueType  # 8
     """This account was deleted. `by`: the operator or connector that deleted it."""
-    HINDRANCE_KIND_NO_FACTOR: _HindranceKind.ValueType  # 10
+    HINDRANCE_KIND_RESTORABLE: _HindranceKind.ValueType  # 9
     """Problems that leave the user without any method, or without a particular one.
 
-    No device and no usable phone. `detail` is "phone" if the user has one, but is allowed neither calls nor text
+    The user was deleted at `since_ms`, and the directory has added the user again. Until `until_ms`, RestoreUser with
+    the permanent ID `detail` brings back `count` devices.
+    """
+    HINDRANCE_KIND_NO_FACTOR: _HindranceKind.ValueType  # 10
+    """No device and no usable phone. `detail` is "phone" if the user has one, but is allowed neither calls nor text
     messages.
     """
     HINDRANCE_KIND_TOKEN_DISABLED: _HindranceKind.ValueType  # 11
@@ -186,6 +192,7 @@ class _HindranceKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Hindran
     HINDRANCE_KIND_NO_PASSWORD_TRIES: _HindranceKind.ValueType  # 70
     """The pages check no password until `until_ms`. `detail` is "unfamiliar" if they still do from familiar addresses.
     It is "renamed" if the portal and the console check none until an operator approves a staff member's new name.
+    It is "logon" if this concerns Windows logon instead.
     """
     HINDRANCE_KIND_REFUSED: _HindranceKind.ValueType  # 71
     """A front end refused the sign-in. `detail` is the reason's name, with the exact cause if there is one, as in
@@ -214,7 +221,9 @@ HINDRANCE_KIND_UNKNOWN: HindranceKind.ValueType  # 2
 HINDRANCE_KIND_DISABLED: HindranceKind.ValueType  # 3
 """`detail`: the connector, if the account is disabled in its directory."""
 HINDRANCE_KIND_LEFT_DIRECTORY: HindranceKind.ValueType  # 4
-"""The user is no longer in the directory `detail`."""
+"""The user is no longer in the directory `detail`. `count` is 1 if the user was restored, and no synchronization has
+found the account since.
+"""
 HINDRANCE_KIND_BLOCKED: HindranceKind.ValueType  # 5
 """The user reported fraud, or an operator blocked the user. `by` says who did, and `detail` why."""
 HINDRANCE_KIND_LOCKED: HindranceKind.ValueType  # 6
@@ -223,10 +232,14 @@ HINDRANCE_KIND_NO_PIN: HindranceKind.ValueType  # 7
 """PINs are required, and the user has none."""
 HINDRANCE_KIND_DELETED: HindranceKind.ValueType  # 8
 """This account was deleted. `by`: the operator or connector that deleted it."""
-HINDRANCE_KIND_NO_FACTOR: HindranceKind.ValueType  # 10
+HINDRANCE_KIND_RESTORABLE: HindranceKind.ValueType  # 9
 """Problems that leave the user without any method, or without a particular one.
 
-No device and no usable phone. `detail` is "phone" if the user has one, but is allowed neither calls nor text
+The user was deleted at `since_ms`, and the directory has added the user again. Until `until_ms`, RestoreUser with
+the permanent ID `detail` brings back `count` devices.
+"""
+HINDRANCE_KIND_NO_FACTOR: HindranceKind.ValueType  # 10
+"""No device and no usable phone. `detail` is "phone" if the user has one, but is allowed neither calls nor text
 messages.
 """
 HINDRANCE_KIND_TOKEN_DISABLED: HindranceKind.ValueType  # 11
@@ -303,6 +316,7 @@ HINDRANCE_KIND_NOT_PERMITTED: HindranceKind.ValueType  # 62
 HINDRANCE_KIND_NO_PASSWORD_TRIES: HindranceKind.ValueType  # 70
 """The pages check no password until `until_ms`. `detail` is "unfamiliar" if they still do from familiar addresses.
 It is "renamed" if the portal and the console check none until an operator approves a staff member's new name.
+It is "logon" if this concerns Windows logon instead.
 """
 HINDRANCE_KIND_REFUSED: HindranceKind.ValueType  # 71
 """A front end refused the sign-in. `detail` is the reason's name, with the exact cause if there is one, as in
@@ -365,6 +379,8 @@ class _RemedyEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Remedy.ValueTy
     REMEDY_VERIFY_CALLER: _Remedy.ValueType  # 31
     """Phones.VerifyCaller."""
     REMEDY_DELETE_USER: _Remedy.ValueType  # 40
+    REMEDY_RESTORE_USER: _Remedy.ValueType  # 41
+    """Administration.RestoreUser."""
 
 class Remedy(_Remedy, metaclass=_RemedyEnumTypeWrapper):
     """The actions that the helpdesk and operators can take for a user."""
@@ -412,6 +428,8 @@ REMEDY_REPORT_LOST: Remedy.ValueType  # 30
 REMEDY_VERIFY_CALLER: Remedy.ValueType  # 31
 """Phones.VerifyCaller."""
 REMEDY_DELETE_USER: Remedy.ValueType  # 40
+REMEDY_RESTORE_USER: Remedy.ValueType  # 41
+"""Administration.RestoreUser."""
 Global___Remedy: _TypeAlias = Remedy  # noqa: Y015
 
 class _ReportKind:

@@ -78,7 +78,8 @@ class Side:
         """Rules are left out if an earlier one decides all sign-ins of this user."""
         groups = holding >> self._shift & self._all
         unknown_groups = holding >> self._shift + self.width & self._all & ~groups
-        users = named_users.rules_for(self.state, self.index, user_id) | self._of_lists
+        users, groups, unknown_groups = named_users.with_groups(self.state, self.index, user_id, groups, unknown_groups)
+        users |= self._of_lists
         if final := users & groups & self._final:
             users &= (final ^ (final - 1)) | self._always
         return (users & groups | (users & unknown_groups) << self.width) << self._shift

@@ -23,7 +23,7 @@ from cluster.state.tokens import provenance
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users import blocks
 from cluster.state.users.group_methods import methods_of
-from cluster.state.users.records import BLOCKS, NOBODY, USER_DETAILS, USERS, User, UserDetails
+from cluster.state.users.records import BLOCKS, FORMER_TIES, NOBODY, USER_DETAILS, USERS, User, UserDetails
 from cluster.state.users.resolver import is_local
 
 _KEYS_AT_ONCE: Final = 100
@@ -69,7 +69,7 @@ def is_held_up(state: State, key: bytes, now_ms: int) -> bool:
 
 
 def apart(state: State, after: State, index: RuleIndex, now_ms: int) -> Generator[None, None, set[bytes]]:
-    """Find the few users who differ by more than their traits: by name, role, bypass code, block or lockout.
+    """Find the few users who differ by more than their traits: by name, role, bypass code, block, lockout or a return.
 
     `index` has the rules of the state `after`, with which `state` is compared.
     """
@@ -80,7 +80,7 @@ def apart(state: State, after: State, index: RuleIndex, now_ms: int) -> Generato
         for name in (*rules.users.named, *named_users.current_names(reads, rules.revision).values())
     )
     found = {name.encode() for each in named for name in (each, each.removeprefix(DELETED))}
-    for table in (STAFF, BYPASSES, BLOCKS, FAILURES):
+    for table in (STAFF, BYPASSES, BLOCKS, FORMER_TIES, FAILURES):
         for piece in filter(None, state.pieces(table)):
             found.update([key for key in piece if table is not FAILURES or is_held_up(state, key, now_ms)])
             yield

@@ -1,6 +1,7 @@
 """Builds the helpdesk's view of a user: the sign-in problems, and the actions that the caller may take."""
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import Final
 
 from cluster.services.challenges.phones import country_of
@@ -37,6 +38,7 @@ from cluster.state.users.commands import (
     DisableUser,
     EnableUser,
     PutUser,
+    RestoreUser,
     UnblockUser,
     UnlockUser,
 )
@@ -68,6 +70,12 @@ def explained(gateway: StateGateway, user_id: str, now_ms: int, *, has_quorum: b
     answer.browsers.extend(browser_messages(state, user_id, now_ms))
     answer.may_forget_browsers = bool(answer.browsers) and gateway.trial(ForgetBrowser(user_id, "")).code is Code.OK
     answer.may.extend(map(messages.Remedy.ValueType, _allowed(gateway, user, tokens)))
+    for each in found.problems:
+        if (
+            each.kind is problems.Kind.RESTORABLE
+            and _may(gateway, RestoreUser(user_id, bytes.fromhex(each.detail))) is Code.OK
+        ):
+            answer.may.append(messages.REMEDY_RESTORE_USER)
     if (refusal := gateway.trial(UnlockUser(user_id)).field) in scopes.REFUSALS:
         answer.refusal = refusal.upper()
     return answer
@@ -112,17 +120,18 @@ def _mails(state: State, user_id: str) -> Iterator[people_pb2.Mail]:
             yield mail_message(mail_id, mail, failed=failed is not None)
 
 
+def _may(gateway: StateGateway, command: Command, generated: bytes = b"") -> Code:
+    try:
+        result = gateway.trial(command, generated)
+    except CallError:  # some nodes don't know the command yet
+        return Code.PERMISSION_DENIED
+    # The caller may do it after signing in again.
+    return Code.OK if result.field in ("session_over", "passkey_needed") else result.code
+
+
 def _allowed(gateway: StateGateway, user: UserView, tokens: Sequence[TokenView]) -> list[Remedy]:
     """Return the actions that would succeed, or that lack only input such as a code. Nothing is changed."""
-
-    def may(command: Command, generated: bytes = b"") -> Code:
-        try:
-            result = gateway.trial(command, generated)
-        except CallError:  # some nodes don't know the command yet
-            return Code.PERMISSION_DENIED
-        # The caller may do it after signing in again.
-        return Code.OK if result.field in ("session_over", "passkey_needed") else result.code
-
+    may = partial(_may, gateway)
     user_id, token_id = user.user_id, tokens[0].token_id if tokens else ""
     state = gateway.state
     is_for_pin = links.needed(state, user_id.encode(), state.position.stamp_ms) is MailKind.CHOOSE_PIN

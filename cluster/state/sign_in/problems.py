@@ -25,7 +25,7 @@ from cluster.state.sign_in.authentication import is_due
 from cluster.state.sign_in.records import ATTEMPTS, BYPASSES, PINS, Attempt
 from cluster.state.staff.records import WAITING_CHANGES
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
-from cluster.state.users import blocks, watched_accounts
+from cluster.state.users import blocks, deleted_users, restoring, watched_accounts
 from cluster.state.users.fields import BY_PHONE_NUMBER
 from cluster.state.users.fraud_reports import REPORTED
 from cluster.state.users.group_methods import methods_of
@@ -57,6 +57,7 @@ class Kind(IntEnum):
     LOCKED = 6
     NO_PIN = 7
     DELETED = 8
+    RESTORABLE = 9
     NO_FACTOR = 10
     TOKEN_DISABLED = 11
     TOKEN_PENDING = 12
@@ -121,6 +122,7 @@ class Remedy(IntEnum):
     REPORT_LOST = 30
     VERIFY_CALLER = 31
     DELETE_USER = 40
+    RESTORE_USER = 41
 
 
 _REMEDIES_BEGUN: Final = frozenset({Kind.LINK_UNUSED, Kind.MAIL_WAITS, Kind.BYPASS_OVER})
@@ -200,7 +202,9 @@ def explain(
         of_methods = tuple(map(_as_cause, of_methods))
     tried_ms, refused = case.tries[0].at_ms if case.tries else 0, tuple(_of_refusals(case))
     recent = (*(each for each in refused if each.since_ms >= tried_ms), *_recent(case), *refused)  # the latest first
-    problems = tuple(dict.fromkeys((*offline, *barred, *_of_allowance(case), *of_methods, *recent)))
+    problems = tuple(
+        dict.fromkeys((*offline, *barred, *_of_deletion(case), *_of_allowance(case), *of_methods, *recent))
+    )
     seen_ms = max([tried_ms, *(each.latest.at_ms for each in refusals.of_user(state, key))])
     if not problems and seen_ms < now_ms - QUIET_MS:
         problems = (Problem(Kind.NOT_SEEN, (Remedy.TRY_AGAIN,), seen_ms),)
@@ -269,11 +273,24 @@ def _disabled(case: _Case) -> Problem:
     if watched_accounts.bars(case.state, watched):
         return Problem(Kind.DISABLED, (Remedy.CHANGE_DIRECTORY, Remedy.ENABLE), detail=watched.disabled_in[0])
     if details.left_ms:
-        remedies = (Remedy.CHANGE_DIRECTORY, Remedy.ENABLE)
-        return Problem(Kind.LEFT_DIRECTORY, remedies, details.left_ms, detail=details.source)
+        remedies = (Remedy.CHANGE_DIRECTORY,) if details.awaits_source else (Remedy.CHANGE_DIRECTORY, Remedy.ENABLE)
+        return Problem(
+            Kind.LEFT_DIRECTORY, remedies, details.left_ms, times=int(details.awaits_source), detail=details.source
+        )
     if details.source and "enabled" not in details.overrides:
         return Problem(Kind.DISABLED, (Remedy.CHANGE_DIRECTORY, Remedy.ENABLE), detail=details.source)
     return Problem(Kind.DISABLED, (Remedy.ENABLE,))
+
+
+def _of_deletion(case: _Case) -> Iterator[Problem]:
+    """It comes before the offer of a setup link, because a new device rules out the restore."""
+    if found := restoring.restorable(case.state, case.key.decode(), case.now_ms):
+        key, deleted = found
+        since_ms, permanent_id = deleted_users.deleted_ms(key), key[deleted_users.TIME_BYTES :].hex()
+        until_ms = since_ms + deleted_users.kept_ms(case.state)
+        yield Problem(
+            Kind.RESTORABLE, (Remedy.RESTORE_USER,), since_ms, until_ms, len(deleted.devices), detail=permanent_id
+        )
 
 
 # Problems with the password, and other refusals by front ends
