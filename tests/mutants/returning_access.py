@@ -1,0 +1,41 @@
+"""Mutants for `site revert` and `rejoin`."""
+
+from cluster.state.rules import bindings, permitted
+from cluster.state.site import reverting
+from connectors.directory import cluster
+from tests.mutants.directory import _of
+from tools.failover import repeating
+from tools.restore import access, revocations
+
+REVERT = "a revert brings back who may enter"
+REJOIN = "nobody gains by a rejoin"
+_OWN, _HISTORY = "rules/test_revert_and_rejoin.py::test_", "rules/test_access_histories.py::test_"
+_OTHER_GROUPS = "the revert has changed the permitted groups"
+
+# fmt: off
+MUTANTS = (
+    *_of(REVERT, f"{_OWN}a_revert_brings_back_the_group_that_was_renamed",
+         ("revert-forgets-entries", bindings.restore, "in known.directories", "in ()", _OTHER_GROUPS)),
+    *_of(REVERT, f"{_OWN}a_local_namesake_does_not_stop_a_revert",
+         ("revert-forgets-names", bindings.restore, "if bindings.names:", "if False:", _OTHER_GROUPS)),
+    *_of(REVERT, f"{_OWN}a_console_that_keeps_changing_the_site_does_not_stop_a_revert",
+         ("revert-overtaken", reverting.revert_to_revision, "revisions.head_of(transaction).revision", "0",
+          "FailedPrecondition")),
+    *_of(REVERT, f"{_OWN}restored_groups_wait_for_the_restored_rules",
+         ("revert-in-halves", permitted.store, "name in with_rules or ", "", "open meanwhile")),
+    *_of(REVERT, f"{_OWN}a_connector_that_is_in_the_middle_of_a_run_does_not_undo_a_revert",
+         ("revert-keeps-members", bindings._bind_unread, "misses=MISSES_UNTIL_GONE", "misses=0", "still count"),
+         ("revert-overwritten", bindings.not_read_yet, "if each.id and", "if False and", "was bound again")),
+    *_of(REJOIN, f"{_OWN}a_rejoin_repeats_a_conversion_as_a_whole",
+         ("rejoin-rules-alone", access.repetition_of, "site if found.permitted else None", "None", "rules_changed")),
+    *_of(REJOIN, f"{_OWN}a_rejoin_repeats_nothing_over_a_change_of_the_new_side",
+         ("rejoin-overwrites", access.changed_ms, "state.read(ACCESS_CHANGED, SINGLE) or 0", "0", "was overwritten")),
+    *_of(REJOIN, f"{_OWN}only_an_operator_at_a_terminal_repeats_a_gain",
+         ("rejoin-unreviewed", repeating.offer, "gains=reviews.gains(review)", "gains=False", "has gained")),
+    *_of(REJOIN, f"{_OWN}yes_repeats_no_wider_role_or_scope",
+         ("rejoin-promotes", revocations._staff, "there is not None and staff", "False and staff", "gained by --yes")),
+    *_of(REJOIN, f"{_OWN}a_rejoin_keeps_the_devices_of_a_deleted_user",
+         ("rejoin-destroys", revocations._tokens, "token_id in restorable", "False", "a device was destroyed")),
+    *_of("a disabled account ends access", f"{_HISTORY}a_leaver_whose_new_name_is_taken_stays_out",
+         ("leaver-not-renamed", cluster.apply, "and each.departs", "and False", "has a disabled account")),
+)

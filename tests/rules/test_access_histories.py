@@ -1,0 +1,52 @@
+"""Random histories of changes keep the promises in `access_history`. So do those that once broke them."""
+
+import pytest
+
+from tests.rules.access_history import ACCESS, it, seed
+from tests.support.long import long_except
+
+__all__ = ["it", "seed"]  # the fixtures
+DENY_CONTRACTORS = [{"name": "No", "applications": ["vpn"], "groups": ["local:Contractors"], "action": "deny"}]
+ONLY_PASSKEYS = [{"name": "Passkeys", "applications": ["shop"], "methods": ["passkey"]}]
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize(("seed", "steps"), long_except([(0, 25), *((each, 200) for each in range(1, 9))], (0, 25)))
+async def test_a_random_history(it, steps):
+    for _ in range(steps):
+        await it.step()
+    assert it.seen["reported gain"]
+    assert steps < 200 or it.seen.keys() >= {"revert", "rejoin", "delete_user", "disabled account"}
+
+
+async def test_an_imported_leaver_stays_out(it):
+    account = await it.do(it.hire)
+    await it.do(it.import_user, account.name)
+    await it.do(it.set_account_enabled, account, False)
+    await it.do(it.synchronize)
+    assert it.seen["unmatched and disabled"]
+
+
+async def test_a_leaver_whose_new_name_is_taken_stays_out(it):
+    account = it.directory.accounts[0]
+    await it.do(it.rename_account, account)
+    await it.do(it.import_user, account.name)
+    await it.do(it.set_account_enabled, account, False)
+    await it.do(it.synchronize)
+    assert it.seen["disabled account"]
+
+
+async def test_a_deletion_lifts_no_denial(it):
+    name = it.directory.accounts[0].name
+    await it.do(it.set_local_group, name, "Contractors", True)
+    await it.do(it.apply_rules, DENY_CONTRACTORS)
+    await it.do(it.delete_user, name)
+    await it.do(it.synchronize)
+    assert ("wiki", ACCESS) in it.decided[name]
+
+
+async def test_the_review_reports_weaker_methods(it):
+    await it.do(it.enroll, it.directory.accounts[0].name)
+    await it.do(it.apply_rules, ONLY_PASSKEYS)
+    await it.do(it.apply_rules, [])
+    assert it.seen["reported gain"]

@@ -1,0 +1,189 @@
+"""`site revert` and `rejoin` bring back the rules, the permitted groups and what their names stood for, together."""
+
+import pytest
+
+from cluster.state.rules import permitted
+from cluster.state.rules.records import BOUND_GROUPS
+from connectors.lease import under_lease
+from tests.rules.access_history import ACCESS, EXEMPTION, OUTSIDER, impatient, it, seed
+from tests.support.rules.organization import problems
+from tools.restore.differences import differences
+from tools.site import changes
+from watchword.errors import FailedPrecondition
+from watchword.v1.administration_pb2 import ROLE_AUDITOR, ROLE_HELPDESK, ROLE_OPERATOR
+from watchword.v1.groups_pb2 import BoundGroup
+
+__all__ = ["it", "seed"]  # the fixtures
+SKIP = [{"name": "Easy", "applications": ["vpn"], "action": "skip"}]
+DENY = [{"name": "No", "applications": ["shop"], "action": "deny"}]
+
+
+async def in_groups(it):
+    """Only the first account is in the directory's groups. Returns the names of a member and an outsider."""
+    member, outsider, _ = it.directory.accounts
+    for group in it.directory.groups:
+        for account in {*group.members} ^ {member}:
+            await it.toggle_member(group, account)
+    it.directory.publish()
+    await it.do(it.synchronize)
+    return member.name, outsider.name
+
+
+@pytest.mark.parametrize("in_console", [True, False], ids=["console", "certificate"])
+async def test_a_revert_brings_back_the_group_that_was_renamed(it, in_console):
+    member, outsider = await in_groups(it)
+    await it.do(it.apply_site, "wiki", ("directory:Wiki",), None)
+    await it.do(it.replace_group, "Wiki")
+    await (it.do(it.permit_in_console, "wiki", ()) if in_console else it.do(it.apply_site, "wiki", (), None))
+    await it.do(it.synchronize)
+    await it.do(it.permit_in_console, "vpn", ("directory:Wiki",))
+    await it.do(it.revert, 2, True)
+    assert (("wiki", ACCESS) in it.decided[member], ("wiki", OUTSIDER) in it.decided[outsider]) == (True, True)
+
+
+@pytest.mark.parametrize("connector_runs", [True, False])
+async def test_a_local_namesake_does_not_stop_a_revert(it, connector_runs):
+    _, outsider = await in_groups(it)
+    await it.do(it.apply_site, "vpn", ("VPN",), None)
+    await it.do(it.permit_in_console, "vpn", ())
+    await it.do(it.join_namesake, outsider)
+    await it.do(it.synchronize)
+    await it.do(it.revert, 2, connector_runs)
+    assert ("vpn", OUTSIDER) in it.decided[outsider]
+
+
+async def test_a_rejoin_repeats_a_conversion_as_a_whole(it):
+    _, outsider = await in_groups(it)
+    await it.do(it.convert, "vpn", "VPN")
+    await it.do(it.lose_link)
+    await it.do(it.convert, "vpn", "VPN")
+    await it.do(it.fail_over)
+    assert await it.do(it.rejoin, True) == ["rules_changed"]
+    assert ("vpn", OUTSIDER) in it.decided[outsider]
+
+
+@pytest.mark.parametrize("returns", [False, True])
+async def test_a_rejoin_keeps_the_devices_of_a_deleted_user(it, returns):
+    name = it.directory.accounts[0].name
+    await it.do(it.enroll, name)
+    await it.do(it.lose_link)
+    await it.do(it.delete_user, name)
+    if returns:
+        await it.do(it.synchronize)
+    await it.do(it.fail_over)
+    await it.do(it.rejoin, True)
+    assert ("vpn", "code") not in it.decided[name]
+
+
+async def test_a_revert_leaves_a_group_that_an_operator_has_bound_anew(it):
+    member, outsider = await in_groups(it)
+    await it.do(it.apply_site, "wiki", ("directory:Wiki",), None)
+    await it.do(it.permit_in_console, "vpn", ("VPN",))
+    await it.do(it.replace_group, "Wiki")
+    await it.do(it.rebind, "Wiki")
+    await it.do(it.revert, 2, True)
+    assert (("wiki", OUTSIDER) in it.decided[member], ("wiki", ACCESS) in it.decided[outsider]) == (True, True)
+
+
+async def test_a_console_that_keeps_changing_the_site_does_not_stop_a_revert(it):
+    operator, console = it.org.operator, await it.console()
+    first = await operator.get_site()
+    await console.permit_groups("vpn", ["VPN"], 1)
+    returning = (await operator.get_site(1)).returning
+    await console.permit_groups("wiki", ["VPN"], 2)
+    assert await changes.activate(operator, first.file.decode(), 2, returning) == 4
+    assert permitted.written(it.org.node.state) == {}
+    with pytest.raises(FailedPrecondition, match="changed"):
+        await changes.activate(operator, first.file.decode(), 3, returning)  # a certificate has written revision 4
+
+
+async def test_restored_groups_wait_for_the_restored_rules(it):
+    """The permitted groups keep the outsider out before, and the rules afterward."""
+    _, outsider = await in_groups(it)
+    await it.do(it.convert, "vpn", "VPN")
+    await it.do(it.permit_in_console, "vpn", ("directory:Wiki",))
+    await it.do(it.rules_in_console, [])
+    await it.do(it.synchronize)
+    with impatient():
+        assert await it.org.command("site", "revert", "1", "--yes") == 0
+    assert (await it.org.assess(outsider, "vpn")).kind == "DENY", "the application was open meanwhile"
+    await it.do(it.synchronize)
+    assert (await it.org.assess(outsider, "vpn")).rule == "Others"
+
+
+async def test_a_connector_that_is_in_the_middle_of_a_run_does_not_undo_a_revert(it):
+    _, outsider = await in_groups(it)
+    await it.do(it.apply_site, "wiki", ("directory:Wiki",), None)
+    await it.do(it.replace_group, "Wiki")
+    await it.do(it.permit_in_console, "wiki", ())
+    await it.do(it.synchronize)
+    await it.do(it.permit_in_console, "wiki", ("directory:Wiki",))
+    assert ("wiki", ACCESS) in it.decided[outsider]
+    with impatient():
+        assert await it.org.command("site", "revert", "2", "--yes") == 0
+    assert (await it.org.assess(outsider, "wiki")).kind == "DENY", "the namesake's members still count"
+    assert "group_gone" not in problems(it.org)
+    connector, namesake = it.org.role("connector"), BoundGroup(name="wiki", id=it.directory.groups[-1].id)
+    await under_lease(connector, "directory", lambda lease: connector.bind_groups(lease, [namesake]))
+    (bound,) = it.org.node.state.read(BOUND_GROUPS, b"directory")
+    assert bound.id == it.directory.groups[1].id, "the namesake was bound again"
+
+
+async def after_a_failover(it, *changes):
+    """The old side has made these changes, each of which is an operation with its arguments."""
+    await it.do(it.lose_link)
+    for each in changes:
+        await it.do(*each)
+    await it.do(it.fail_over)
+
+
+async def test_a_rejoin_repeats_the_group_that_the_old_side_meant(it):
+    member, outsider = await in_groups(it)
+    await after_a_failover(it, (it.apply_site, "wiki", ("directory:Wiki",), None), (it.replace_group, "Wiki"))
+    assert await it.do(it.rejoin, True) == ["groups_changed"]
+    assert (("wiki", ACCESS) in it.decided[member], ("wiki", OUTSIDER) in it.decided[outsider]) == (True, True)
+    left = differences(it.rejoined, it.org.node.state, it.org.node.now_ms)
+    assert {each.kind for each in left} <= {"record_differs"}, "the next machine would list it again"
+
+
+@pytest.mark.parametrize("change", ["rules", "groups", "binding"])
+async def test_a_rejoin_repeats_nothing_over_a_change_of_the_new_side(it, change):
+    await it.do(it.apply_site, "wiki", ("directory:Wiki",), None)
+    await it.do(it.replace_group, "Wiki")
+    await after_a_failover(it, (it.apply_site, "vpn", ("VPN",), DENY))
+    own = {
+        "rules": (it.apply_rules, SKIP),
+        "groups": (it.permit_in_console, "wiki", ()),
+        "binding": (it.rebind, "Wiki"),
+    }
+    await it.do(*own[change])
+    assert await it.do(it.rejoin, True) == [], "the new side's change was overwritten"
+
+
+async def test_only_an_operator_at_a_terminal_repeats_a_gain(it, monkeypatch):
+    name, questions = it.directory.accounts[0].name, []
+    await after_a_failover(it, (it.apply_rules, SKIP))
+    monkeypatch.setattr("tools.failover.repeating.is_interactive", lambda: True)
+    monkeypatch.setattr("tools.failover.repeating.confirmed", lambda text, yes: not questions.append(text))
+    assert (await it.do(it.rejoin, True), questions) == ([], [])
+    it.old_side = it.rejoined
+    assert (await it.do(it.rejoin, True, False), questions) == (["rules_changed"], ["Repeat it anyway?"])
+    assert ("vpn", EXEMPTION) in it.decided[name]
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "is_repeated"),
+    [
+        ((ROLE_OPERATOR, []), (ROLE_AUDITOR, []), True),
+        ((ROLE_HELPDESK, []), (ROLE_OPERATOR, []), False),
+        ((ROLE_HELPDESK, ["local:A", "local:B"]), (ROLE_HELPDESK, ["local:A"]), True),
+        ((ROLE_HELPDESK, ["local:A"]), (ROLE_HELPDESK, ["local:B"]), False),
+    ],
+)
+async def test_yes_repeats_no_wider_role_or_scope(it, before, after, is_repeated):
+    async def give(role, scope):
+        await it.org.operator.set_user_role(it.directory.accounts[0].name, role, scope=scope)
+
+    await it.do(give, *before)
+    await after_a_failover(it, (give, *after))
+    assert bool(await it.do(it.rejoin, True)) == is_repeated, "staff have gained by --yes"
