@@ -139,6 +139,7 @@ class BlockingClient:
     import_pin = _blocking(Client.import_pin)
     issue_recovery_codes = _blocking(Client.issue_recovery_codes)
     issue_bypass = _blocking(Client.issue_bypass)
+    revoke_bypass = _blocking(Client.revoke_bypass)
     get_settings = _blocking(Client.get_settings)
     set_settings = _blocking(Client.set_settings)
     acquire_lease = _blocking(Client.acquire_lease)

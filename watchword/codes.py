@@ -111,6 +111,13 @@ class CodeCalls(Calls):
         )
         return await self._call(lambda stubs: stubs.administration.IssueBypass, request)
 
+    async def revoke_bypass(self, user_id: str, *, request_id: str | None = None) -> None:
+        """Revoke the user's bypass, if there is one. Needs release 0.6.0."""
+        request = codes.IssueBypassRequest(
+            request_id=self._request_id(request_id), user_id=text("user_id", user_id), revoke=True
+        )
+        await self._call(lambda stubs: stubs.administration.IssueBypass, request)
+
     async def send_enrolment(self, user_id: str, *, request_id: str | None = None) -> None:
         """Email a user a new portal link for enrolling a first device."""
         request = codes.SendEnrolmentRequest(request_id=self._request_id(request_id), user_id=text("user_id", user_id))

@@ -234,6 +234,7 @@ class ApplicationPages:
             permitted=list(site.permitted_groups[name].names) if name in site.permitted_groups else [],
             unusable_group=await unusable(staff, (*options.get("permitted_groups", ()), *options.get("groups", ()))),
             pair=[rules[each] for each in rule_texts.pair_for(rules, name)],
+            fixed_peers=KINDS_WITH_FIXED_PEERS,
             is_removable=options["kind"] not in KINDS_WITHOUT_REMOVAL,
             password=options.get("password", "passcode"),
             first_factor=options.get("first_factor"),

@@ -48,6 +48,7 @@ KINDS: Final = {
         "user_blocked": said("User blocked"),
         "user_unblocked": said("User unblocked"),
         "bypass_issued": said("Bypass code issued"),
+        "bypass_revoked": said("Bypass code revoked"),
         "caller_challenged": said("Caller verification started"),
         "caller_verified": said("Caller verified"),
         "caller_not_verified": said("Caller gave a wrong word"),

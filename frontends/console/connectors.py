@@ -1,4 +1,4 @@
-"""The pages for email, phones and the directory: their status, and the operator's actions."""
+"""The pages for email, phones and the directory: their status and settings, and the operator's actions."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -9,6 +9,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+from frontends.console import configuration
 from frontends.console.pages import Console, Staff, address, signed_in
 from frontends.web.forms import form_of
 from frontends.web.languages import said
@@ -91,7 +92,8 @@ class ConnectorPages:
         failed = await staff.client.list_mail(failed=True)
         waiting = await staff.client.list_mail(page_token=request.query_params.get("page", ""))
         following = address(MAIL, page=waiting.next_page_token) if waiting.next_page_token else ""
-        return self.console.page("mail", staff, failed=failed, waiting=waiting, kinds=MAILS, following=following)
+        values = {"kinds": MAILS, "following": following, "configured": await configuration.of_mail(staff)}
+        return self.console.page("mail", staff, failed=failed, waiting=waiting, **values)
 
     @signed_in
     async def console_mail_retried(self, request: Request, staff: Staff) -> Response:
@@ -130,8 +132,9 @@ class ConnectorPages:
         waiting = memory.waiting if memory else None
         if connector and waiting and waiting.run == connector.approved:
             waiting = None  # already approved, so the connector will continue soon
+        values = {"troubles": TROUBLES, "configured": await configuration.of_directory(staff, name)}
         return self.console.page(
-            "directory", staff, name=name, memory=memory, waiting=waiting, connector=connector, troubles=TROUBLES
+            "directory", staff, name=name, memory=memory, waiting=waiting, connector=connector, **values
         )
 
     @signed_in

@@ -12,6 +12,7 @@ DONE: Final[Mapping[str, str]] = {
     "enabled": said("The user was enabled, and can sign in again."),
     "disabled": said("The user was disabled, and can no longer sign in."),
     "blocked": said("The user was blocked. All sign-ins are denied."),
+    "bypass_revoked": said("The bypass code was revoked."),
     "unblocked": said("The user was unblocked, and can sign in again."),
     "phones_released": said("The phone number gets calls and text messages again."),
     "link_sent": said("The link is being sent. It can be used once."),

@@ -109,6 +109,11 @@ def for_former_group(name: str) -> list[Button]:
     return [Button(said("Add again"), "join", token_id=name), Button(said("Remove"), "leave", token_id=name)]
 
 
+def for_bypass(may: Iterable[int]) -> list[Button]:
+    """Whoever may unlock a user may also revoke the user's bypass code, even if no new one could be issued."""
+    return [Button(said("Revoke"), action="revoke-bypass", is_bad=True)] * (console.REMEDY_UNLOCK in may)
+
+
 def is_for_operators(problem: Hindrance, may: Iterable[int], *, for_staff: bool) -> bool:
     """Whether the best remedy has a button that this staff member may not use.
 

@@ -42,6 +42,7 @@ CHANGES: Final[dict[str, tuple[Change, str]]] = {
     "enable": (lambda client, user, _, id_: client.enable_user(user, request_id=id_), "enabled"),
     "disable": (lambda client, user, _, id_: client.disable_user(user, request_id=id_), "disabled"),
     "unblock": (lambda client, user, _, id_: client.unblock_user(user, request_id=id_), "unblocked"),
+    "revoke-bypass": (lambda client, user, _, id_: client.revoke_bypass(user, request_id=id_), "bypass_revoked"),
     "release-phones": (lambda client, user, _, id_: client.release_phones(user, request_id=id_), "phones_released"),
     "forget-browser": (lambda client, user, one, id_: client.forget_browser(user, one, request_id=id_), "unremembered"),
     "join": (
@@ -118,6 +119,7 @@ class UserPage:
             others=request.query_params.get("others", "")[:9],
             similar=[] if found.HasField("user") else await similar(staff.client, user),
             device_buttons={token.token_id: remedies.for_device(token, found.may) for token in found.tokens},
+            bypass_buttons=remedies.for_bypass(found.may),
             devices=devices,
             described=attempts.described,
             forget=lambda browser: remedies.Button(said("Forget"), "forget-browser", token_id=browser.browser_id),

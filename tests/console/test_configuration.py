@@ -201,3 +201,47 @@ async def test_rules_show_the_typed_name_and_store_the_id(desk):
     assert "Access is denied." in (await desk.get("/rules/explain?user=anna&application=Wiki, Team")).text
     await add(desk, "plugin", name="Other", id="pcs", peers="10.0.0.1")
     assert await saved("/rules/edit?rule=1", "Wiki, Team\nOther") == ["wiki-team", "Other"], "the rule was changed"
+
+
+async def test_the_directory_email_and_applications_show_their_configuration(desk):
+    await with_directory(desk)
+    further = f"""
+        [mail]
+        sender = "mfa@example.org"
+        server = {{ host = "smtp.example.org", user = "mailer", password = "secret:smtp" }}
+        [directories.east]
+        kind = "active-directory"
+        servers = ["ldaps://dc1.east.example"]
+        base = "DC=east"
+        bind_name = "reader@east.example"
+        password = "secret:east"
+        check_passwords = false
+        items = [{{ name = "Staff", groups = ['{MARKUP.replace("'", "")}'] }}]
+    """
+    for name in ("smtp", "east"):
+        await desk.operator.set_secret(name, b"a password that no page shows", 0)
+    await changes.activate(desk.operator, SITE + FURTHER + further, 2)
+    expected = {
+        "/directory": ("Servers ldaps://dc1.corp.example", "Account watchword", 'password = "secret:directory"'),
+        "/directory?name=directory-east": ("dc1.east.example", f"Users selected by “Staff” {MARKUP[:4]}"),
+        "/mail": ("Servers smtp.example.org", "Sender mfa@example.org", 'password = "secret:smtp"'),
+        "/application?name=gateway": (f"{URL} To change this, use the command line: watchword site edit", "kind ="),
+    }
+    for path, parts in expected.items():
+        text = text_of(await desk.get(path))
+        assert [each for each in parts if each not in text] == [], text
+        assert "no page shows" not in text
+    await desk.operator.set_user_role("olga", ROLE_HELPDESK)
+    await desk.post("/passkey", passkey=await desk.cluster.signed(desk.passkey, "console"))
+    for path in ("/directory", "/mail"):
+        page = await desk.get(path)
+        assert (page.status_code, "example" in text_of(page)) == (200, False)
+
+
+async def test_a_bypass_code_is_revoked_on_the_users_page(desk):
+    code = (await desk.operator.issue_bypass("anna", "ticket 17", seconds=3600)).passcode
+    assert 'value="revoke-bypass"' in (await desk.get("/person?user=anna")).text
+    page = await desk.post("/person/do", user="anna", do="revoke-bypass")
+    assert (alert(page), "revoke-bypass" in page.text) == (DONE["bypass_revoked"], False)
+    assert [each.user_id for each in desk.cluster.node.recorded if each.kind == "bypass_revoked"] == ["anna"]
+    assert not (await desk.cluster.frontend.verify("anna", code)).accepted

@@ -194,6 +194,7 @@ class IssueBypassRequest(_message.Message):
     SECONDS_FIELD_NUMBER: _builtins.int
     REASON_FIELD_NUMBER: _builtins.int
     WITHOUT_CODE_FIELD_NUMBER: _builtins.int
+    REVOKE_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     user_id: _builtins.str
     seconds: _builtins.int
@@ -204,6 +205,8 @@ class IssueBypassRequest(_message.Message):
     """
     without_code: _builtins.bool
     """Whether the bypass also works without its passcode, at gateways where the user can't enter one."""
+    revoke: _builtins.bool
+    """Revoke the user's bypass, and issue none. Leave `reason` empty, so that nodes before release 0.6.0 refuse the request."""
     def __init__(
         self,
         *,
@@ -212,10 +215,11 @@ class IssueBypassRequest(_message.Message):
         seconds: _builtins.int = ...,
         reason: _builtins.str = ...,
         without_code: _builtins.bool = ...,
+        revoke: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["reason", b"reason", "request_id", b"request_id", "seconds", b"seconds", "user_id", b"user_id", "without_code", b"without_code"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["reason", b"reason", "request_id", b"request_id", "revoke", b"revoke", "seconds", b"seconds", "user_id", b"user_id", "without_code", b"without_code"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -18,7 +18,7 @@ from cluster.state.app.commands import IssueActivation
 from cluster.state.apply import State
 from cluster.state.sessions.commands import SendEnrollment
 from cluster.state.sign_in import one_time_codes
-from cluster.state.sign_in.commands import ImportPin, IssueBypass, IssueOpenBypass, IssueRecoveryCodes
+from cluster.state.sign_in.commands import ImportPin, IssueBypass, IssueOpenBypass, IssueRecoveryCodes, RevokeBypass
 from cluster.state.sign_in.records import BYPASSES, RECOVERY_CODES, PinHash
 from factors import pin as pins
 from factors import recovery
@@ -74,6 +74,9 @@ class CodeAdministration(administration_pb2_grpc.AdministrationServicer):
 
     async def IssueBypass(self, request: messages.IssueBypassRequest, context: Context) -> messages.IssueBypassResponse:
         user_id = fields.user_id(request.user_id)
+        if request.revoke:
+            await self._gateway.change(RevokeBypass(user_id), request.request_id, context)
+            return messages.IssueBypassResponse()
         if not request.reason.strip():
             raise invalid("reason", "must not be empty")
         command = (IssueOpenBypass if request.without_code else IssueBypass)(

@@ -53,6 +53,7 @@ EVENT_KINDS: Final[Mapping[str, Kind]] = {
     "user_locked": Kind("User locked out"),
     "verify": Kind(NO_ALERT),
     "user_unlocked": Kind(NO_ALERT),
+    "bypass_revoked": Kind(NO_ALERT),
     "user_added": Kind(NO_ALERT),
     "user_enabled": Kind(NO_ALERT),
     "user_disabled": Kind(NO_ALERT),

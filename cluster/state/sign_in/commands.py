@@ -165,6 +165,15 @@ class IssueBypass(Command, frozen=True):
     reason: str
 
 
+class RevokeBypass(Command, frozen=True):
+    """Deletes a user's bypass, if there is one."""
+
+    KIND = 1102
+    SINCE = 10
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.ACCOUNT)
+    user_id: str
+
+
 class IssueOpenBypass(IssueBypass, frozen=True):
     """As IssueBypass, but the bypass also admits the user without its code, where none can be typed."""
 

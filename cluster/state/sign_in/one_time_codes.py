@@ -11,10 +11,10 @@ from cluster.state.core import results
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import client_name
 from cluster.state.core.records import Role
-from cluster.state.core.results import Code, Refused, Result
+from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.sign_in.commands import IssueBypass, IssueOpenBypass, IssueRecoveryCodes
+from cluster.state.sign_in.commands import IssueBypass, IssueOpenBypass, IssueRecoveryCodes, RevokeBypass
 from cluster.state.sign_in.records import (
     BYPASS_REASON_BYTES_MAX,
     BYPASS_SECONDS_MAX,
@@ -26,7 +26,7 @@ from cluster.state.sign_in.records import (
     RecoveryCodes,
 )
 from cluster.state.tokens import provenance
-from cluster.state.users.records import USERS
+from cluster.state.users.records import USERS, existing_user
 from factors import recovery
 
 BYPASS_GENERATED_BYTES: Final = recovery.SALT_BYTES + recovery.FINGERPRINT_BYTES
@@ -122,6 +122,16 @@ def issue_bypass(transaction: Transaction, command: IssueBypass, context: Contex
     bypass = Bypass(salt, fingerprint, expires_ms, command.reason, context.client_short, without_code)
     transaction.write(BYPASSES, key, bypass)
     return Result(Code.OK, events=(context.change("bypass_issued", command.reason, command.user_id),))
+
+
+@handles(RevokeBypass)
+def revoke_bypass(transaction: Transaction, command: RevokeBypass, context: Context) -> Result:
+    key = command.user_id.encode()
+    existing_user(transaction, command.user_id)
+    if transaction.packed(BYPASSES, key) is None:
+        return RESULT_OK
+    transaction.delete(BYPASSES, key)
+    return context.done("bypass_revoked", command.user_id)
 
 
 def is_own_or_operator(transaction: Reads, user_id: str, client: str) -> bool:
