@@ -23,7 +23,7 @@ from tests.released.releases import (
     missing,
     old_program,
 )
-from tests.support.end_to_end.running import COMMAND, Process, code
+from tests.support.end_to_end.running import COMMAND, Process, code, wait_for
 from tests.support.long import long_except
 from watchword.client import Client
 from watchword.profile import load_profile
@@ -122,6 +122,39 @@ def test_a_released_backup_is_restored(stored: StoredCluster, tmp_path: Path) ->
     assert stored.verify("anna", PIN + code(24)) == "ACCEPT"
     assert stored.verify("anna", PIN + stored.stored("recovery")["codes"][0]) == "REJECT"
     assert {user["user_id"] for user in stored.answer("user", "list")["users"]} >= {"anna", "dora"}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("version", [*COMMAND_VERSIONS][:4], scope="module")
+def test_a_folder_that_an_early_release_writes_is_restored(stored: StoredCluster, version: str, tmp_path: Path) -> None:
+    """These releases' stored clusters have no backup folder, so their programs write one here."""
+    cluster, folder, release = (
+        stored.directory / "cluster",
+        tmp_path / "backups",
+        old_program(version, tmp_path / "old"),
+    )
+    folder.mkdir()
+    for number in (1, 2, 3):
+        with (cluster / f"node-{number}" / "watchword.toml").open("a") as file:
+            file.write(f'\n[backups]\ndirectory = "{folder}"\n')
+        stored.serve(number, release)
+    wait_for(lambda: any(folder.glob("*.backup")), "the first backup")
+    stored.answer("user", "add", "latecomer", program=release)
+    added = max(each["applied_index"] for each in stored.answer("status", program=release)["nodes"])
+    stored.answer("user", "add", "later", program=release)
+    wait_for(lambda: any(int(e.stem.rpartition("-")[2]) > added for e in folder.glob("*.archive")), "the archive")
+    for number in (1, 2, 3):
+        stored.stop(number)
+
+    node = tmp_path / "restored"
+    stored.answer(
+        *("restore", str(folder), "--dir", str(node), "--name", "node-1"),
+        *("--kek", str(cluster / "kek.key"), "--address", f"127.0.0.1:{PORT}"),
+    )
+    stored.nodes[1] = Process("serve", "--config", str(node / "watchword.toml"), environment=stored.environment)
+    stored.nodes[1].says('"event": "started"')
+    assert stored.verify("anna", PIN + code(24)) == "ACCEPT"
+    assert "latecomer" in {user["user_id"] for user in stored.answer("user", "list")["users"]}
 
 
 @pytest.mark.long
