@@ -30,7 +30,7 @@ MUTANTS = tuple(
          _METADATA, "both_follow_the_metadata_and_a_later_change_keeps_that", "an option was lost"),
         ("any-attribute", SamlChoices.are_valid, "_ATTRIBUTE_NAME.fullmatch(each)", "True",
          _METADATA, "a_console_changes_no_name_id_and_writes_no_invalid_choice", "it was stored"),
-        ("unasked-host-name", commands._confirm, "if yes or not found", "if True",
+        ("unasked-host-name", commands._confirm, "if yes or not risks", "if True",
          _HOST, "at_a_terminal_each_command_lists_what_is_affected_and_asks", "it was applied"),
         ("unasked-floating-address", interruptions.stops_scripts, "each.kind not in", "False and each.kind not in",
          _HOST, "a_mistyped_floating_address_replaces_no_working_one_unasked", "it was applied"),
