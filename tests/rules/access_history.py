@@ -373,9 +373,13 @@ class AccessHistory:
         self._books.away.add(self._person(name))
 
     async def restore_user(self, name: str) -> None:
+        """A user whom the directory has added again gets back what the deleted one had, after a synchronization."""
         with suppress(FailedPrecondition, InvalidArgument, NotFound):
             await self._operator.restore_user(name)
             self.seen["restored user"] += 1
+            if name in self._users and (person := self._person(name)) not in self._books.away:
+                self._books.grant([person])
+                self._books.away.add(person)
         self._deleted.discard(name)
 
     # Rules and the site file
