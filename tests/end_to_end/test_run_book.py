@@ -403,7 +403,8 @@ async def until_archived(machines: Machines) -> None:
 
 def holds(archive: cluster.ArchiveStatus, index: int) -> bool:
     """Whether all entries up to `index` are archived, and none waits."""
-    return max(archive.archived_index, archive.backup_index) >= index and archive.lag_ms == 0
+    is_stored = max(archive.archived_index, archive.backup_index) >= index and archive.lag_ms == 0
+    return is_stored and archive.backup_index > 0  # after a restore, the archive may begin before the first backup
 
 
 async def nodes_of(client: Client) -> list[cluster.NodeStatus]:

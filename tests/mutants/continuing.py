@@ -17,7 +17,8 @@ FORM = "the console saves a rule as it is shown"
 def _row(name, guards, function, old, new, test):
     module, _, name_of_test = test.partition(":")
     caught_by = Test(f"tests/{module}.py::test_{name_of_test}")
-    return Mutant(f"continuing_{name}", guards, editing(function, old, new), caught_by, "assert|AssertionError")
+    complaint = rf"{module}\.py:\d+: in \w+\n +assert "  # an assertion of that file has failed
+    return Mutant(f"continuing_{name}", guards, editing(function, old, new), caught_by, complaint)
 
 
 _OF = "rules/test_continuing:"

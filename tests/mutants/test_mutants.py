@@ -89,7 +89,7 @@ def test_the_named_tests_exist() -> None:
     trees = {path: ast.parse((ROOT / path).read_bytes()) for path in {path for path, _, _ in named}}
     for path, _, name in named:
         functions = (each for each in trees[path].body if isinstance(each, ast.FunctionDef | ast.AsyncFunctionDef))
-        assert name in {each.name for each in functions}
+        assert name.partition("[")[0] in {each.name for each in functions}
 
 
 @pytest.mark.parametrize(

@@ -101,6 +101,9 @@ async def test_the_dry_run_names_what_is_probably_a_mistake(org: Organization) -
     assert [
         (each.kind, each.rule, each.subject, each.users) for each in found if each.subject != "wkii" or each.rule
     ] == [
+        ("preempted", "Rollout", "vpn", 2),
+        ("preempted", "Passkeys", "vpn", 1),  # by Office, and by Rollout
+        ("preempted", "Passkeys", "vpn", 1),
         ("ends_without_method", "", "vpn", 1),
         ("never_matches", "Hidden", "", 0),
         ("unknown_user", "Hidden", "", 0),

@@ -74,12 +74,14 @@ async def test_the_console_writes_the_first_factor_and_keeps_the_subject(desk):
         await desk.send(await desk.get(f"/application/confirm?name={name}"), "/application/confirm", do="secret")
         assert await written(name) == [first_factor, subject]
         form = await desk.get(f"/application/edit?name={name}")
-        await desk.send(
+        asked = await desk.send(
             form,
             "/application/edit",
             peers=(await desk.applications())[name]["redirect_uris"][0],
             first_factor="application",
         )
+        if first_factor:  # the console asks before it turns off the check of the password
+            await desk.send(asked, "/application/edit")
         assert await written(name) == ["application", subject]
 
 

@@ -190,6 +190,7 @@ class SimulatedSite:
         for module in (alerts, daemon):
             monkeypatch.setattr(module, "cluster_client", lambda name, **_: nullcontext(self._program(name)))
         monkeypatch.setattr(run, "compare", self._compare)
+        monkeypatch.setattr(run, "watch_accounts", self._watch_accounts)
         site = Site()
         site.activate(needs=needs_of(**dict.fromkeys(SERVICES, ())))
         self._machine, self._changed_ms = site.add_machine("node-1"), site.changed_ms
@@ -245,6 +246,9 @@ class SimulatedSite:
     async def _compare(self, *_, full, **__):
         self.synchronizations += 1
         return run.Comparison((), (), 0, 0, full=full, mark="1")
+
+    async def _watch_accounts(self, *_):
+        return []
 
     async def _report(self):
         entrance = SimpleNamespace(host="mfa.example.org", source="file")

@@ -85,7 +85,10 @@ def test_the_programs_of_the_manual_get_the_same_options(name: str, tmp_path: Pa
     result = imported(tmp_path, "", (), **files)
     paths = {name: tmp_path / f"{name}.toml" for name in files}
     before = {name: effective(path, read_source(path, tmp_path).command) for name, path in paths.items()}
-    assert managed(result, tmp_path) == before
+    after = managed(result, tmp_path)
+    for each in (before, after):
+        each.get("radius", {}).pop("bind_names", None)  # the site adds the accounts of its directories
+    assert after == before
     assert "the contents of" not in result.text
 
 

@@ -290,6 +290,7 @@ def test_every_kind_asks_for_a_role(kind: Kind) -> None:
     fields |= {"branding": Branding(), "issuer": "", "logo": None} if kind == Kind.CHANGE_BRANDING else {}
     fields |= {"value": b"x"} if command.__name__ == "StoreCertificate" else {}
     fields = msgspec.structs.asdict(sample(msgspec.inspect.type_info(command))) | fields
+    fields |= {"rules": None, "site": None, "bindings": []} if command.__name__ == "RepeatAccess" else {}
     wanted = [field.name for field in msgspec.structs.fields(command) if field.required]
     built = msgspec.convert([fields[name] for name in wanted], command)
     # Those who are refused come first, since an allowed command can change what the others may do.

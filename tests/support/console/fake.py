@@ -22,7 +22,7 @@ from watchword.v1 import phones_pb2 as phones
 from watchword.v1 import settings_pb2
 from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.identities_pb2 import DeletedUser
-from watchword.v1.site_pb2 import ListMachinesResponse
+from watchword.v1.site_pb2 import GetSiteResponse, ListMachinesResponse
 
 NOW_MS = 1_798_000_000_000
 HOUR_MS, MINUTE_MS = 3_600_000, 60_000
@@ -203,6 +203,9 @@ class FakeConsoleCluster(FakeCluster):
 
     async def get_status(self) -> GetStatusResponse:
         return GetStatusResponse()
+
+    async def get_site(self) -> GetSiteResponse:
+        return GetSiteResponse()
 
     async def list_machines(self) -> ListMachinesResponse:
         return ListMachinesResponse()
