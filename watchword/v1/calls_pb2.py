@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from google.rpc import status_pb2 as google_dot_rpc_dot_status__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18watchword/v1/calls.proto\x12\x0cwatchword.v1\x1a\x17google/rpc/status.proto\"H\n\tCallBatch\x12)\n\x05\x63\x61lls\x18\x01 \x03(\x0b\x32\x1a.watchword.v1.StreamedCall\x12\x10\n\x08\x63\x61nceled\x18\x02 \x03(\x04\"\xca\x01\n\x0cStreamedCall\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x0e\n\x06method\x18\x02 \x01(\t\x12\x14\n\x07request\x18\x03 \x01(\x0c\x42\x03\x80\x01\x01\x12\x12\n\ntimeout_ms\x18\x04 \x01(\r\x12?\n\x08metadata\x18\x05 \x03(\x0b\x32(.watchword.v1.StreamedCall.MetadataEntryB\x03\x80\x01\x01\x1a/\n\rMetadataEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"8\n\x0b\x43\x61llResults\x12)\n\x07results\x18\x01 \x03(\x0b\x32\x18.watchword.v1.CallResult\"e\n\nCallResult\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x17\n\x08response\x18\x02 \x01(\x0c\x42\x03\x80\x01\x01H\x00\x12#\n\x05\x65rror\x18\x03 \x01(\x0b\x32\x12.google.rpc.StatusH\x00\x42\t\n\x07outcome2I\n\x05\x43\x61lls\x12@\n\x06Stream\x12\x17.watchword.v1.CallBatch\x1a\x19.watchword.v1.CallResults(\x01\x30\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18watchword/v1/calls.proto\x12\x0cwatchword.v1\x1a\x17google/rpc/status.proto\"H\n\tCallBatch\x12)\n\x05\x63\x61lls\x18\x01 \x03(\x0b\x32\x1a.watchword.v1.StreamedCall\x12\x10\n\x08\x63\x61nceled\x18\x02 \x03(\x04\"\xc0\x01\n\x0cStreamedCall\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x0e\n\x06method\x18\x02 \x01(\t\x12\x0f\n\x07request\x18\x03 \x01(\x0c\x12\x12\n\ntimeout_ms\x18\x04 \x01(\r\x12:\n\x08metadata\x18\x05 \x03(\x0b\x32(.watchword.v1.StreamedCall.MetadataEntry\x1a/\n\rMetadataEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"8\n\x0b\x43\x61llResults\x12)\n\x07results\x18\x01 \x03(\x0b\x32\x18.watchword.v1.CallResult\"`\n\nCallResult\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x12\n\x08response\x18\x02 \x01(\x0cH\x00\x12#\n\x05\x65rror\x18\x03 \x01(\x0b\x32\x12.google.rpc.StatusH\x00\x42\t\n\x07outcome2I\n\x05\x43\x61lls\x12@\n\x06Stream\x12\x17.watchword.v1.CallBatch\x1a\x19.watchword.v1.CallResults(\x01\x30\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,22 +34,16 @@ if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_STREAMEDCALL_METADATAENTRY']._loaded_options = None
   _globals['_STREAMEDCALL_METADATAENTRY']._serialized_options = b'8\001'
-  _globals['_STREAMEDCALL'].fields_by_name['request']._loaded_options = None
-  _globals['_STREAMEDCALL'].fields_by_name['request']._serialized_options = b'\200\001\001'
-  _globals['_STREAMEDCALL'].fields_by_name['metadata']._loaded_options = None
-  _globals['_STREAMEDCALL'].fields_by_name['metadata']._serialized_options = b'\200\001\001'
-  _globals['_CALLRESULT'].fields_by_name['response']._loaded_options = None
-  _globals['_CALLRESULT'].fields_by_name['response']._serialized_options = b'\200\001\001'
   _globals['_CALLBATCH']._serialized_start=67
   _globals['_CALLBATCH']._serialized_end=139
   _globals['_STREAMEDCALL']._serialized_start=142
-  _globals['_STREAMEDCALL']._serialized_end=344
-  _globals['_STREAMEDCALL_METADATAENTRY']._serialized_start=297
-  _globals['_STREAMEDCALL_METADATAENTRY']._serialized_end=344
-  _globals['_CALLRESULTS']._serialized_start=346
-  _globals['_CALLRESULTS']._serialized_end=402
-  _globals['_CALLRESULT']._serialized_start=404
-  _globals['_CALLRESULT']._serialized_end=505
-  _globals['_CALLS']._serialized_start=507
-  _globals['_CALLS']._serialized_end=580
+  _globals['_STREAMEDCALL']._serialized_end=334
+  _globals['_STREAMEDCALL_METADATAENTRY']._serialized_start=287
+  _globals['_STREAMEDCALL_METADATAENTRY']._serialized_end=334
+  _globals['_CALLRESULTS']._serialized_start=336
+  _globals['_CALLRESULTS']._serialized_end=392
+  _globals['_CALLRESULT']._serialized_start=394
+  _globals['_CALLRESULT']._serialized_end=490
+  _globals['_CALLS']._serialized_start=492
+  _globals['_CALLS']._serialized_end=565
 # @@protoc_insertion_point(module_scope)

@@ -27,59 +27,41 @@ from watchword.v1 import browsers_pb2 as watchword_dot_v1_dot_browsers__pb2
 from watchword.v1 import people_pb2 as watchword_dot_v1_dot_people__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dwatchword/v1/challenges.proto\x12\x0cwatchword.v1\x1a!watchword/v1/authentication.proto\x1a\x1bwatchword/v1/browsers.proto\x1a\x19watchword/v1/people.proto\"\xb9\x02\n\rAssessRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x18\n\x0bother_names\x18\x04 \x03(\tB\x03\x80\x01\x01\x12\x14\n\x0cneeds_factor\x18\x05 \x01(\x08\x12\x13\n\x0b\x63\x61n_forward\x18\x06 \x01(\x08\x12\x14\n\x0cin_directory\x18\x07 \x01(\x08\x12\x17\n\x0f\x66orward_unknown\x18\x08 \x01(\x08\x12\x18\n\x10without_passkeys\x18\t \x01(\x08\x12\x14\n\x0conly_by_rule\x18\n \x01(\x08\x12\x19\n\x0c\x64irectory_id\x18\x0b \x01(\tB\x03\x80\x01\x01\x12\x15\n\rafter_failure\x18\x0c \x01(\x08\"\xae\x03\n\x0bRequirement\x12+\n\x04kind\x18\x01 \x01(\x0e\x32\x1d.watchword.v1.RequirementKind\x12$\n\x07methods\x18\x02 \x03(\x0e\x32\x13.watchword.v1.Proof\x12\x13\n\x0bremember_ms\x18\x03 \x01(\x04\x12\x17\n\x0flocked_until_ms\x18\x04 \x01(\x03\x12\x0c\n\x04rule\x18\x05 \x01(\t\x12\x10\n\x08revision\x18\x06 \x01(\x04\x12\x10\n\x08token_id\x18\x07 \x01(\t\x12\r\n\x05group\x18\x08 \x01(\t\x12\x16\n\x0e\x66urther_groups\x18\t \x01(\t\x12(\n\x0blast_method\x18\x0f \x01(\x0e\x32\x13.watchword.v1.Proof\x12\x14\n\x07user_id\x18\x10 \x01(\tB\x03\x80\x01\x01\x12\x11\n\tambiguous\x18\x11 \x01(\x08\x12\x10\n\x08\x64isabled\x18\x12 \x01(\x08\x12\x0f\n\x07\x62locked\x18\x13 \x01(\x08\x12%\n\x06others\x18\x14 \x01(\x0b\x32\x15.watchword.v1.Methods\x12\x10\n\x08\x64isputed\x18\x15 \x01(\x08\x12\x16\n\x0enever_enrolled\x18\x16 \x01(\x08\"\xea\x01\n\x0c\x42\x65ginRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x07session\x18\x03 \x01(\x0c\x42\x03\x80\x01\x01\x12$\n\x06method\x18\x04 \x01(\x0e\x32\x14.watchword.v1.Method\x12\x14\n\x0cshows_number\x18\x05 \x01(\x08\x12\x10\n\x03pin\x18\x06 \x01(\tB\x03\x80\x01\x01\x12\x10\n\x08language\x18\x07 \x01(\t\x12(\n\x06\x63lient\x18\x08 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x10\n\x08passkeys\x18\t \x01(\x08\"\xa0\x01\n\rExemptRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x0f\n\x07network\x18\x03 \x01(\x08\x12\x1a\n\x12remembered_seconds\x18\x04 \x01(\r\x12\x0e\n\x06\x62ypass\x18\x05 \x01(\x08\x12(\n\x06\x63lient\x18\x06 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\",\n\x14GetEnrollmentRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\"E\n\x15GetEnrollmentResponse\x12,\n\nenrollment\x18\x01 \x01(\x0e\x32\x18.watchword.v1.Enrollment\"\x91\x03\n\tChallenge\x12\x14\n\x0c\x63hallenge_id\x18\x01 \x01(\t\x12(\n\x08\x64\x65\x63ision\x18\x02 \x01(\x0e\x32\x16.watchword.v1.Decision\x12$\n\x06method\x18\x03 \x01(\x0e\x32\x14.watchword.v1.Method\x12\r\n\x05where\x18\x04 \x01(\t\x12\x0e\n\x06number\x18\x05 \x01(\t\x12\x10\n\x08until_ms\x18\x06 \x01(\x03\x12$\n\x06others\x18\x07 \x03(\x0e\x32\x14.watchword.v1.Method\x12$\n\x06reason\x18\x08 \x01(\x0e\x32\x14.watchword.v1.Reason\x12$\n\x06\x61\x64vice\x18\t \x01(\x0e\x32\x14.watchword.v1.Advice\x12\x10\n\x08token_id\x18\n \x01(\t\x12\r\n\x05group\x18\x0b \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x0c \x01(\r\x12\"\n\x05tried\x18\r \x03(\x0b\x32\x13.watchword.v1.Tried\x12\x16\n\x0e\x66urther_groups\x18\x0e \x01(\t\x12\r\n\x05reply\x18\x0f \x01(\x08\"N\n\x05Tried\x12\r\n\x05where\x18\x01 \x01(\t\x12&\n\x07outcome\x18\x02 \x01(\x0e\x32\x15.watchword.v1.Outcome\x12\x0e\n\x06\x64\x65tail\x18\x03 \x01(\t\"5\n\x0c\x41waitRequest\x12\x14\n\x0c\x63hallenge_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x02 \x01(\r\"9\n\rCancelRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x0c\x63hallenge_id\x18\x02 \x01(\t\"\x10\n\x0e\x43\x61ncelResponse*\xa8\x02\n\x0fRequirementKind\x12 \n\x1cREQUIREMENT_KIND_UNSPECIFIED\x10\x00\x12\"\n\x1eREQUIREMENT_KIND_SECOND_FACTOR\x10\x01\x12\x1b\n\x17REQUIREMENT_KIND_ACCEPT\x10\x02\x12\x19\n\x15REQUIREMENT_KIND_DENY\x10\x03\x12\x1b\n\x17REQUIREMENT_KIND_LOCKED\x10\x04\x12\x1e\n\x1aREQUIREMENT_KIND_NO_FACTOR\x10\x05\x12\x1f\n\x1bREQUIREMENT_KIND_EMAIL_LINK\x10\x06\x12\x1b\n\x17REQUIREMENT_KIND_ENROLL\x10\x07\x12\x1c\n\x18REQUIREMENT_KIND_FORWARD\x10\x08*\x82\x01\n\nEnrollment\x12\x1a\n\x16\x45NROLLMENT_UNSPECIFIED\x10\x00\x12\x1b\n\x17\x45NROLLMENT_UNKNOWN_USER\x10\x01\x12\x1b\n\x17\x45NROLLMENT_NOT_ENROLLED\x10\x02\x12\x1e\n\x1a\x45NROLLMENT_FACTOR_REQUIRED\x10\x03*\xd6\x02\n\x07Outcome\x12\x17\n\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x13\n\x0fOUTCOME_PRESSED\x10\x01\x12\x15\n\x11OUTCOME_NO_ACTION\x10\x02\x12\x15\n\x11OUTCOME_VOICEMAIL\x10\x03\x12\x13\n\x0fOUTCOME_HUNG_UP\x10\x04\x12\x11\n\rOUTCOME_FRAUD\x10\x05\x12\x10\n\x0cOUTCOME_BUSY\x10\x06\x12\x13\n\x0fOUTCOME_TRITONE\x10\x07\x12\x15\n\x11OUTCOME_NO_ANSWER\x10\x08\x12\x1a\n\x16OUTCOME_INVALID_NUMBER\x10\t\x12\x13\n\x0fOUTCOME_NO_LINE\x10\n\x12\x19\n\x15OUTCOME_UNDELIVERABLE\x10\x0b\x12\x13\n\x0fOUTCOME_REPLIED\x10\x0c\x12\x14\n\x10OUTCOME_APPROVED\x10\r\x12\x12\n\x0eOUTCOME_DENIED\x10\x0e\x32\xee\x06\n\nChallenges\x12@\n\x06\x41ssess\x12\x1b.watchword.v1.AssessRequest\x1a\x19.watchword.v1.Requirement\x12^\n\x0fRememberBrowser\x12$.watchword.v1.RememberBrowserRequest\x1a%.watchword.v1.RememberBrowserResponse\x12O\n\nUseBrowser\x12\x1f.watchword.v1.UseBrowserRequest\x1a .watchword.v1.UseBrowserResponse\x12X\n\rRecheckSignIn\x12\".watchword.v1.RecheckSignInRequest\x1a#.watchword.v1.RecheckSignInResponse\x12U\n\x0c\x46inishSignIn\x12!.watchword.v1.FinishSignInRequest\x1a\".watchword.v1.FinishSignInResponse\x12\x61\n\x10RequestSetupLink\x12%.watchword.v1.RequestSetupLinkRequest\x1a&.watchword.v1.RequestSetupLinkResponse\x12<\n\x05\x42\x65gin\x12\x1a.watchword.v1.BeginRequest\x1a\x17.watchword.v1.Challenge\x12<\n\x05\x41wait\x12\x1a.watchword.v1.AwaitRequest\x1a\x17.watchword.v1.Challenge\x12>\n\x06\x45xempt\x12\x1b.watchword.v1.ExemptRequest\x1a\x17.watchword.v1.Challenge\x12X\n\rGetEnrollment\x12\".watchword.v1.GetEnrollmentRequest\x1a#.watchword.v1.GetEnrollmentResponse\x12\x43\n\x06\x43\x61ncel\x12\x1b.watchword.v1.CancelRequest\x1a\x1c.watchword.v1.CancelResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dwatchword/v1/challenges.proto\x12\x0cwatchword.v1\x1a!watchword/v1/authentication.proto\x1a\x1bwatchword/v1/browsers.proto\x1a\x19watchword/v1/people.proto\"\xaa\x02\n\rAssessRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x13\n\x0bother_names\x18\x04 \x03(\t\x12\x14\n\x0cneeds_factor\x18\x05 \x01(\x08\x12\x13\n\x0b\x63\x61n_forward\x18\x06 \x01(\x08\x12\x14\n\x0cin_directory\x18\x07 \x01(\x08\x12\x17\n\x0f\x66orward_unknown\x18\x08 \x01(\x08\x12\x18\n\x10without_passkeys\x18\t \x01(\x08\x12\x14\n\x0conly_by_rule\x18\n \x01(\x08\x12\x14\n\x0c\x64irectory_id\x18\x0b \x01(\t\x12\x15\n\rafter_failure\x18\x0c \x01(\x08\"\xa9\x03\n\x0bRequirement\x12+\n\x04kind\x18\x01 \x01(\x0e\x32\x1d.watchword.v1.RequirementKind\x12$\n\x07methods\x18\x02 \x03(\x0e\x32\x13.watchword.v1.Proof\x12\x13\n\x0bremember_ms\x18\x03 \x01(\x04\x12\x17\n\x0flocked_until_ms\x18\x04 \x01(\x03\x12\x0c\n\x04rule\x18\x05 \x01(\t\x12\x10\n\x08revision\x18\x06 \x01(\x04\x12\x10\n\x08token_id\x18\x07 \x01(\t\x12\r\n\x05group\x18\x08 \x01(\t\x12\x16\n\x0e\x66urther_groups\x18\t \x01(\t\x12(\n\x0blast_method\x18\x0f \x01(\x0e\x32\x13.watchword.v1.Proof\x12\x0f\n\x07user_id\x18\x10 \x01(\t\x12\x11\n\tambiguous\x18\x11 \x01(\x08\x12\x10\n\x08\x64isabled\x18\x12 \x01(\x08\x12\x0f\n\x07\x62locked\x18\x13 \x01(\x08\x12%\n\x06others\x18\x14 \x01(\x0b\x32\x15.watchword.v1.Methods\x12\x10\n\x08\x64isputed\x18\x15 \x01(\x08\x12\x16\n\x0enever_enrolled\x18\x16 \x01(\x08\"\xdb\x01\n\x0c\x42\x65ginRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\x0f\n\x07session\x18\x03 \x01(\x0c\x12$\n\x06method\x18\x04 \x01(\x0e\x32\x14.watchword.v1.Method\x12\x14\n\x0cshows_number\x18\x05 \x01(\x08\x12\x0b\n\x03pin\x18\x06 \x01(\t\x12\x10\n\x08language\x18\x07 \x01(\t\x12(\n\x06\x63lient\x18\x08 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x10\n\x08passkeys\x18\t \x01(\x08\"\x9b\x01\n\rExemptRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\x0f\n\x07network\x18\x03 \x01(\x08\x12\x1a\n\x12remembered_seconds\x18\x04 \x01(\r\x12\x0e\n\x06\x62ypass\x18\x05 \x01(\x08\x12(\n\x06\x63lient\x18\x06 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\"\'\n\x14GetEnrollmentRequest\x12\x0f\n\x07user_id\x18\x01 \x01(\t\"E\n\x15GetEnrollmentResponse\x12,\n\nenrollment\x18\x01 \x01(\x0e\x32\x18.watchword.v1.Enrollment\"\x91\x03\n\tChallenge\x12\x14\n\x0c\x63hallenge_id\x18\x01 \x01(\t\x12(\n\x08\x64\x65\x63ision\x18\x02 \x01(\x0e\x32\x16.watchword.v1.Decision\x12$\n\x06method\x18\x03 \x01(\x0e\x32\x14.watchword.v1.Method\x12\r\n\x05where\x18\x04 \x01(\t\x12\x0e\n\x06number\x18\x05 \x01(\t\x12\x10\n\x08until_ms\x18\x06 \x01(\x03\x12$\n\x06others\x18\x07 \x03(\x0e\x32\x14.watchword.v1.Method\x12$\n\x06reason\x18\x08 \x01(\x0e\x32\x14.watchword.v1.Reason\x12$\n\x06\x61\x64vice\x18\t \x01(\x0e\x32\x14.watchword.v1.Advice\x12\x10\n\x08token_id\x18\n \x01(\t\x12\r\n\x05group\x18\x0b \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x0c \x01(\r\x12\"\n\x05tried\x18\r \x03(\x0b\x32\x13.watchword.v1.Tried\x12\x16\n\x0e\x66urther_groups\x18\x0e \x01(\t\x12\r\n\x05reply\x18\x0f \x01(\x08\"N\n\x05Tried\x12\r\n\x05where\x18\x01 \x01(\t\x12&\n\x07outcome\x18\x02 \x01(\x0e\x32\x15.watchword.v1.Outcome\x12\x0e\n\x06\x64\x65tail\x18\x03 \x01(\t\"5\n\x0c\x41waitRequest\x12\x14\n\x0c\x63hallenge_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x02 \x01(\r\"9\n\rCancelRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x0c\x63hallenge_id\x18\x02 \x01(\t\"\x10\n\x0e\x43\x61ncelResponse*\xa8\x02\n\x0fRequirementKind\x12 \n\x1cREQUIREMENT_KIND_UNSPECIFIED\x10\x00\x12\"\n\x1eREQUIREMENT_KIND_SECOND_FACTOR\x10\x01\x12\x1b\n\x17REQUIREMENT_KIND_ACCEPT\x10\x02\x12\x19\n\x15REQUIREMENT_KIND_DENY\x10\x03\x12\x1b\n\x17REQUIREMENT_KIND_LOCKED\x10\x04\x12\x1e\n\x1aREQUIREMENT_KIND_NO_FACTOR\x10\x05\x12\x1f\n\x1bREQUIREMENT_KIND_EMAIL_LINK\x10\x06\x12\x1b\n\x17REQUIREMENT_KIND_ENROLL\x10\x07\x12\x1c\n\x18REQUIREMENT_KIND_FORWARD\x10\x08*\x82\x01\n\nEnrollment\x12\x1a\n\x16\x45NROLLMENT_UNSPECIFIED\x10\x00\x12\x1b\n\x17\x45NROLLMENT_UNKNOWN_USER\x10\x01\x12\x1b\n\x17\x45NROLLMENT_NOT_ENROLLED\x10\x02\x12\x1e\n\x1a\x45NROLLMENT_FACTOR_REQUIRED\x10\x03*\xd6\x02\n\x07Outcome\x12\x17\n\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x13\n\x0fOUTCOME_PRESSED\x10\x01\x12\x15\n\x11OUTCOME_NO_ACTION\x10\x02\x12\x15\n\x11OUTCOME_VOICEMAIL\x10\x03\x12\x13\n\x0fOUTCOME_HUNG_UP\x10\x04\x12\x11\n\rOUTCOME_FRAUD\x10\x05\x12\x10\n\x0cOUTCOME_BUSY\x10\x06\x12\x13\n\x0fOUTCOME_TRITONE\x10\x07\x12\x15\n\x11OUTCOME_NO_ANSWER\x10\x08\x12\x1a\n\x16OUTCOME_INVALID_NUMBER\x10\t\x12\x13\n\x0fOUTCOME_NO_LINE\x10\n\x12\x19\n\x15OUTCOME_UNDELIVERABLE\x10\x0b\x12\x13\n\x0fOUTCOME_REPLIED\x10\x0c\x12\x14\n\x10OUTCOME_APPROVED\x10\r\x12\x12\n\x0eOUTCOME_DENIED\x10\x0e\x32\xee\x06\n\nChallenges\x12@\n\x06\x41ssess\x12\x1b.watchword.v1.AssessRequest\x1a\x19.watchword.v1.Requirement\x12^\n\x0fRememberBrowser\x12$.watchword.v1.RememberBrowserRequest\x1a%.watchword.v1.RememberBrowserResponse\x12O\n\nUseBrowser\x12\x1f.watchword.v1.UseBrowserRequest\x1a .watchword.v1.UseBrowserResponse\x12X\n\rRecheckSignIn\x12\".watchword.v1.RecheckSignInRequest\x1a#.watchword.v1.RecheckSignInResponse\x12U\n\x0c\x46inishSignIn\x12!.watchword.v1.FinishSignInRequest\x1a\".watchword.v1.FinishSignInResponse\x12\x61\n\x10RequestSetupLink\x12%.watchword.v1.RequestSetupLinkRequest\x1a&.watchword.v1.RequestSetupLinkResponse\x12<\n\x05\x42\x65gin\x12\x1a.watchword.v1.BeginRequest\x1a\x17.watchword.v1.Challenge\x12<\n\x05\x41wait\x12\x1a.watchword.v1.AwaitRequest\x1a\x17.watchword.v1.Challenge\x12>\n\x06\x45xempt\x12\x1b.watchword.v1.ExemptRequest\x1a\x17.watchword.v1.Challenge\x12X\n\rGetEnrollment\x12\".watchword.v1.GetEnrollmentRequest\x1a#.watchword.v1.GetEnrollmentResponse\x12\x43\n\x06\x43\x61ncel\x12\x1b.watchword.v1.CancelRequest\x1a\x1c.watchword.v1.CancelResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'watchword.v1.challenges_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_ASSESSREQUEST'].fields_by_name['user_id']._loaded_options = None
-  _globals['_ASSESSREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
-  _globals['_ASSESSREQUEST'].fields_by_name['other_names']._loaded_options = None
-  _globals['_ASSESSREQUEST'].fields_by_name['other_names']._serialized_options = b'\200\001\001'
-  _globals['_ASSESSREQUEST'].fields_by_name['directory_id']._loaded_options = None
-  _globals['_ASSESSREQUEST'].fields_by_name['directory_id']._serialized_options = b'\200\001\001'
-  _globals['_REQUIREMENT'].fields_by_name['user_id']._loaded_options = None
-  _globals['_REQUIREMENT'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
-  _globals['_BEGINREQUEST'].fields_by_name['user_id']._loaded_options = None
-  _globals['_BEGINREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
-  _globals['_BEGINREQUEST'].fields_by_name['session']._loaded_options = None
-  _globals['_BEGINREQUEST'].fields_by_name['session']._serialized_options = b'\200\001\001'
-  _globals['_BEGINREQUEST'].fields_by_name['pin']._loaded_options = None
-  _globals['_BEGINREQUEST'].fields_by_name['pin']._serialized_options = b'\200\001\001'
-  _globals['_EXEMPTREQUEST'].fields_by_name['user_id']._loaded_options = None
-  _globals['_EXEMPTREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
-  _globals['_GETENROLLMENTREQUEST'].fields_by_name['user_id']._loaded_options = None
-  _globals['_GETENROLLMENTREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
-  _globals['_REQUIREMENTKIND']._serialized_start=2021
-  _globals['_REQUIREMENTKIND']._serialized_end=2317
-  _globals['_ENROLLMENT']._serialized_start=2320
-  _globals['_ENROLLMENT']._serialized_end=2450
-  _globals['_OUTCOME']._serialized_start=2453
-  _globals['_OUTCOME']._serialized_end=2795
+  _globals['_REQUIREMENTKIND']._serialized_start=1976
+  _globals['_REQUIREMENTKIND']._serialized_end=2272
+  _globals['_ENROLLMENT']._serialized_start=2275
+  _globals['_ENROLLMENT']._serialized_end=2405
+  _globals['_OUTCOME']._serialized_start=2408
+  _globals['_OUTCOME']._serialized_end=2750
   _globals['_ASSESSREQUEST']._serialized_start=139
-  _globals['_ASSESSREQUEST']._serialized_end=452
-  _globals['_REQUIREMENT']._serialized_start=455
-  _globals['_REQUIREMENT']._serialized_end=885
-  _globals['_BEGINREQUEST']._serialized_start=888
-  _globals['_BEGINREQUEST']._serialized_end=1122
-  _globals['_EXEMPTREQUEST']._serialized_start=1125
-  _globals['_EXEMPTREQUEST']._serialized_end=1285
-  _globals['_GETENROLLMENTREQUEST']._serialized_start=1287
-  _globals['_GETENROLLMENTREQUEST']._serialized_end=1331
-  _globals['_GETENROLLMENTRESPONSE']._serialized_start=1333
-  _globals['_GETENROLLMENTRESPONSE']._serialized_end=1402
-  _globals['_CHALLENGE']._serialized_start=1405
-  _globals['_CHALLENGE']._serialized_end=1806
-  _globals['_TRIED']._serialized_start=1808
-  _globals['_TRIED']._serialized_end=1886
-  _globals['_AWAITREQUEST']._serialized_start=1888
-  _globals['_AWAITREQUEST']._serialized_end=1941
-  _globals['_CANCELREQUEST']._serialized_start=1943
-  _globals['_CANCELREQUEST']._serialized_end=2000
-  _globals['_CANCELRESPONSE']._serialized_start=2002
-  _globals['_CANCELRESPONSE']._serialized_end=2018
-  _globals['_CHALLENGES']._serialized_start=2798
-  _globals['_CHALLENGES']._serialized_end=3676
+  _globals['_ASSESSREQUEST']._serialized_end=437
+  _globals['_REQUIREMENT']._serialized_start=440
+  _globals['_REQUIREMENT']._serialized_end=865
+  _globals['_BEGINREQUEST']._serialized_start=868
+  _globals['_BEGINREQUEST']._serialized_end=1087
+  _globals['_EXEMPTREQUEST']._serialized_start=1090
+  _globals['_EXEMPTREQUEST']._serialized_end=1245
+  _globals['_GETENROLLMENTREQUEST']._serialized_start=1247
+  _globals['_GETENROLLMENTREQUEST']._serialized_end=1286
+  _globals['_GETENROLLMENTRESPONSE']._serialized_start=1288
+  _globals['_GETENROLLMENTRESPONSE']._serialized_end=1357
+  _globals['_CHALLENGE']._serialized_start=1360
+  _globals['_CHALLENGE']._serialized_end=1761
+  _globals['_TRIED']._serialized_start=1763
+  _globals['_TRIED']._serialized_end=1841
+  _globals['_AWAITREQUEST']._serialized_start=1843
+  _globals['_AWAITREQUEST']._serialized_end=1896
+  _globals['_CANCELREQUEST']._serialized_start=1898
+  _globals['_CANCELREQUEST']._serialized_end=1955
+  _globals['_CANCELRESPONSE']._serialized_start=1957
+  _globals['_CANCELRESPONSE']._serialized_end=1973
+  _globals['_CHALLENGES']._serialized_start=2753
+  _globals['_CHALLENGES']._serialized_end=3631
 # @@protoc_insertion_point(module_scope)

@@ -26,41 +26,27 @@ from watchword.v1 import challenges_pb2 as watchword_dot_v1_dot_challenges__pb2
 from watchword.v1 import people_pb2 as watchword_dot_v1_dot_people__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1awatchword/v1/errands.proto\x12\x0cwatchword.v1\x1a\x1dwatchword/v1/challenges.proto\x1a\x19watchword/v1/people.proto\"7\n\rAttendRequest\x12&\n\x05lease\x18\x01 \x01(\x0b\x32\x17.watchword.v1.HeldLease\"\xa2\x03\n\x06\x45rrand\x12\x14\n\x0c\x63hallenge_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x02 \x01(\r\x12$\n\x06method\x18\x03 \x01(\x0e\x32\x14.watchword.v1.Method\x12\x0f\n\x02to\x18\x04 \x01(\tB\x03\x80\x01\x01\x12\x16\n\ttext_code\x18\x05 \x01(\tB\x03\x80\x01\x01\x12(\n\x08\x65xpected\x18\x06 \x01(\x0e\x32\x16.watchword.v1.Expected\x12\x10\n\x08language\x18\x07 \x01(\t\x12\x13\n\x0b\x61pplication\x18\x08 \x01(\t\x12\x10\n\x08until_ms\x18\t \x01(\x03\x12\x12\n\nlease_free\x18\n \x01(\x08\x12\x0b\n\x03pin\x18\x0b \x01(\x08\x12\r\n\x05\x64igit\x18\x0c \x01(\t\x12\x0f\n\x07\x63ountry\x18\r \x01(\t\x12\r\n\x05reply\x18\x0e \x01(\x08\x12\x0c\n\x04over\x18\x0f \x01(\x08\x12\x0f\n\x07ring_ms\x18\x10 \x01(\r\x12\x19\n\x11\x61\x66ter_greeting_ms\x18\x11 \x01(\r\x12\'\n\x04push\x18\x12 \x03(\x0b\x32\x19.watchword.v1.PushAddress\x12\x0c\n\x04test\x18\x13 \x01(\x08\"K\n\x0bPushAddress\x12\x14\n\x07\x61\x64\x64ress\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x13\n\x06p256dh\x18\x02 \x01(\x0c\x42\x03\x80\x01\x01\x12\x11\n\x04\x61uth\x18\x03 \x01(\x0c\x42\x03\x80\x01\x01\"\xd2\x01\n\rReportRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12&\n\x05lease\x18\x02 \x01(\x0b\x32\x17.watchword.v1.HeldLease\x12\x14\n\x0c\x63hallenge_id\x18\x03 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x04 \x01(\r\x12&\n\x07outcome\x18\x05 \x01(\x0e\x32\x15.watchword.v1.Outcome\x12\x13\n\x06\x64igits\x18\x06 \x01(\tB\x03\x80\x01\x01\x12\x0e\n\x06\x64\x65tail\x18\x07 \x01(\t\x12\x11\n\x04gone\x18\x08 \x03(\tB\x03\x80\x01\x01\"2\n\x0eReportResponse\x12 \n\x04next\x18\x01 \x01(\x0e\x32\x12.watchword.v1.Next*`\n\x08\x45xpected\x12\x18\n\x14\x45XPECTED_UNSPECIFIED\x10\x00\x12\x11\n\rEXPECTED_HASH\x10\x01\x12\x12\n\x0e\x45XPECTED_DIGIT\x10\x02\x12\x13\n\x0f\x45XPECTED_NUMBER\x10\x03*t\n\x04Next\x12\x14\n\x10NEXT_UNSPECIFIED\x10\x00\x12\x11\n\rNEXT_VERIFIED\x10\x01\x12\x10\n\x0cNEXT_REFUSED\x10\x02\x12\x0e\n\nNEXT_AGAIN\x10\x03\x12\x12\n\x0eNEXT_ELSEWHERE\x10\x04\x12\r\n\tNEXT_OVER\x10\x05\x32\x8d\x01\n\x07\x45rrands\x12=\n\x06\x41ttend\x12\x1b.watchword.v1.AttendRequest\x1a\x14.watchword.v1.Errand0\x01\x12\x43\n\x06Report\x12\x1b.watchword.v1.ReportRequest\x1a\x1c.watchword.v1.ReportResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1awatchword/v1/errands.proto\x12\x0cwatchword.v1\x1a\x1dwatchword/v1/challenges.proto\x1a\x19watchword/v1/people.proto\"7\n\rAttendRequest\x12&\n\x05lease\x18\x01 \x01(\x0b\x32\x17.watchword.v1.HeldLease\"\x98\x03\n\x06\x45rrand\x12\x14\n\x0c\x63hallenge_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x02 \x01(\r\x12$\n\x06method\x18\x03 \x01(\x0e\x32\x14.watchword.v1.Method\x12\n\n\x02to\x18\x04 \x01(\t\x12\x11\n\ttext_code\x18\x05 \x01(\t\x12(\n\x08\x65xpected\x18\x06 \x01(\x0e\x32\x16.watchword.v1.Expected\x12\x10\n\x08language\x18\x07 \x01(\t\x12\x13\n\x0b\x61pplication\x18\x08 \x01(\t\x12\x10\n\x08until_ms\x18\t \x01(\x03\x12\x12\n\nlease_free\x18\n \x01(\x08\x12\x0b\n\x03pin\x18\x0b \x01(\x08\x12\r\n\x05\x64igit\x18\x0c \x01(\t\x12\x0f\n\x07\x63ountry\x18\r \x01(\t\x12\r\n\x05reply\x18\x0e \x01(\x08\x12\x0c\n\x04over\x18\x0f \x01(\x08\x12\x0f\n\x07ring_ms\x18\x10 \x01(\r\x12\x19\n\x11\x61\x66ter_greeting_ms\x18\x11 \x01(\r\x12\'\n\x04push\x18\x12 \x03(\x0b\x32\x19.watchword.v1.PushAddress\x12\x0c\n\x04test\x18\x13 \x01(\x08\"<\n\x0bPushAddress\x12\x0f\n\x07\x61\x64\x64ress\x18\x01 \x01(\t\x12\x0e\n\x06p256dh\x18\x02 \x01(\x0c\x12\x0c\n\x04\x61uth\x18\x03 \x01(\x0c\"\xc8\x01\n\rReportRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12&\n\x05lease\x18\x02 \x01(\x0b\x32\x17.watchword.v1.HeldLease\x12\x14\n\x0c\x63hallenge_id\x18\x03 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x04 \x01(\r\x12&\n\x07outcome\x18\x05 \x01(\x0e\x32\x15.watchword.v1.Outcome\x12\x0e\n\x06\x64igits\x18\x06 \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\x07 \x01(\t\x12\x0c\n\x04gone\x18\x08 \x03(\t\"2\n\x0eReportResponse\x12 \n\x04next\x18\x01 \x01(\x0e\x32\x12.watchword.v1.Next*`\n\x08\x45xpected\x12\x18\n\x14\x45XPECTED_UNSPECIFIED\x10\x00\x12\x11\n\rEXPECTED_HASH\x10\x01\x12\x12\n\x0e\x45XPECTED_DIGIT\x10\x02\x12\x13\n\x0f\x45XPECTED_NUMBER\x10\x03*t\n\x04Next\x12\x14\n\x10NEXT_UNSPECIFIED\x10\x00\x12\x11\n\rNEXT_VERIFIED\x10\x01\x12\x10\n\x0cNEXT_REFUSED\x10\x02\x12\x0e\n\nNEXT_AGAIN\x10\x03\x12\x12\n\x0eNEXT_ELSEWHERE\x10\x04\x12\r\n\tNEXT_OVER\x10\x05\x32\x8d\x01\n\x07\x45rrands\x12=\n\x06\x41ttend\x12\x1b.watchword.v1.AttendRequest\x1a\x14.watchword.v1.Errand0\x01\x12\x43\n\x06Report\x12\x1b.watchword.v1.ReportRequest\x1a\x1c.watchword.v1.ReportResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'watchword.v1.errands_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_ERRAND'].fields_by_name['to']._loaded_options = None
-  _globals['_ERRAND'].fields_by_name['to']._serialized_options = b'\200\001\001'
-  _globals['_ERRAND'].fields_by_name['text_code']._loaded_options = None
-  _globals['_ERRAND'].fields_by_name['text_code']._serialized_options = b'\200\001\001'
-  _globals['_PUSHADDRESS'].fields_by_name['address']._loaded_options = None
-  _globals['_PUSHADDRESS'].fields_by_name['address']._serialized_options = b'\200\001\001'
-  _globals['_PUSHADDRESS'].fields_by_name['p256dh']._loaded_options = None
-  _globals['_PUSHADDRESS'].fields_by_name['p256dh']._serialized_options = b'\200\001\001'
-  _globals['_PUSHADDRESS'].fields_by_name['auth']._loaded_options = None
-  _globals['_PUSHADDRESS'].fields_by_name['auth']._serialized_options = b'\200\001\001'
-  _globals['_REPORTREQUEST'].fields_by_name['digits']._loaded_options = None
-  _globals['_REPORTREQUEST'].fields_by_name['digits']._serialized_options = b'\200\001\001'
-  _globals['_REPORTREQUEST'].fields_by_name['gone']._loaded_options = None
-  _globals['_REPORTREQUEST'].fields_by_name['gone']._serialized_options = b'\200\001\001'
-  _globals['_EXPECTED']._serialized_start=922
-  _globals['_EXPECTED']._serialized_end=1018
-  _globals['_NEXT']._serialized_start=1020
-  _globals['_NEXT']._serialized_end=1136
+  _globals['_EXPECTED']._serialized_start=887
+  _globals['_EXPECTED']._serialized_end=983
+  _globals['_NEXT']._serialized_start=985
+  _globals['_NEXT']._serialized_end=1101
   _globals['_ATTENDREQUEST']._serialized_start=102
   _globals['_ATTENDREQUEST']._serialized_end=157
   _globals['_ERRAND']._serialized_start=160
-  _globals['_ERRAND']._serialized_end=578
-  _globals['_PUSHADDRESS']._serialized_start=580
-  _globals['_PUSHADDRESS']._serialized_end=655
-  _globals['_REPORTREQUEST']._serialized_start=658
-  _globals['_REPORTREQUEST']._serialized_end=868
-  _globals['_REPORTRESPONSE']._serialized_start=870
-  _globals['_REPORTRESPONSE']._serialized_end=920
-  _globals['_ERRANDS']._serialized_start=1139
-  _globals['_ERRANDS']._serialized_end=1280
+  _globals['_ERRAND']._serialized_end=568
+  _globals['_PUSHADDRESS']._serialized_start=570
+  _globals['_PUSHADDRESS']._serialized_end=630
+  _globals['_REPORTREQUEST']._serialized_start=633
+  _globals['_REPORTREQUEST']._serialized_end=833
+  _globals['_REPORTRESPONSE']._serialized_start=835
+  _globals['_REPORTRESPONSE']._serialized_end=885
+  _globals['_ERRANDS']._serialized_start=1104
+  _globals['_ERRANDS']._serialized_end=1245
 # @@protoc_insertion_point(module_scope)

@@ -25,39 +25,27 @@ _sym_db = _symbol_database.Default()
 from watchword.v1 import authentication_pb2 as watchword_dot_v1_dot_authentication__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19watchword/v1/events.proto\x12\x0cwatchword.v1\x1a!watchword/v1/authentication.proto\"\x91\x03\n\x11ReadEventsRequest\x12\r\n\x05limit\x18\x01 \x01(\r\x12\x0e\n\x06\x66ollow\x18\x02 \x01(\x08\x12\x10\n\x08only_new\x18\x03 \x01(\x08\x12\x14\n\x07user_id\x18\x04 \x01(\tB\x03\x80\x01\x01\x12\x11\n\tpseudonym\x18\x05 \x01(\t\x12\r\n\x05kinds\x18\x06 \x03(\t\x12(\n\x08\x64\x65\x63ision\x18\x07 \x01(\x0e\x32\x16.watchword.v1.Decision\x12$\n\x06reason\x18\x08 \x01(\x0e\x32\x14.watchword.v1.Reason\x12\x10\n\x08token_id\x18\t \x01(\t\x12\x0e\n\x06\x63lient\x18\n \x01(\t\x12\x13\n\x0b\x61pplication\x18\x0b \x01(\t\x12\x15\n\rby_request_id\x18\x0c \x01(\t\x12\x0f\n\x07subject\x18\r \x01(\t\x12\x10\n\x08since_ms\x18\x0e \x01(\x03\x12\x10\n\x08until_ms\x18\x0f \x01(\x03\x12\x13\n\x0b\x61\x66ter_index\x18\x10 \x01(\x04\x12\x14\n\x07\x61\x64\x64ress\x18\x11 \x01(\tB\x03\x80\x01\x01\x12\x15\n\rwhole_history\x18\x12 \x01(\x08\"\xd9\x03\n\nAuditEvent\x12\r\n\x05index\x18\x01 \x01(\x04\x12\r\n\x05\x61t_ms\x18\x02 \x01(\x03\x12\x0c\n\x04kind\x18\x03 \x01(\t\x12(\n\x08\x64\x65\x63ision\x18\x04 \x01(\x0e\x32\x16.watchword.v1.Decision\x12$\n\x06reason\x18\x05 \x01(\x0e\x32\x14.watchword.v1.Reason\x12\x14\n\x07user_id\x18\x06 \x01(\tB\x03\x80\x01\x01\x12\x11\n\tpseudonym\x18\x07 \x01(\t\x12\x0f\n\x07subject\x18\x08 \x01(\t\x12\x10\n\x08token_id\x18\t \x01(\t\x12\x0e\n\x06\x63lient\x18\n \x01(\t\x12\x13\n\x0b\x61pplication\x18\x0b \x01(\t\x12\x12\n\nrequest_id\x18\x0c \x01(\t\x12\x0e\n\x06number\x18\r \x01(\r\x12\n\n\x02of\x18\x0e \x01(\r\x12\x14\n\x07\x61\x64\x64ress\x18\x0f \x01(\tB\x03\x80\x01\x01\x12\x0f\n\x07\x63hanged\x18\x10 \x03(\t\x12\x0c\n\x04node\x18\x11 \x01(\t\x12\r\n\x05\x63hain\x18\x12 \x01(\t\x12\x0c\n\x04rule\x18\x13 \x01(\t\x12\x10\n\x08revision\x18\x14 \x01(\x04\x12\r\n\x05\x63ount\x18\x15 \x01(\r\x12*\n\x07\x63hanges\x18\x16 \x03(\x0b\x32\x19.watchword.v1.ValueChange\x12\x0f\n\x07\x62y_user\x18\x17 \x01(\x08\"d\n\x0bValueChange\x12\r\n\x05\x66ield\x18\x01 \x01(\t\x12\x10\n\x03old\x18\x02 \x03(\tB\x03\x80\x01\x01\x12\x10\n\x03new\x18\x03 \x03(\tB\x03\x80\x01\x01\x12\x11\n\tunchanged\x18\x04 \x01(\r\x12\x0f\n\x07omitted\x18\x05 \x01(\r\"0\n\x08\x45ventGap\x12\x12\n\nfrom_index\x18\x01 \x01(\x04\x12\x10\n\x08to_index\x18\x02 \x01(\x04\"3\n\rMissingPeriod\x12\x10\n\x08since_ms\x18\x01 \x01(\x03\x12\x10\n\x08until_ms\x18\x02 \x01(\x03\">\n\x0eMissingPeriods\x12,\n\x07periods\x18\x01 \x03(\x0b\x32\x1b.watchword.v1.MissingPeriod\"\x93\x01\n\x12ReadEventsResponse\x12(\n\x06\x65vents\x18\x01 \x03(\x0b\x32\x18.watchword.v1.AuditEvent\x12$\n\x04gaps\x18\x02 \x03(\x0b\x32\x16.watchword.v1.EventGap\x12-\n\x07missing\x18\x03 \x01(\x0b\x32\x1c.watchword.v1.MissingPeriods2U\n\x06\x45vents\x12K\n\x04Read\x12\x1f.watchword.v1.ReadEventsRequest\x1a .watchword.v1.ReadEventsResponse0\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19watchword/v1/events.proto\x12\x0cwatchword.v1\x1a!watchword/v1/authentication.proto\"\x87\x03\n\x11ReadEventsRequest\x12\r\n\x05limit\x18\x01 \x01(\r\x12\x0e\n\x06\x66ollow\x18\x02 \x01(\x08\x12\x10\n\x08only_new\x18\x03 \x01(\x08\x12\x0f\n\x07user_id\x18\x04 \x01(\t\x12\x11\n\tpseudonym\x18\x05 \x01(\t\x12\r\n\x05kinds\x18\x06 \x03(\t\x12(\n\x08\x64\x65\x63ision\x18\x07 \x01(\x0e\x32\x16.watchword.v1.Decision\x12$\n\x06reason\x18\x08 \x01(\x0e\x32\x14.watchword.v1.Reason\x12\x10\n\x08token_id\x18\t \x01(\t\x12\x0e\n\x06\x63lient\x18\n \x01(\t\x12\x13\n\x0b\x61pplication\x18\x0b \x01(\t\x12\x15\n\rby_request_id\x18\x0c \x01(\t\x12\x0f\n\x07subject\x18\r \x01(\t\x12\x10\n\x08since_ms\x18\x0e \x01(\x03\x12\x10\n\x08until_ms\x18\x0f \x01(\x03\x12\x13\n\x0b\x61\x66ter_index\x18\x10 \x01(\x04\x12\x0f\n\x07\x61\x64\x64ress\x18\x11 \x01(\t\x12\x15\n\rwhole_history\x18\x12 \x01(\x08\"\xcf\x03\n\nAuditEvent\x12\r\n\x05index\x18\x01 \x01(\x04\x12\r\n\x05\x61t_ms\x18\x02 \x01(\x03\x12\x0c\n\x04kind\x18\x03 \x01(\t\x12(\n\x08\x64\x65\x63ision\x18\x04 \x01(\x0e\x32\x16.watchword.v1.Decision\x12$\n\x06reason\x18\x05 \x01(\x0e\x32\x14.watchword.v1.Reason\x12\x0f\n\x07user_id\x18\x06 \x01(\t\x12\x11\n\tpseudonym\x18\x07 \x01(\t\x12\x0f\n\x07subject\x18\x08 \x01(\t\x12\x10\n\x08token_id\x18\t \x01(\t\x12\x0e\n\x06\x63lient\x18\n \x01(\t\x12\x13\n\x0b\x61pplication\x18\x0b \x01(\t\x12\x12\n\nrequest_id\x18\x0c \x01(\t\x12\x0e\n\x06number\x18\r \x01(\r\x12\n\n\x02of\x18\x0e \x01(\r\x12\x0f\n\x07\x61\x64\x64ress\x18\x0f \x01(\t\x12\x0f\n\x07\x63hanged\x18\x10 \x03(\t\x12\x0c\n\x04node\x18\x11 \x01(\t\x12\r\n\x05\x63hain\x18\x12 \x01(\t\x12\x0c\n\x04rule\x18\x13 \x01(\t\x12\x10\n\x08revision\x18\x14 \x01(\x04\x12\r\n\x05\x63ount\x18\x15 \x01(\r\x12*\n\x07\x63hanges\x18\x16 \x03(\x0b\x32\x19.watchword.v1.ValueChange\x12\x0f\n\x07\x62y_user\x18\x17 \x01(\x08\"Z\n\x0bValueChange\x12\r\n\x05\x66ield\x18\x01 \x01(\t\x12\x0b\n\x03old\x18\x02 \x03(\t\x12\x0b\n\x03new\x18\x03 \x03(\t\x12\x11\n\tunchanged\x18\x04 \x01(\r\x12\x0f\n\x07omitted\x18\x05 \x01(\r\"0\n\x08\x45ventGap\x12\x12\n\nfrom_index\x18\x01 \x01(\x04\x12\x10\n\x08to_index\x18\x02 \x01(\x04\"3\n\rMissingPeriod\x12\x10\n\x08since_ms\x18\x01 \x01(\x03\x12\x10\n\x08until_ms\x18\x02 \x01(\x03\">\n\x0eMissingPeriods\x12,\n\x07periods\x18\x01 \x03(\x0b\x32\x1b.watchword.v1.MissingPeriod\"\x93\x01\n\x12ReadEventsResponse\x12(\n\x06\x65vents\x18\x01 \x03(\x0b\x32\x18.watchword.v1.AuditEvent\x12$\n\x04gaps\x18\x02 \x03(\x0b\x32\x16.watchword.v1.EventGap\x12-\n\x07missing\x18\x03 \x01(\x0b\x32\x1c.watchword.v1.MissingPeriods2U\n\x06\x45vents\x12K\n\x04Read\x12\x1f.watchword.v1.ReadEventsRequest\x1a .watchword.v1.ReadEventsResponse0\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'watchword.v1.events_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_READEVENTSREQUEST'].fields_by_name['user_id']._loaded_options = None
-  _globals['_READEVENTSREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
-  _globals['_READEVENTSREQUEST'].fields_by_name['address']._loaded_options = None
-  _globals['_READEVENTSREQUEST'].fields_by_name['address']._serialized_options = b'\200\001\001'
-  _globals['_AUDITEVENT'].fields_by_name['user_id']._loaded_options = None
-  _globals['_AUDITEVENT'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
-  _globals['_AUDITEVENT'].fields_by_name['address']._loaded_options = None
-  _globals['_AUDITEVENT'].fields_by_name['address']._serialized_options = b'\200\001\001'
-  _globals['_VALUECHANGE'].fields_by_name['old']._loaded_options = None
-  _globals['_VALUECHANGE'].fields_by_name['old']._serialized_options = b'\200\001\001'
-  _globals['_VALUECHANGE'].fields_by_name['new']._loaded_options = None
-  _globals['_VALUECHANGE'].fields_by_name['new']._serialized_options = b'\200\001\001'
   _globals['_READEVENTSREQUEST']._serialized_start=79
-  _globals['_READEVENTSREQUEST']._serialized_end=480
-  _globals['_AUDITEVENT']._serialized_start=483
-  _globals['_AUDITEVENT']._serialized_end=956
-  _globals['_VALUECHANGE']._serialized_start=958
-  _globals['_VALUECHANGE']._serialized_end=1058
-  _globals['_EVENTGAP']._serialized_start=1060
-  _globals['_EVENTGAP']._serialized_end=1108
-  _globals['_MISSINGPERIOD']._serialized_start=1110
-  _globals['_MISSINGPERIOD']._serialized_end=1161
-  _globals['_MISSINGPERIODS']._serialized_start=1163
-  _globals['_MISSINGPERIODS']._serialized_end=1225
-  _globals['_READEVENTSRESPONSE']._serialized_start=1228
-  _globals['_READEVENTSRESPONSE']._serialized_end=1375
-  _globals['_EVENTS']._serialized_start=1377
-  _globals['_EVENTS']._serialized_end=1462
+  _globals['_READEVENTSREQUEST']._serialized_end=470
+  _globals['_AUDITEVENT']._serialized_start=473
+  _globals['_AUDITEVENT']._serialized_end=936
+  _globals['_VALUECHANGE']._serialized_start=938
+  _globals['_VALUECHANGE']._serialized_end=1028
+  _globals['_EVENTGAP']._serialized_start=1030
+  _globals['_EVENTGAP']._serialized_end=1078
+  _globals['_MISSINGPERIOD']._serialized_start=1080
+  _globals['_MISSINGPERIOD']._serialized_end=1131
+  _globals['_MISSINGPERIODS']._serialized_start=1133
+  _globals['_MISSINGPERIODS']._serialized_end=1195
+  _globals['_READEVENTSRESPONSE']._serialized_start=1198
+  _globals['_READEVENTSRESPONSE']._serialized_end=1345
+  _globals['_EVENTS']._serialized_start=1347
+  _globals['_EVENTS']._serialized_end=1432
 # @@protoc_insertion_point(module_scope)

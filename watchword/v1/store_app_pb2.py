@@ -25,31 +25,27 @@ _sym_db = _symbol_database.Default()
 from watchword.v1 import app_pb2 as watchword_dot_v1_dot_app__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cwatchword/v1/store_app.proto\x12\x0cwatchword.v1\x1a\x16watchword/v1/app.proto\"^\n\x11\x45nrolPhoneRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06serial\x18\x02 \x01(\t\x12\x11\n\x04\x63ode\x18\x03 \x01(\tB\x03\x80\x01\x01\x12\x12\n\npublic_key\x18\x04 \x01(\x0c\"a\n\x12\x45nrolPhoneResponse\x12\x37\n\x07outcome\x18\x01 \x01(\x0e\x32&.watchword.v1.ActivateResponse.Outcome\x12\x12\n\npublic_key\x18\x02 \x01(\x0c\"I\n\x11ListSignedRequest\x12\x0e\n\x06serial\x18\x01 \x01(\t\x12\x11\n\ttimestamp\x18\x02 \x01(\t\x12\x11\n\tsignature\x18\x03 \x01(\x0c\"E\n\x12ListSignedResponse\x12/\n\tquestions\x18\x01 \x03(\x0b\x32\x1c.watchword.v1.SignedQuestion\"\xa7\x01\n\x0eSignedQuestion\x12\r\n\x05nonce\x18\x01 \x01(\t\x12\x0b\n\x03url\x18\x02 \x01(\t\x12\x10\n\x08question\x18\x03 \x01(\t\x12\r\n\x05title\x18\x04 \x01(\t\x12\x0f\n\x07numbers\x18\x05 \x03(\t\x12\x11\n\tsignature\x18\x06 \x01(\x0c\x12\x14\n\x0c\x63\x61pabilities\x18\x07 \x01(\t\x12\x1e\n\x16\x63\x61pabilities_signature\x18\x08 \x01(\x0c\"\x99\x01\n\x13\x41nswerSignedRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06serial\x18\x02 \x01(\t\x12\r\n\x05nonce\x18\x03 \x01(\t\x12\x0f\n\x07\x64\x65\x63line\x18\x04 \x01(\x08\x12\x16\n\x0e\x64\x65\x63line_reason\x18\x05 \x01(\t\x12\x13\n\x06number\x18\x06 \x01(\tB\x03\x80\x01\x01\x12\x11\n\tsignature\x18\x07 \x01(\x0c\"M\n\x14\x41nswerSignedResponse\x12\x35\n\x07outcome\x18\x01 \x01(\x0e\x32$.watchword.v1.AnswerResponse.Outcome2\x83\x02\n\x08StoreApp\x12O\n\nEnrolPhone\x12\x1f.watchword.v1.EnrolPhoneRequest\x1a .watchword.v1.EnrolPhoneResponse\x12O\n\nListSigned\x12\x1f.watchword.v1.ListSignedRequest\x1a .watchword.v1.ListSignedResponse\x12U\n\x0c\x41nswerSigned\x12!.watchword.v1.AnswerSignedRequest\x1a\".watchword.v1.AnswerSignedResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cwatchword/v1/store_app.proto\x12\x0cwatchword.v1\x1a\x16watchword/v1/app.proto\"Y\n\x11\x45nrolPhoneRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06serial\x18\x02 \x01(\t\x12\x0c\n\x04\x63ode\x18\x03 \x01(\t\x12\x12\n\npublic_key\x18\x04 \x01(\x0c\"a\n\x12\x45nrolPhoneResponse\x12\x37\n\x07outcome\x18\x01 \x01(\x0e\x32&.watchword.v1.ActivateResponse.Outcome\x12\x12\n\npublic_key\x18\x02 \x01(\x0c\"I\n\x11ListSignedRequest\x12\x0e\n\x06serial\x18\x01 \x01(\t\x12\x11\n\ttimestamp\x18\x02 \x01(\t\x12\x11\n\tsignature\x18\x03 \x01(\x0c\"E\n\x12ListSignedResponse\x12/\n\tquestions\x18\x01 \x03(\x0b\x32\x1c.watchword.v1.SignedQuestion\"\xa7\x01\n\x0eSignedQuestion\x12\r\n\x05nonce\x18\x01 \x01(\t\x12\x0b\n\x03url\x18\x02 \x01(\t\x12\x10\n\x08question\x18\x03 \x01(\t\x12\r\n\x05title\x18\x04 \x01(\t\x12\x0f\n\x07numbers\x18\x05 \x03(\t\x12\x11\n\tsignature\x18\x06 \x01(\x0c\x12\x14\n\x0c\x63\x61pabilities\x18\x07 \x01(\t\x12\x1e\n\x16\x63\x61pabilities_signature\x18\x08 \x01(\x0c\"\x94\x01\n\x13\x41nswerSignedRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06serial\x18\x02 \x01(\t\x12\r\n\x05nonce\x18\x03 \x01(\t\x12\x0f\n\x07\x64\x65\x63line\x18\x04 \x01(\x08\x12\x16\n\x0e\x64\x65\x63line_reason\x18\x05 \x01(\t\x12\x0e\n\x06number\x18\x06 \x01(\t\x12\x11\n\tsignature\x18\x07 \x01(\x0c\"M\n\x14\x41nswerSignedResponse\x12\x35\n\x07outcome\x18\x01 \x01(\x0e\x32$.watchword.v1.AnswerResponse.Outcome2\x83\x02\n\x08StoreApp\x12O\n\nEnrolPhone\x12\x1f.watchword.v1.EnrolPhoneRequest\x1a .watchword.v1.EnrolPhoneResponse\x12O\n\nListSigned\x12\x1f.watchword.v1.ListSignedRequest\x1a .watchword.v1.ListSignedResponse\x12U\n\x0c\x41nswerSigned\x12!.watchword.v1.AnswerSignedRequest\x1a\".watchword.v1.AnswerSignedResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'watchword.v1.store_app_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_ENROLPHONEREQUEST'].fields_by_name['code']._loaded_options = None
-  _globals['_ENROLPHONEREQUEST'].fields_by_name['code']._serialized_options = b'\200\001\001'
-  _globals['_ANSWERSIGNEDREQUEST'].fields_by_name['number']._loaded_options = None
-  _globals['_ANSWERSIGNEDREQUEST'].fields_by_name['number']._serialized_options = b'\200\001\001'
   _globals['_ENROLPHONEREQUEST']._serialized_start=70
-  _globals['_ENROLPHONEREQUEST']._serialized_end=164
-  _globals['_ENROLPHONERESPONSE']._serialized_start=166
-  _globals['_ENROLPHONERESPONSE']._serialized_end=263
-  _globals['_LISTSIGNEDREQUEST']._serialized_start=265
-  _globals['_LISTSIGNEDREQUEST']._serialized_end=338
-  _globals['_LISTSIGNEDRESPONSE']._serialized_start=340
-  _globals['_LISTSIGNEDRESPONSE']._serialized_end=409
-  _globals['_SIGNEDQUESTION']._serialized_start=412
-  _globals['_SIGNEDQUESTION']._serialized_end=579
-  _globals['_ANSWERSIGNEDREQUEST']._serialized_start=582
-  _globals['_ANSWERSIGNEDREQUEST']._serialized_end=735
-  _globals['_ANSWERSIGNEDRESPONSE']._serialized_start=737
-  _globals['_ANSWERSIGNEDRESPONSE']._serialized_end=814
-  _globals['_STOREAPP']._serialized_start=817
-  _globals['_STOREAPP']._serialized_end=1076
+  _globals['_ENROLPHONEREQUEST']._serialized_end=159
+  _globals['_ENROLPHONERESPONSE']._serialized_start=161
+  _globals['_ENROLPHONERESPONSE']._serialized_end=258
+  _globals['_LISTSIGNEDREQUEST']._serialized_start=260
+  _globals['_LISTSIGNEDREQUEST']._serialized_end=333
+  _globals['_LISTSIGNEDRESPONSE']._serialized_start=335
+  _globals['_LISTSIGNEDRESPONSE']._serialized_end=404
+  _globals['_SIGNEDQUESTION']._serialized_start=407
+  _globals['_SIGNEDQUESTION']._serialized_end=574
+  _globals['_ANSWERSIGNEDREQUEST']._serialized_start=577
+  _globals['_ANSWERSIGNEDREQUEST']._serialized_end=725
+  _globals['_ANSWERSIGNEDRESPONSE']._serialized_start=727
+  _globals['_ANSWERSIGNEDRESPONSE']._serialized_end=804
+  _globals['_STOREAPP']._serialized_start=807
+  _globals['_STOREAPP']._serialized_end=1066
 # @@protoc_insertion_point(module_scope)
