@@ -144,6 +144,12 @@ def test_a_directory_that_stays_silent_is_an_outage_that_ends_without_a_sign_in(
     first.run("nft delete table ip outage")
     wait_for(lambda: "server_failed" not in site.status(), "the end of the outage", pause_s=2)
 
+    # A problem that returns before its all-clear was sent counts as the same one, so the next test would get no email.
+    def resolved() -> str:
+        return "".join(each.rpartition("Resolved (")[2] for each in company.alerts()[earlier:] if "Resolved (" in each)
+
+    wait_for(lambda: "[server_failed:radius]" in resolved(), "the all-clear", 300, pause_s=2)
+
 
 def test_the_alert_about_the_service_account_names_its_secret(company: Company) -> None:
     site, earlier, new = company.site, len(company.alerts()), f"{domain.PASSWORD}-2"
