@@ -25,13 +25,14 @@ _sym_db = _symbol_database.Default()
 from google.rpc import status_pb2 as google_dot_rpc_dot_status__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18watchword/v1/calls.proto\x12\x0cwatchword.v1\x1a\x17google/rpc/status.proto\"H\n\tCallBatch\x12)\n\x05\x63\x61lls\x18\x01 \x03(\x0b\x32\x1a.watchword.v1.StreamedCall\x12\x10\n\x08\x63\x61nceled\x18\x02 \x03(\x04\"\xc0\x01\n\x0cStreamedCall\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x0e\n\x06method\x18\x02 \x01(\t\x12\x0f\n\x07request\x18\x03 \x01(\x0c\x12\x12\n\ntimeout_ms\x18\x04 \x01(\r\x12:\n\x08metadata\x18\x05 \x03(\x0b\x32(.watchword.v1.StreamedCall.MetadataEntry\x1a/\n\rMetadataEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"8\n\x0b\x43\x61llResults\x12)\n\x07results\x18\x01 \x03(\x0b\x32\x18.watchword.v1.CallResult\"`\n\nCallResult\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x12\n\x08response\x18\x02 \x01(\x0cH\x00\x12#\n\x05\x65rror\x18\x03 \x01(\x0b\x32\x12.google.rpc.StatusH\x00\x42\t\n\x07outcome2I\n\x05\x43\x61lls\x12@\n\x06Stream\x12\x17.watchword.v1.CallBatch\x1a\x19.watchword.v1.CallResults(\x01\x30\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18watchword/v1/calls.proto\x12\x0cwatchword.v1\x1a\x17google/rpc/status.proto\"H\n\tCallBatch\x12)\n\x05\x63\x61lls\x18\x01 \x03(\x0b\x32\x1a.watchword.v1.StreamedCall\x12\x10\n\x08\x63\x61nceled\x18\x02 \x03(\x04\"\xc0\x01\n\x0cStreamedCall\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x0e\n\x06method\x18\x02 \x01(\t\x12\x0f\n\x07request\x18\x03 \x01(\x0c\x12\x12\n\ntimeout_ms\x18\x04 \x01(\r\x12:\n\x08metadata\x18\x05 \x03(\x0b\x32(.watchword.v1.StreamedCall.MetadataEntry\x1a/\n\rMetadataEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"8\n\x0b\x43\x61llResults\x12)\n\x07results\x18\x01 \x03(\x0b\x32\x18.watchword.v1.CallResult\"`\n\nCallResult\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x12\n\x08response\x18\x02 \x01(\x0cH\x00\x12#\n\x05\x65rror\x18\x03 \x01(\x0b\x32\x12.google.rpc.StatusH\x00\x42\t\n\x07outcome2I\n\x05\x43\x61lls\x12@\n\x06Stream\x12\x17.watchword.v1.CallBatch\x1a\x19.watchword.v1.CallResults(\x01\x30\x01\x42\x1aZ\x18watchword/v1;watchwordv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'watchword.v1.calls_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
-  DESCRIPTOR._loaded_options = None
+  _globals['DESCRIPTOR']._loaded_options = None
+  _globals['DESCRIPTOR']._serialized_options = b'Z\030watchword/v1;watchwordv1'
   _globals['_STREAMEDCALL_METADATAENTRY']._loaded_options = None
   _globals['_STREAMEDCALL_METADATAENTRY']._serialized_options = b'8\001'
   _globals['_CALLBATCH']._serialized_start=67

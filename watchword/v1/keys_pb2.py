@@ -24,13 +24,14 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17watchword/v1/keys.proto\x12\x0cwatchword.v1\"a\n\x08NodeKeys\x12\n\n\x02id\x18\x01 \x01(\t\x12\x11\n\tmember_id\x18\x02 \x01(\t\x12\x17\n\x0f\x64\x61ta_key_number\x18\x03 \x01(\x04\x12\x0f\n\x07kek_ids\x18\x04 \x03(\t\x12\x0c\n\x04\x64one\x18\x05 \x01(\x08\"\xb9\x01\n\tKeyStatus\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x0e\n\x06kek_id\x18\x02 \x01(\t\x12\x17\n\x0fprevious_kek_id\x18\x03 \x01(\t\x12\x16\n\x0eretired_kek_id\x18\x04 \x01(\t\x12\x12\n\nrotated_by\x18\x05 \x01(\t\x12\x12\n\nrotated_ms\x18\x06 \x01(\x03\x12\x0c\n\x04\x64one\x18\x07 \x01(\x08\x12%\n\x05nodes\x18\x08 \x03(\x0b\x32\x16.watchword.v1.NodeKeys\"7\n\x11RotateKeysRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06kek_id\x18\x02 \x01(\t\";\n\x12RotateKeysResponse\x12%\n\x04keys\x18\x01 \x01(\x0b\x32\x17.watchword.v1.KeyStatus\"\x10\n\x0eGetKeysRequest\"8\n\x0fGetKeysResponse\x12%\n\x04keys\x18\x01 \x01(\x0b\x32\x17.watchword.v1.KeyStatusb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17watchword/v1/keys.proto\x12\x0cwatchword.v1\"a\n\x08NodeKeys\x12\n\n\x02id\x18\x01 \x01(\t\x12\x11\n\tmember_id\x18\x02 \x01(\t\x12\x17\n\x0f\x64\x61ta_key_number\x18\x03 \x01(\x04\x12\x0f\n\x07kek_ids\x18\x04 \x03(\t\x12\x0c\n\x04\x64one\x18\x05 \x01(\x08\"\xb9\x01\n\tKeyStatus\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x0e\n\x06kek_id\x18\x02 \x01(\t\x12\x17\n\x0fprevious_kek_id\x18\x03 \x01(\t\x12\x16\n\x0eretired_kek_id\x18\x04 \x01(\t\x12\x12\n\nrotated_by\x18\x05 \x01(\t\x12\x12\n\nrotated_ms\x18\x06 \x01(\x03\x12\x0c\n\x04\x64one\x18\x07 \x01(\x08\x12%\n\x05nodes\x18\x08 \x03(\x0b\x32\x16.watchword.v1.NodeKeys\"7\n\x11RotateKeysRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06kek_id\x18\x02 \x01(\t\";\n\x12RotateKeysResponse\x12%\n\x04keys\x18\x01 \x01(\x0b\x32\x17.watchword.v1.KeyStatus\"\x10\n\x0eGetKeysRequest\"8\n\x0fGetKeysResponse\x12%\n\x04keys\x18\x01 \x01(\x0b\x32\x17.watchword.v1.KeyStatusB\x1aZ\x18watchword/v1;watchwordv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'watchword.v1.keys_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
-  DESCRIPTOR._loaded_options = None
+  _globals['DESCRIPTOR']._loaded_options = None
+  _globals['DESCRIPTOR']._serialized_options = b'Z\030watchword/v1;watchwordv1'
   _globals['_NODEKEYS']._serialized_start=41
   _globals['_NODEKEYS']._serialized_end=138
   _globals['_KEYSTATUS']._serialized_start=141
