@@ -56,6 +56,7 @@ from cluster.state.members import membership
 from cluster.state.members.records import COMPARED, COMPARISON
 from cluster.state.rules import exempt_groups, group_uses
 from cluster.state.rules import revisions as rule_revisions
+from cluster.state.rules.commands import Assess
 from cluster.state.rules.deciding import NO_RULES
 from cluster.state.rules.records import (
     ACTIVE,
@@ -406,8 +407,10 @@ class State:
 
     def _may_propose(self, client: str, kind: int) -> bool:
         access = self.vocabulary.rows[kind].command.ACCESS
-        if client.startswith(self._keys) and not access.key:
-            return False
+        if client.startswith(self._keys):
+            is_early = access is Assess.ACCESS and self._identity.command_version < features.ASSESSING_KEYS
+            if not access.key or is_early:
+                return False
         if client.startswith(self._persons) and not access.console:
             return False
         if access.proposer and client.startswith(self._prefix + access.proposer):

@@ -7,6 +7,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Decision, Reason
 from cluster.state.handlers import CURRENT
 from cluster.state.mail.commands import RetryMail
+from cluster.state.rules.commands import Assess, AssessAccount
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in.commands import IssueBypass, IssueRecoveryCodes, SetPin, Verify
 from cluster.state.staff.commands import OpenConsoleByCode, SetUserRole
@@ -33,6 +34,14 @@ def test_a_key_expires_by_the_logs_time():
     cluster = with_key()
     cluster.now_ms += HOUR_MS
     assert cluster.run(AddUser("bob"), client=KEY).code is Code.PERMISSION_DENIED, "an expired key worked"
+
+
+def test_a_key_asks_what_the_rules_require_from_version_10_on():
+    for version, code in ((9, Code.PERMISSION_DENIED), (10, Code.OK)):
+        cluster = Accounts(version)
+        cluster.ok(adding())
+        for command in (Assess("anna", "shop"), AssessAccount("anna", "shop")):
+            assert cluster.run(command, client=KEY).code is code
 
 
 def test_a_key_changes_neither_the_cluster_nor_waiting_email():

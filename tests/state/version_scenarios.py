@@ -32,6 +32,7 @@ from cluster.state.site.records import (
 from cluster.state.users.commands import DeleteUser, DisableUser, EnableUser
 from cluster.state.users.fields import POSSIBLY
 from frontends.site import editable, services
+from tests.state.api_keys import KEY, adding
 from tests.state.released_logs import Log
 from tests.support.state.accounts import CLIENTS, Accounts, person
 from tests.support.state.fixtures import FRONTEND
@@ -194,6 +195,11 @@ def a_rule_continues(site):
     site.run(ReplaceRules(0, site.upload(b"# rules"), site.upload(packed([Rule("rule", continues=True)]))))
 
 
+def an_api_key_asks_what_the_rules_require(site):
+    site.ok(adding())
+    site.run(Assess("anna", "shop"), client=KEY)
+
+
 def a_site_file_has_permitted_groups(site):
     facts = msgspec.msgpack.encode(LaterFileFacts(permitted={"vpn": ("local:vpn",)}))
     site.run(ActivateSite(0, site.upload(b"# site"), site.upload(needs_of())), generated=facts)
@@ -263,6 +269,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
     ),
     9: (
         a_rule_continues,
+        an_api_key_asks_what_the_rules_require,
         a_gone_group_is_bound_anew,
         a_member_of_a_local_group_is_deleted,
         a_user_with_a_familiar_address_is_disabled,

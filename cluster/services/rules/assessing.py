@@ -11,9 +11,11 @@ from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.core.refusals import check
 from cluster.services.core.state_gateway import StateGateway
+from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import invalid
 from cluster.services.sign_in.authentication import access_of, client_info
 from cluster.state.apply import State, client_prefix
+from cluster.state.core import features
 from cluster.state.rules import enforcement, requirements
 from cluster.state.rules.commands import Assess, AssessAccount
 from cluster.state.rules.deciding import NO_VERDICT, Verdict
@@ -40,6 +42,8 @@ async def assessed(
     """Answer from this node's state if a second factor is needed. Any other outcome is decided in the log."""
     if len(request.other_names) > requirements.OTHER_NAMES_MAX:
         raise invalid("other_names", f"must be at most {requirements.OTHER_NAMES_MAX} names")
+    if current_caller().is_api_key:
+        refuse_newer(gateway.state, features.ASSESSING_KEYS)
     access = gateway.understood(access_of(request.client))
     command = Assess(
         fields.user_id(request.user_id),
