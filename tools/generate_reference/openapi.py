@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from google.protobuf.descriptor import Descriptor, EnumDescriptor, FieldDescriptor, MethodDescriptor
@@ -43,18 +43,30 @@ _IDEMPOTENCY_KEY: Final[Schema] = {
     "description": "The request id. If you repeat a request with the same id, the cluster repeats its first response.",
     "schema": {"type": "string", "pattern": f"^[!-~]{{1,{limits.BATCH_REQUEST_ID_CHARACTERS_MAX}}}$"},
 }
+# The fields without which a call of a sign-in is invalid, each with an example. proto3 can't declare them.
+_USER: Final = {"userId": "alice"}
+_CHALLENGE: Final = {"challengeId": "0123456789abcdef" * 3}
+_REQUIRED: Final = {
+    "AssessRequest": _USER,
+    "BeginRequest": _USER | {"session": "bmV3IHJhbmRvbSBieXRlcw=="},
+    "AwaitRequest": _CHALLENGE,
+    "CancelRequest": _CHALLENGE,
+    "VerifyRequest": _USER | {"passcode": "123456"},
+    "ChangePinRequest": _USER | {"oldPin": "739184", "code": "123456", "newPin": "580273"},
+}
 
 
 def openapi_document() -> str:
     comments, schemas = _comments(), dict[str, Schema]()
     paths = {path: {"post": _operation(method, comments, schemas)} for path, method in METHODS.items()}
+    _describe_requests(schemas)
     error = {"description": "The request was refused, or the cluster is unavailable.", **_json(_link("Error"))}
     document = {
         "openapi": "3.1.0",
         "info": {
             "title": "Watchword",
             "version": "1",
-            "description": "Requests may also spell field names as the descriptions do: `user_id` for `userId`.",
+            "description": "The descriptions spell field names as the gRPC contract does: `user_id` for `userId`.",
         },
         "security": [{"key": []}],
         "paths": paths,
@@ -66,6 +78,30 @@ def openapi_document() -> str:
         },
     }
     return json.dumps(document, indent=1) + "\n"
+
+
+def _describe_requests(schemas: dict[str, Schema]) -> None:
+    """Mark required fields, and forbid unknown ones. What a response may hold stays open to later releases' fields."""
+    for name, examples in _REQUIRED.items():
+        schemas[name]["required"] = list(examples)
+        for field, example in examples.items():
+            schemas[name]["properties"][field] = schemas[name]["properties"][field] | {"examples": [example]}
+    in_responses = _with_parts(each.output_type for each in METHODS.values())
+    for kind in _with_parts(each.input_type for each in METHODS.values()) - in_responses:
+        schema = schemas[_name_of(kind)]
+        schema["additionalProperties"] = False
+        for shared in (each for each in kind.fields if each.message_type in in_responses):
+            use = schema["properties"][shared.json_name]
+            use.get("items", use)["unevaluatedProperties"] = False
+
+
+def _with_parts(kinds: Iterable[Descriptor]) -> set[Descriptor]:
+    """These messages, and all that they contain."""
+    waiting, found = set(kinds), set()
+    while waiting:
+        found.add(kind := waiting.pop())
+        waiting |= {each.message_type for each in kind.fields if each.message_type} - found
+    return found
 
 
 def method_table() -> str:
@@ -81,6 +117,10 @@ def _roles(method: MethodDescriptor) -> str:
     return ", ".join(sorted(ALLOWED[f"/{method.containing_service.full_name}/{method.name}"] & KEY_ROLES))
 
 
+def _name_of(kind: Descriptor | EnumDescriptor) -> str:
+    return kind.full_name.removeprefix("watchword.v1.")
+
+
 def _link(name: str) -> Schema:
     return {"$ref": f"#/components/schemas/{name}"}
 
@@ -91,12 +131,13 @@ def _json(schema: Schema) -> Schema:
 
 def _operation(method: MethodDescriptor, comments: dict[str, str], schemas: dict[str, Schema]) -> Schema:
     has_id = REQUEST_ID in method.input_type.fields_by_name
+    body = _json(_named(method.input_type, comments, schemas))
     return {
         "operationId": f"{method.containing_service.name}_{method.name}",
         "tags": [method.containing_service.name],
         "description": f"{comments.get(method.full_name, '')} Roles: {_roles(method)}.".strip(),
         "parameters": [{"$ref": "#/components/parameters/IdempotencyKey"}] if has_id else [],
-        "requestBody": _json(_named(method.input_type, comments, schemas)),
+        "requestBody": body | {"required": True} if _name_of(method.input_type) in _REQUIRED else body,
         "responses": {
             "200": {"description": "The call was carried out.", **_json(_named(method.output_type, comments, schemas))},
             **{status: {"$ref": "#/components/responses/Error"} for status in ("4XX", "503")},
@@ -108,7 +149,7 @@ def _named(kind: Descriptor | EnumDescriptor, comments: dict[str, str], schemas:
     """Add a type and those that it uses to `schemas`, and return a reference to it."""
     if kind.full_name == "google.protobuf.Any":
         return {"type": "object"}
-    name = kind.full_name.removeprefix("watchword.v1.")
+    name = _name_of(kind)
     if name not in schemas:
         schema = schemas[name] = {}
         text = [comments.get(kind.full_name, "")]
