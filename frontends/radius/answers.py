@@ -11,7 +11,7 @@ from frontends.radius.attempt import Attempt
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.merging import added_up, disputed, merged, replaced, with_upstream
 from frontends.radius.packets import Attribute, Type, attribute_bytes, attributes_of
-from frontends.radius.state import Progress
+from frontends.radius.state import Progress, Unusable
 from frontends.sign_in import steps
 
 GROUP_SEPARATOR = ";"  # between the names of a user's groups
@@ -30,7 +30,7 @@ class Accepted:
 
 @dataclass(frozen=True, slots=True)
 class Rejected:
-    """An Access-Reject. If the cluster has decided, `why` tells the log which step failed."""
+    """An Access-Reject. `why` tells the log at which step the cluster has decided, or why a State was refused."""
 
     because: str
     attributes: tuple[Attribute, ...] = ()
@@ -96,6 +96,10 @@ def ask(prompt: str, state: bytes, because: str, *, is_secret: bool) -> Challeng
     """Prompt for a code or a PIN. A gateway may echo the input unless it `is_secret` (RFC 2869, section 5.10)."""
     echo = (0 if is_secret else 1).to_bytes(4, "big")
     return Challenged(((int(Type.REPLY_MESSAGE), prompt.encode()), (int(Type.PROMPT), echo)), state, because)
+
+
+def state_refused(cause: Unusable) -> Rejected:
+    return Rejected("state_refused", why=cause.value)
 
 
 def pass_on(upstream: Iterable[Attribute], state: bytes) -> Challenged:

@@ -16,12 +16,13 @@ from typing import Final
 import msgspec
 
 from frontends.radius import ms_chap
-from frontends.radius.answers import Accepted, Answer, Challenged, Rejected
+from frontends.radius.answers import Accepted, Answer, Challenged, Rejected, state_refused
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.errors import Discarded
 from frontends.radius.packets import VALUE_BYTES_MAX, Attribute, Request, Type, vendor_attributes
 from frontends.radius.sign_in import AccessRequests
-from frontends.sealing import seal, unseal
+from frontends.radius.state import Unusable, sealed_state
+from frontends.sealing import unseal
 from frontends.sign_in.admission import Admission
 
 PURPOSE = b"watchword radius eap 1"
@@ -100,7 +101,7 @@ class EapSignIn:
         if self._sign_in.has_begun(request, client):
             return True
         step = self._opened(state, _bound_to(request, client))
-        return step is not None and bool(step.request_id)
+        return isinstance(step, _Step) and bool(step.request_id)
 
     async def answer(self, request: Request, client: RadiusClient, request_id: str) -> Answer:
         """Answer a request as `AccessRequests.answer` does, unwrapping EAP if it is present."""
@@ -126,14 +127,16 @@ class EapSignIn:
             method = MS_CHAP if client.options.password == "passcode" else GTC  # noqa: S105  # the option's value
             return self._begin(method, following, bound_to)
         step = self._opened(request.value(Type.STATE) or b"", bound_to)
+        if step is Unusable.TOO_LATE or (isinstance(step, Unusable) and message.kind in {NAK, MS_CHAP}):
+            return with_failure(state_refused(step), request)
         match message.kind:
-            case 3 if step is not None and step.kind == MS_CHAP and GTC in message.data:  # NAK
+            case 3 if isinstance(step, _Step) and step.kind == MS_CHAP and GTC in message.data:  # NAK
                 return self._begin(GTC, following, bound_to)
             case 6:  # GTC
-                keeps_state = step is None  # then the State belongs to a prompt of the sign-in
+                keeps_state = isinstance(step, Unusable)  # then the State belongs to a prompt of the sign-in
                 typed = _with(request, (_hidden(request, message.data),), keeps_state=keeps_state)
                 return _wrapped(await self._sign_in.answer(typed, client, request_id), following, message.ident)
-            case 26 if step is not None and step.kind == MS_CHAP:
+            case 26 if isinstance(step, _Step) and step.kind == MS_CHAP:
                 return await self._ms_chap(request, client, request_id, message, step, bound_to)
             case _:
                 return Rejected("no_common_eap_method", Message(FAILURE, message.ident).attributes())
@@ -165,12 +168,20 @@ class EapSignIn:
 
     def _sealed(self, step: _Step, bound_to: bytes) -> bytes:
         text = msgspec.msgpack.encode(msgspec.structs.replace(step, until_s=int(time.time()) + self._valid_s))
-        return seal(self._state_key, PURPOSE, text, bound_to)
+        return sealed_state(self._state_key, PURPOSE, text, bound_to)
 
-    def _opened(self, state: bytes, bound_to: bytes) -> _Step | None:
+    def _opened(self, state: bytes, bound_to: bytes) -> _Step | Unusable:
         text = unseal(self._state_key, PURPOSE, state, bound_to)
-        step = None if text is None else msgspec.msgpack.decode(text, type=_Step)
-        return step if step is not None and time.time() < step.until_s else None
+        if text is None:
+            return Unusable.UNRECOGNIZED
+        step = msgspec.msgpack.decode(text, type=_Step)
+        return step if time.time() < step.until_s else Unusable.TOO_LATE
+
+
+def with_failure(rejected: Rejected, request: Request) -> Answer:
+    """Add an EAP-Failure to a rejection, if the request has an EAP message."""
+    message = message_of(request)
+    return rejected if message is None else _wrapped(rejected, message.ident, message.ident)
 
 
 def _bound_to(request: Request, client: RadiusClient) -> bytes:

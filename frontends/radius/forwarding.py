@@ -8,17 +8,17 @@ import hmac
 from dataclasses import replace
 from functools import partial
 
-from frontends.radius.answers import Answer, Rejected, accept, groups_of, pass_on
+from frontends.radius.answers import Answer, Rejected, accept, groups_of, pass_on, state_refused
 from frontends.radius.attempt import Attempt
 from frontends.radius.configuration import RadiusClient
-from frontends.radius.eap import BEFORE_IDENTITY, EapSignIn
+from frontends.radius.eap import BEFORE_IDENTITY, EapSignIn, with_failure
 from frontends.radius.first_factor import Authenticated, FirstFactor, Refused, UpstreamChallenge
 from frontends.radius.large_state import LargeStateSealer
 from frontends.radius.options import Options
 from frontends.radius.packets import Request, Type, attribute_bytes, attributes_of
 from frontends.radius.shared_answers import SharedAnswers
 from frontends.radius.sign_in import AccessRequests
-from frontends.radius.state import Progress, StateSealer
+from frontends.radius.state import Progress, StateSealer, Unusable
 from frontends.sign_in.admission import Admission
 from frontends.sign_in.cluster import Storage, await_until
 from frontends.sign_in.sign_in import Purpose
@@ -65,11 +65,14 @@ class Forwarding:
         attempt = self._sign_in.attempt_of(request, client, request_id, b"")
         state, progress = request.value(Type.STATE), None
         if attempt.name and state not in {None, BEFORE_IDENTITY}:
-            progress = await await_until(
+            opened = await await_until(
                 attempt.deadline, self._states.open(state or b"", client.options.name, attempt.name)
             )
-            if progress is None:
+            if opened is Unusable.UNRECOGNIZED:  # it may be the State of a sign-in that was not forwarded
                 return await self._handler.answer(request, client, request_id)
+            if isinstance(opened, Unusable):
+                return with_failure(state_refused(opened), request)
+            progress = opened
         if granted := await self._forwarded(attempt, attempt.name, "forward"):
             relay = partial(self._relay, attempt, granted, progress)
             return await self._shared_answers.answer(

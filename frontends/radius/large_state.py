@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.errors import StateTooLarge
 from frontends.radius.packets import Request, Type
-from frontends.radius.state import Expired, Progress, SplitProgress, StateSealer
+from frontends.radius.state import Expired, Progress, SplitProgress, StateSealer, Unusable
 from frontends.radius.typed import name_of
 from frontends.sealing import NONCE
 from frontends.sign_in.cluster import Storage
@@ -75,21 +75,22 @@ class LargeStateSealer:
         if (state := request.value(Type.STATE)) is None:
             return False
         name = name_of(request.value(Type.USER_NAME) or b"", client.options.encoding)
-        return self._sealer.open(state, client.options.name, name) is not None
+        return not isinstance(self._sealer.open(state, client.options.name, name), Unusable)
 
-    async def open(self, state: bytes, client: str, name: str) -> Progress | None:
-        """Open a State. Returns None where `StateSealer.open` does, or if the cluster no longer has its part."""
+    async def open(self, state: bytes, client: str, name: str) -> Progress | Unusable:
         opened = self._sealer.open(state, client, name)
         if not isinstance(opened, SplitProgress):
             return opened
         contents = await self._cluster.get_continuation(opened.id)
         if contents is None:
-            return None
+            return Unusable.NOT_IN_CLUSTER
         try:
             stored = msgspec.msgpack.decode(
                 AESGCM(opened.key).decrypt(NONCE, contents, None), type=_Large | _WithExpired
             )
-        except (InvalidTag, msgspec.DecodeError):
-            return None
+        except InvalidTag:
+            return Unusable.NOT_IN_CLUSTER
+        except msgspec.DecodeError:
+            return Unusable.OTHER_RELEASE
         large, expired = (stored, None) if isinstance(stored, _Large) else (stored.large, stored.expired)
         return msgspec.structs.replace(opened.progress, expired=expired, **msgspec.structs.asdict(large))

@@ -14,7 +14,7 @@ from functools import partial
 from frontends.errors import AmbiguousDomain, AmbiguousName, NoDecision
 from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPassword
 from frontends.radius import ms_chap
-from frontends.radius.answers import Answer, Challenged, Rejected, accept, groups_of, pass_on
+from frontends.radius.answers import Answer, Challenged, Rejected, accept, groups_of, pass_on, state_refused
 from frontends.radius.attempt import Attempt
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.errors import Discarded
@@ -24,7 +24,7 @@ from frontends.radius.options import ClientOptions, Options, PasswordCheck
 from frontends.radius.packets import Request, Type, attribute_bytes, attributes_of
 from frontends.radius.prompts import Prompter
 from frontends.radius.shared_answers import SharedAnswers
-from frontends.radius.state import Expired, Progress, StateSealer
+from frontends.radius.state import Expired, Progress, StateSealer, Unusable
 from frontends.radius.typed import (
     Fields,
     Typed,
@@ -86,8 +86,8 @@ class AccessRequests:
             progress = await await_until(
                 attempt.deadline, self._states.open(state, attempt.client.options.name, attempt.name)
             )
-            if progress is None:
-                return Rejected("state_refused")
+            if isinstance(progress, Unusable):
+                return state_refused(progress)
             attempt = replace(attempt, user=progress.user or attempt.user, expired=progress.expired)
             return await self._held(attempt, await self._go_on(attempt, progress))
         except (AmbiguousDomain, AmbiguousName) as error:
@@ -237,7 +237,7 @@ class AccessRequests:
         if progress.stage is not Stage.UPSTREAM:
             return await self._prompter.go_on(attempt, self.dialog(attempt), progress)
         if attempt.client.options.password not in {"radius", "relay"}:
-            return Rejected("state_refused")  # the configuration has changed since the challenge
+            return state_refused(Unusable.OPTIONS_CHANGED)
         return await self._check_once(
             attempt, UpstreamChallenge(progress.server, tuple(attributes_of(progress.attributes)))
         )
@@ -248,7 +248,7 @@ class AccessRequests:
             return answer
         opened = self._states.open(answer.state, attempt.client.options.name, attempt.name)
         progress = await await_until(attempt.deadline, opened)
-        assert progress is not None, "a server with the same key has just sealed it"
+        assert isinstance(progress, Progress), "a server with the same key has just sealed it"
         dialog = self.dialog(replace(attempt, user=progress.user or attempt.user))
         return await self._prompter.hold(attempt, dialog, progress)
 

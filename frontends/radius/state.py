@@ -8,6 +8,7 @@ code, and the cluster allows one change for it.
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from enum import StrEnum, auto
 
 import msgspec
 
@@ -18,6 +19,17 @@ from frontends.sign_in.steps import Stage
 from watchword.first_factor_calls import ChangeProof
 
 PURPOSE = b"watchword radius state 1"
+
+
+class Unusable(StrEnum):
+    """Why a sign-in can't continue from a State. The log has these values."""
+
+    TOO_LATE = auto()
+    # Changed on its way, or of another user, client or `state_key`. The encryption can't tell these apart.
+    UNRECOGNIZED = auto()
+    OTHER_RELEASE = auto()
+    NOT_IN_CLUSTER = auto()  # the cluster no longer has its large part
+    OPTIONS_CHANGED = auto()
 
 
 class Expired(msgspec.Struct, frozen=True, array_like=True):
@@ -92,21 +104,30 @@ class StateSealer:
     def seal(self, progress: Progress | SplitProgress, client: str, user: str) -> bytes:
         """Return the State. Raises StateTooLarge if it does not fit into one attribute."""
         text = msgspec.msgpack.encode(_Sealed(int(self._now_s()) + self._valid_s, progress))
-        state = seal(self._state_key, PURPOSE, text, _bound_to(client, user))
-        if len(state) > VALUE_BYTES_MAX:
-            raise StateTooLarge(f"the State has {len(state)} bytes, more than the {VALUE_BYTES_MAX} of an attribute")
-        return state
+        return sealed_state(self._state_key, PURPOSE, text, _bound_to(client, user))
 
-    def open(self, state: bytes, client: str, user: str) -> Progress | SplitProgress | None:
-        """Return the progress, or None if the State has expired or is for another client, user or `state_key`."""
+    def open(self, state: bytes, client: str, user: str) -> Progress | SplitProgress | Unusable:
         text = unseal(self._state_key, PURPOSE, state, _bound_to(client, user))
         if text is None:
-            return None
+            return Unusable.UNRECOGNIZED
         try:
             opened = msgspec.msgpack.decode(text, type=_Sealed)
-        except msgspec.DecodeError:  # from a release with another format
-            return None
-        return opened.progress if self._now_s() < opened.until_s else None
+        except msgspec.DecodeError:
+            return Unusable.OTHER_RELEASE
+        return opened.progress if self._now_s() < opened.until_s else Unusable.TOO_LATE
+
+
+def sealed_state(state_key: bytes, purpose: bytes, text: bytes, bound_to: bytes) -> bytes:
+    """Seal a text as a State without a zero byte, at which gateways such as ocserv cut it. Raises StateTooLarge.
+
+    Each try has a new salt. The longest State needs three tries on average.
+    """
+    while True:
+        state = seal(state_key, purpose, text, bound_to)
+        if len(state) > VALUE_BYTES_MAX:
+            raise StateTooLarge(f"the State has {len(state)} bytes, more than the {VALUE_BYTES_MAX} of an attribute")
+        if 0 not in state:
+            return state
 
 
 def _bound_to(client: str, user: str) -> bytes:

@@ -10,7 +10,7 @@ from frontends.errors import CallEnded
 from frontends.names import Domains
 from frontends.plugins import service
 from frontends.plugins.transactions import Transactions
-from frontends.radius import attempt, prompts
+from frontends.radius import attempt, prompts, state
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.large_state import LargeStateSealer
 from frontends.radius.server import Server
@@ -60,7 +60,7 @@ GATEWAYS: tuple[Mutant, ...] = (
                 *(f"{_AT_RADIUS}a_packet_that_has_waited_in_the_socket_starts_no_work", "work was begun"),
             ),
             (
-                *("any_state", LargeStateSealer.is_valid, "is not None", "is not False"),
+                *("any_state", LargeStateSealer.is_valid, "not isinstance(", "True or isinstance("),
                 *(f"{_AT_RADIUS}a_code_passes_new_sign_ins_and_a_made_up_state_does_not", "a made-up State"),
             ),
             (
@@ -73,6 +73,13 @@ GATEWAYS: tuple[Mutant, ...] = (
                 "overload used up a try",
             ),
         )
+    ),
+    _row(
+        "leave_zero_bytes_in_a_state",
+        "a correct sign-in succeeds at any gateway",
+        editing(state.sealed_state, "0 not in state", "True"),
+        "radius/test_state_bytes.py::test_no_state_of_eap_has_a_zero_byte",
+        "a zero byte",
     ),
     _row(
         "take_any_nas_identifier",

@@ -8,7 +8,7 @@ import pytest
 from frontends.radius.errors import StateTooLarge
 from frontends.radius.large_state import LargeStateSealer
 from frontends.radius.packets import PACKET_BYTES_MAX, VALUE_BYTES_MAX
-from frontends.radius.state import Progress, SplitProgress, StateSealer
+from frontends.radius.state import Progress, SplitProgress, StateSealer, Unusable
 from frontends.sign_in.steps import Stage
 from tests.support.radius.in_process import FakeCluster
 from watchword import errors
@@ -44,12 +44,12 @@ async def test_a_state_does_not_open_without_the_part_in_the_cluster() -> None:
     """Nor at a server without this feature, which would read the State alone."""
     cluster = FakeCluster()
     state = await states(cluster).seal(PROGRESS, "vpn", "alice", "alice")
-    assert await states(cluster).open(state, "vpn", "mallory") is None
-    assert await states(cluster, b"other" * 8).open(state, "vpn", "alice") is None
+    assert await states(cluster).open(state, "vpn", "mallory") is Unusable.UNRECOGNIZED
+    assert await states(cluster, b"other" * 8).open(state, "vpn", "alice") is Unusable.UNRECOGNIZED
     cluster.kept[0] = bytes(len(cluster.kept[0]))
-    assert await states(cluster).open(state, "vpn", "alice") is None
+    assert await states(cluster).open(state, "vpn", "alice") is Unusable.NOT_IN_CLUSTER
     cluster.kept.clear()
-    assert await states(cluster).open(state, "vpn", "alice") is None
+    assert await states(cluster).open(state, "vpn", "alice") is Unusable.NOT_IN_CLUSTER
     with pytest.raises(msgspec.ValidationError):
         msgspec.msgpack.decode(msgspec.msgpack.encode(SplitProgress(PROGRESS, b"", b"")), type=Progress)
 

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from frontends.pins import old_pin_of
 from frontends.radius.errors import StateTooLarge
-from frontends.radius.state import Progress, StateSealer
+from frontends.radius.state import Progress, StateSealer, Unusable
 from frontends.sign_in.steps import Stage
 
 KEY = b"k" * 32
@@ -34,27 +34,27 @@ def test_another_server_opens_the_state(attributes: bytes, group: str, stage: St
 def test_a_state_is_encrypted_and_bound_to_user_and_client() -> None:
     state = sealer().seal(Progress(Stage.NEW_PIN, passcode="2468755224"), "vpn", "alice")
     assert b"2468" not in state
-    assert sealer().open(state, "vpn", "mallory") is None
-    assert sealer().open(state, "wifi", "alice") is None
-    assert sealer(b"other" * 8).open(state, "vpn", "alice") is None
+    assert sealer().open(state, "vpn", "mallory") is Unusable.UNRECOGNIZED
+    assert sealer().open(state, "wifi", "alice") is Unusable.UNRECOGNIZED
+    assert sealer(b"other" * 8).open(state, "vpn", "alice") is Unusable.UNRECOGNIZED
     for place in range(len(state)):
         changed = bytearray(state)
         changed[place] ^= 1
-        assert sealer().open(bytes(changed), "vpn", "alice") is None
+        assert sealer().open(bytes(changed), "vpn", "alice") is Unusable.UNRECOGNIZED
 
 
 @given(st.binary(max_size=253))
 def test_any_bytes_are_no_state(state: bytes) -> None:
-    assert sealer().open(state, "vpn", "alice") is None
+    assert sealer().open(state, "vpn", "alice") is Unusable.UNRECOGNIZED
 
 
 def test_a_state_expires() -> None:
     clock = Clock()
     state = sealer(clock=clock).seal(Progress(Stage.CODE), "vpn", "alice")
     clock.now_s += 119
-    assert sealer(clock=clock).open(state, "vpn", "alice") is not None
+    assert sealer(clock=clock).open(state, "vpn", "alice") == Progress(Stage.CODE)
     clock.now_s += 1
-    assert sealer(clock=clock).open(state, "vpn", "alice") is None
+    assert sealer(clock=clock).open(state, "vpn", "alice") is Unusable.TOO_LATE
 
 
 def test_a_state_that_is_too_large_is_an_error() -> None:

@@ -7,7 +7,7 @@ from frontends.radius import merging, ms_chap, packets
 from frontends.radius.eap import message_of
 from frontends.radius.errors import Discarded
 from frontends.radius.packets import Code, Type
-from frontends.radius.state import Progress, StateSealer
+from frontends.radius.state import Progress, StateSealer, Unusable
 from frontends.radius.typed import CodePlace, address_of, name_of, split, static_challenge
 from frontends.sign_in.steps import Stage
 
@@ -44,7 +44,7 @@ def answered(request: packets.Request) -> None:
     with suppress(Discarded):
         message_of(request)
     state = request.value(Type.STATE)
-    assert state is None or _SEALER.open(state, "vpn", "alice") is None, "a forged State is accepted"
+    assert state is None or _SEALER.open(state, "vpn", "alice") is Unusable.UNRECOGNIZED, "a forged State is accepted"
     merging.replaced(request.attributes, merging.merged(merging.added_up([request.attributes]), request.attributes))
     answer = packets.reply(request, Code.ACCESS_REJECT)
     assert packets.framed(answer) == answer

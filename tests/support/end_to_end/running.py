@@ -100,7 +100,7 @@ class Process:
             self.process = copy or subprocess.Popen(
                 command, stdin=nothing, stdout=written, stderr=written, env=everything
             )
-        self._written = open(reading)  # noqa: SIM115 - open as long as the process runs
+        self._written = open(reading, errors="replace")  # noqa: SIM115 - open as long as the process runs
         self.lines: list[str] = []
         self._reader = threading.Thread(target=self._read, daemon=True)
         self._reader.start()
