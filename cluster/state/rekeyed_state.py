@@ -33,7 +33,6 @@ from cluster.state.site.records import (
     KIT,
     MACHINES,
     NEEDS,
-    PART_BYTES_MAX,
     PARTS,
     REVISIONS,
     SAML_KEY,
@@ -132,7 +131,7 @@ def _clean_site(state: State, draft: Transaction, new: NewKeys) -> None:
 
 def _stored(draft: Transaction, content: bytes) -> Parts:
     """As `contents.store`, but a table that the intruder has filled can't prevent the restore."""
-    parts = [content[start : start + PART_BYTES_MAX] for start in range(0, len(content), PART_BYTES_MAX)]
+    parts = contents.split(content)
     for part in parts:
         draft.write(PARTS, sha256(part).digest(), part)
     return tuple(sha256(part).digest() for part in parts)

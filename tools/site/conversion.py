@@ -289,7 +289,8 @@ class _Site:
         self._for_agent("radius_listen", options.pop("listen"))
         self._state_keys(services.RADIUS_STATE, [options.pop("state_key")])
         self._password_checks(options.pop("ldap", []), "ldap")
-        options.pop("bind_names", None)  # the site has them from its directories
+        if options.pop("bind_names", None):
+            self.notes.append(f"{self._file}: bind_names is left out, since the site takes them from its directories")
         for each in options.pop("clients"):
             self._application("radius", each.pop("name"), each)
         self._put("radius", options)

@@ -44,7 +44,7 @@ from cluster.state.rules.records import (
     GroupReport,
 )
 from cluster.state.rules.sourced_groups import SourcedGroup
-from cluster.state.site.contents import content_of
+from cluster.state.site.contents import content_of, split
 from cluster.state.site.records import (
     CONTENT_BYTES_MAX,
     PART_BYTES_MAX,
@@ -160,10 +160,10 @@ class RulesService(group_calls.GroupCalls):
         self, request: messages.ReplaceRulesRequest, contents: tuple[bytes, ...], context: Context
     ) -> messages.ReplaceRulesResponse:
         """`contents` are the rule file and its packed rules, or nothing if the rules stay."""
-        gateway, digests = self._gateway, [tuple(sha256(part).digest() for part in _split(each)) for each in contents]
+        gateway, digests = self._gateway, [tuple(sha256(part).digest() for part in split(each)) for each in contents]
         rules = ReplaceRules(request.replaces, digests[0], digests[1]) if contents else None
         if request.dry_run:
-            state = self._reviews.with_parts(request, (part for each in contents for part in _split(each)))
+            state = self._reviews.with_parts(request, (part for each in contents for part in split(each)))
             after = gateway.after(state, *await repeating.command_of(state, request, rules))
             return await self._reviews.answer(request, None, messages.ReplaceRulesResponse(), context, after)
         command, facts = await repeating.command_of(gateway.state, request, rules)
@@ -173,7 +173,7 @@ class RulesService(group_calls.GroupCalls):
         return messages.ReplaceRulesResponse(revision=command.ANSWER.of(result))
 
     async def _stored(self, content: bytes, request_id: str, context: Context) -> Parts:
-        parts = _split(content)
+        parts = split(content)
         for number, part in enumerate(parts):
             await self._gateway.change(PutRulesPart(part), f"{request_id}{number}", context)
         return tuple(sha256(part).digest() for part in parts)
@@ -310,10 +310,6 @@ def _groups_of(state: State, key: bytes) -> list[str]:
     listed = memberships.with_sources(state, key, state.read(USER_DETAILS, key) or NOBODY)
     groups = (SourcedGroup(source, folded(name)) for source, name in listed)
     return sorted({each.name for each in groups if known.membership(each, account) is known_groups.Membership.YES})
-
-
-def _split(content: bytes) -> list[bytes]:
-    return [content[start : start + PART_BYTES_MAX] for start in range(0, len(content), PART_BYTES_MAX)]
 
 
 def _content(state: State, parts: Parts) -> bytes:

@@ -39,9 +39,13 @@ def put_part(transaction: Transaction, command: PutPart, context: Context) -> Re
     return RESULT_OK
 
 
+def split(content: bytes) -> list[bytes]:
+    return [content[start : start + PART_BYTES_MAX] for start in range(0, len(content), PART_BYTES_MAX)]
+
+
 def store(transaction: Transaction, content: bytes) -> Parts:
     """Store a content that a handler has made. FAILED_PRECONDITION: `site_full`."""
-    parts = [content[start : start + PART_BYTES_MAX] for start in range(0, len(content), PART_BYTES_MAX)]
+    parts = split(content)
     for part in parts:
         transaction.write(PARTS, sha256(part).digest(), part)
     if len(content) > CONTENT_BYTES_MAX or _is_overfull(transaction):
