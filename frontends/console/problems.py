@@ -283,7 +283,13 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         Plain(said("%(subject)s has a problem with its backups.")),
     ),
     **dict.fromkeys(
-        ("certificate_refused", "certificate_ends_soon", "certificate_not_installed", "node_key_behind"),
+        (
+            "certificate_refused",
+            "certificate_ends_soon",
+            "certificate_not_installed",
+            "certificate_names_differ",
+            "node_key_behind",
+        ),
         Plain(said("%(subject)s has a problem with its certificate.")),
     ),
     **dict.fromkeys(("clock_jumped", "log_ahead_of_clock"), Plain(said("%(subject)s has a problem with the time."))),

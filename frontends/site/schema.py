@@ -12,7 +12,7 @@ import msgspec
 from msgspec import NODEFAULT, Meta, Struct, field
 
 from cluster.node.configuration.options import BackupOptions
-from cluster.state.site import declarations
+from cluster.state.site import certificate_names, declarations
 from cluster.state.site.declarations import CONNECTORS, LOOK, SERVICES, Service
 from cluster.state.site.records import FLOATING_ADDRESSES_MAX
 from connectors.configuration import Secret
@@ -114,6 +114,7 @@ _CONSOLE_URL: Final[Field] = ("console_url", _ADDRESS[1] | None, None)
 _TLS: Final[list[Field]] = [*_of(WebOptions, only={"certificate_file", "key"}), ("acme", AcmeOptions | None, None)]
 _NETWORKS: Final[Field] = ("networks", Annotated[tuple[str, ...], Meta(min_length=1, max_length=256)], PRIVATE)
 _CONFIRMED: Final[Field] = (declarations.CONFIRMED, bool, True)  # `reading.tables_in` acts on it, and removes it
+_NODE_NAMES: Final = Annotated[tuple[str, ...], Meta(max_length=certificate_names.NAMES_MAX)]
 _ASKS_PASSWORD: Final[Field] = ("ask_password", bool, True)
 _PERMITTED: Final[Field] = ("permitted_groups", tuple[str, ...], ())  # the cluster checks them, so no program gets them
 
@@ -129,6 +130,7 @@ DIRECTORY: Final = _table(
 TABLES: Final[dict[str, type[Struct]]] = {
     "organization": _table("organization", ("name", Text, ""), *_of(WebOptions, only=LOOK)),
     "proxy": _table("proxy", ("address", Annotated[Proxy, Meta(min_length=1)], NODEFAULT)),
+    certificate_names.TABLE: _table(certificate_names.TABLE, (certificate_names.OPTION, _NODE_NAMES, ())),
     "directory": DIRECTORY,
     "web": _table(
         "web",

@@ -9,8 +9,10 @@ import msgspec
 from msgspec import Struct
 
 from cluster.state.core.records import Role
+from cluster.state.site import certificate_names
 from cluster.state.site.declarations import BY_COMMAND, CONNECTORS, LOOK, ROUTES, SERVICE_OF
 from cluster.state.site.permitted_option import OPTION as PERMITTED
+from cluster.state.site.permitted_option import WrongOption
 from cluster.state.site.records import CONTENT_BYTES_MAX, GENERATED, SERVICE_ROLES, SIGNING_KEYS, saml_key_of
 from connectors.directory import options as directory
 from connectors.ldap import GLOBAL_CATALOG_PORTS
@@ -64,6 +66,7 @@ def validated(data: bytes) -> Tables:
     _check_applications(tables)
     _check_directories(tables)
     _check_networks(tables)
+    _check_node_names(tables)
     _check_look(tables)
     _check_console(tables)
     _check_offsite(tables.get("backups", {}))
@@ -86,6 +89,13 @@ def _check_sign_in_pages(program: Program) -> None:
                 each.check()
     except ConfigurationError as error:
         raise SiteError(error.problem[:300], advice=error.advice) from error
+
+
+def _check_node_names(tables: Tables) -> None:
+    try:
+        certificate_names.names_in(tables)
+    except WrongOption as wrong:
+        raise SiteError(wrong.problem[:300], advice=wrong.advice) from None
 
 
 def _check_look(tables: Tables) -> None:

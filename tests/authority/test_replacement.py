@@ -10,6 +10,7 @@ from contextlib import contextmanager, suppress
 import pytest
 
 from agent.machine.host import AGENT, NODE
+from cluster.node.certificates.x509 import site_names_of
 from tests.authority.thief import Thief
 from tests.support.end_to_end.running import SECRET, wait_for
 from tests.support.setup.gateway import with_gateway
@@ -42,6 +43,9 @@ def test_the_thief_is_locked_out_and_confirmed_clients_stay(new_host, tmp_path):
     host.systemctl("stop", AGENT)  # the long test has agents
     assert host.run("machine", "remove", host.name()).code == 0
     kept, idle = add_client(host, "kept"), add_client(host, "idle", "operator")
+    (tmp_path / "site.toml").write_text('nodes.certificate_names = ["lb.example.org"]')
+    assert host.run("site", "apply", tmp_path / "site.toml", "--yes").code == 0
+    wait_for(lambda: site_names_of((host.node / "node.pem").read_bytes()), "the load balancer's name")
     thief = Thief(host, tmp_path / "stolen")
     assert asyncio.run(thief.can_call("idle"))
     peer = thief.peer_connection()
@@ -60,6 +64,8 @@ def test_the_thief_is_locked_out_and_confirmed_clients_stay(new_host, tmp_path):
     done = host.run("authority", "replace", "--yes", "--json")
 
     assert done.document["step"] == "done"
+    assert site_names_of((host.node / "node.pem").read_bytes()) == ["lb.example.org"]
+    assert host.processes[NODE].output.count("certificate_names_changed") == 1, "the name was missing for a while"
     assert host.run("authority", "replace", typed=["n"]).code == 1
     assert not list(host.root.rglob(replacing.KEY_FILE))
     assert follow(host, kept)["state"] == "done"

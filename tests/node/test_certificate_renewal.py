@@ -6,6 +6,7 @@ import os
 from collections.abc import Callable, MutableMapping
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 import structlog
@@ -14,7 +15,16 @@ from cryptography import x509
 from cluster.node.bootstrap import NewNode, configuration_text
 from cluster.node.certificates.renewal import READ_AGAIN_MS, RETRY_MS, Contexts, NodeCertificate, is_due
 from cluster.node.certificates.tls_files import TlsFiles, load_tls_files, peer_contexts
-from cluster.node.certificates.x509 import DAY_MS, NODE_DAYS, Credential, validity
+from cluster.node.certificates.x509 import (
+    DAY_MS,
+    NODE_DAYS,
+    Credential,
+    hosts_of,
+    issue_node,
+    node_identity,
+    site_names_of,
+    validity,
+)
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import load_configuration
 from cluster.node.errors import CertificateError
@@ -363,4 +373,70 @@ async def test_refused_files_are_read_again(stage: Stage) -> None:
     stage.now_ms += READ_AGAIN_MS
     await stage.checks(1)
     assert stage.events == ["certificate_refused", "certificate_in_use"]
+    assert stage.problems.all() == ()
+
+
+# The names from the site file
+
+NAMES = ("192.0.2.40", "2001:db8::1", "lb.example.org")
+
+
+async def names_after(stage: Stage, *names: str, is_replacing: bool = False) -> tuple[list[str], list[str]]:
+    """The node's own hosts and the site's names, in the certificate that is in use."""
+    await stage.checks(5)
+    await stage.certificate.follow_names(names, is_replacing=is_replacing)
+    return hosts_of(stage.certificate.tls.chain_pem), site_names_of(stage.certificate.tls.chain_pem)
+
+
+async def test_names_come_and_go_and_the_nodes_own_stay(stage: Stage) -> None:
+    before = stage.certificate.tls
+    stage.now_ms += 100 * DAY_MS
+    assert await names_after(stage, "127.0.0.1", *NAMES) == (["127.0.0.1"], [*NAMES])
+    assert await names_after(stage, "127.0.0.1", *NAMES) == (["127.0.0.1"], [*NAMES])
+    assert stage.events == ["certificate_names_changed", "certificate_in_use"]
+    (used,) = stage.used
+    assert (used.key_pem, validity(used.chain_pem)) == (before.key_pem, validity(before.chain_pem))
+    assert used.chain_pem == (stage.directory / "node.pem").read_bytes()
+    stage.now_ms += 170 * DAY_MS
+    await stage.checks()
+    assert "certificate_renewed" in stage.events
+    assert site_names_of(stage.certificate.tls.chain_pem) == [*NAMES], "a renewal lost the names"
+    assert await names_after(stage, NAMES[2]) == (["127.0.0.1"], [NAMES[2]])
+    assert await names_after(stage) == (["127.0.0.1"], [])
+    assert stage.problems.all() == ()
+
+
+async def test_a_certificate_of_another_ca_is_left_alone_and_reported(stage: Stage) -> None:
+    other = TestCluster.make(CLUSTER_ID, NOW_MS)
+    (stage.directory / "ca.pem").write_bytes(CLUSTER.root.chain_pem + other.root.chain_pem)
+    stage.put(issue_node(other.issuing, node_identity(CLUSTER_ID, MEMBER_ID), ["*.example.org", "LB"], NOW_MS))
+    assert await names_after(stage, *NAMES) == (["*.example.org", "LB"], []), "another CA's certificate was replaced"
+    (problem,) = stage.problems.all()
+    assert problem.name == "certificate_names_differ"
+    assert "lacks the name 192.0.2.40, and another CA or program manages" in problem.text
+    await names_after(stage, "lb", "lb.example.org")
+    assert stage.problems.all() == ()
+
+
+@pytest.mark.parametrize("obstacle", ["another CA or program", "were refused", "be written", "replaced", "the clock"])
+async def test_names_wait_with_a_reason_until_they_can_be_changed(stage: Stage, obstacle: str) -> None:
+    await names_after(stage, *NAMES)
+    file, aside = stage.directory / "node.pem", stage.directory / "mounted.pem"
+    aside.write_bytes(file.read_bytes())
+    with pytest.MonkeyPatch.context() as patched:
+        match obstacle:
+            case "another CA or program":
+                file.unlink()
+                file.symlink_to(aside)
+            case "were refused":
+                file.write_bytes(b"half")
+            case "be written":
+                patched.setattr("cluster.node.certificates.renewal.replace_file", Mock(side_effect=PermissionError()))
+            case "the clock":
+                patched.setattr(stage, "now_ms", NOW_MS - DAY_MS)
+        assert (await names_after(stage, is_replacing=obstacle == "replaced"))[1] == [*NAMES], "it did not wait"
+    (text,) = (each.text for each in stage.problems.all() if each.name == "certificate_names_differ")
+    assert ("still has the name 192.0.2.40" in text, obstacle in text) == (True, True), text
+    aside.replace(file)
+    assert (await names_after(stage))[1] == []
     assert stage.problems.all() == ()

@@ -6,6 +6,7 @@ import os
 import shutil
 import ssl
 from dataclasses import replace
+from hashlib import sha256
 from pathlib import Path
 
 import msgspec
@@ -14,7 +15,14 @@ from cryptography import x509
 
 from cluster.node.bootstrap import NewNode, new_cluster
 from cluster.node.certificates.tls_files import check_tls_files, load_tls_files, peer_contexts
-from cluster.node.certificates.x509 import client_identity, identity_of, issue_client, make_root
+from cluster.node.certificates.x509 import (
+    client_identity,
+    hosts_of,
+    identity_of,
+    issue_client,
+    make_root,
+    site_names_of,
+)
 from cluster.node.configuration.options import load_configuration
 from cluster.node.errors import CertificateError, ClockError, ConfigurationError, DirectoryError
 from cluster.node.restore import restored_node
@@ -27,9 +35,12 @@ from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import get_client, list_clients
 from cluster.state.clients.records import ISSUING_KEY, IssuingKey
+from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.names import Address
 from cluster.state.core.records import Role
+from cluster.state.members.records import Trial
 from cluster.state.restored_state import Options
+from cluster.state.site.commands import ActivateSite, PutPart
 from cluster.state.users import reads as user_reads
 from datastore.backup_files import BackupFiles
 from datastore.errors import ForeignFile, InUse, StorageFailed
@@ -37,6 +48,8 @@ from datastore.files import RealFiles
 from datastore.keys import new_kek
 from tests.node.failing_files import FailingFiles, Killed
 from tests.support.node.stopped import FILES, KEK, KEYS, NOW, SECOND, Stopped, stopped_node
+from tests.support.state.site import needs_of
+from tools.restore.break_in import new_keys
 from watchword.profile import load_profile
 
 LATER = NOW + 100 * SECOND
@@ -288,3 +301,18 @@ def test_a_full_disk_at_any_step_leaves_no_files(recovered: Recovered, plan: Pla
         with pytest.raises(StorageFailed, match="No space left"):
             restore(FailingFiles(number), recovered, replace(plan, operator="op"), os.urandom, LATER)
         assert not list(plan.directory.parent.iterdir()), f"change {number}"
+
+
+@pytest.mark.parametrize("kind", ["plain", "new keys", "trial"])
+def test_the_first_certificate_has_the_site_files_names_except_in_a_trial(
+    node: Stopped, recovered: Recovered, plan: Plan, kind: str
+) -> None:
+    contents = (b'nodes.certificate_names = ["lb.example.org"]', needs_of())
+    commands = (*map(PutPart, contents), ActivateSite(0, *((sha256(each).digest(),) for each in contents)))
+    packed = [pack(each, request_id=f"site-{n}", client=node.operator) for n, each in enumerate(commands)]
+    recovered.state.apply(10, 1, NOW + 10 * SECOND, [pack_group(packed)])
+    keys = new_keys(node.identity.cluster_id, LATER) if kind == "new keys" else None
+    made(recovered, replace(plan, new_keys=keys, options=Options(trial=Trial(LATER, ()) if kind == "trial" else None)))
+    certificate = (plan.directory / "node.pem").read_bytes()
+    assert site_names_of(certificate) == ([] if kind == "trial" else ["lb.example.org"]), "the site's names"
+    assert hosts_of(certificate) == ["127.0.0.1"]

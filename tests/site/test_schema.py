@@ -54,6 +54,7 @@ PLAIN_TEXTS = (
     "texts.*http.fields.[*]",
     "texts.*http.unicode_fields.[*]",
     # Parsed as addresses, ports, regular expressions, RADIUS attributes, public keys, or the name of an encoding.
+    "nodes.certificate_names",
     "web.floating_addresses",
     "web.proxies",
     "api.networks",

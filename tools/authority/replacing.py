@@ -126,7 +126,8 @@ def signed(key: IssuingKey, holder: CertificateHolder) -> list[bytes] | None:
             if path != holder.holder and not (identity.kind == "machine" and path.startswith(f"{holder.holder}/")):
                 return None
             if identity.kind == "node":
-                chains.append(x509.sign_node(issuing, public_key, identity.uri, x509.hosts_of(each), now))
+                hosts, site_names = x509.hosts_of(each), x509.site_names_of(each)
+                chains.append(x509.sign_node(issuing, public_key, identity.uri, hosts, now, site_names))
                 continue
             serial, until = int.from_bytes(serial_of(path, str(now), each)), now + x509.CLIENT_DAYS * x509.DAY_MS
             chains.append(

@@ -37,6 +37,7 @@ OF_NODES: Final = {
     "call_refused": "A call was refused because of its certificate or its roles.",
     "certificate_ends_soon": "The node has started with a certificate that expires in less than 30 days.",
     "certificate_in_use": "The node uses a new certificate.",
+    "certificate_names_changed": "The node has given its certificate the names in `nodes.certificate_names`.",
     "certificate_not_renewed": "The node could not renew its certificate.",
     "certificate_refused": "The new certificate files are wrong; the node continues with the old ones.",
     "certificate_renewed": "The node has renewed its certificate.",

@@ -56,8 +56,8 @@ HostsOption = Annotated[
     typer.Option(
         "--host",
         help=(
-            "An additional host name or IP address that clients use for the node, such as a load balancer's. May be "
-            "repeated."
+            "An additional host name or IP address that clients use for this node. May be repeated. Names of all "
+            "nodes, such as a load balancer's, belong in the site file."
         ),
         metavar="HOST",
         show_default=False,

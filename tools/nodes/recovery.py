@@ -261,7 +261,7 @@ async def _join(recovery: Recovery, token: join_token.JoinToken, kek: KeyEncrypt
 
 
 def further_hosts(configuration: LoadedConfiguration) -> tuple[str, ...]:
-    """Return the additional host names in the old certificate, or none if it is missing or damaged."""
+    """Return the names that the old certificate has from --host, or none if it is missing or damaged."""
     own = {configuration.client.host, configuration.peer.host}
     try:
         return tuple(host for host in hosts_of(configuration.certificate_file.read_bytes()) if host not in own)

@@ -10,6 +10,7 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from cluster.services.site.file_facts import applications_in, tables_in, web_facts_in
+from cluster.services.site.node_names import site_names_in
 from cluster.state.apply import State
 from cluster.state.site import revisions
 from cluster.state.site.writing import present_file
@@ -40,6 +41,8 @@ def changes_for(file: bytes, node: str, is_in_subnet: Callable[[IPv4Address], bo
     if not file:  # its services have configuration files of their own
         found.append("Enter the new servers in your gateways, load balancers and DNS records.")
     found += _of_pages(file, tables, is_in_subnet)
+    if shared := site_names_in(file):
+        found.append(f"Enter the new nodes in the load balancer or the DNS records of {_some(shared)}.")
     return [*found, f"Add {node} to the endpoints in the profiles of clients on other machines.", _ALLOW]
 
 

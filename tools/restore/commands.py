@@ -249,7 +249,7 @@ def restore(
     recovery codes and bypasses become invalid. The command lists what was affected and how much data was lost. It does
     not change the source.
 
-    If clients use a load balancer, give its name again with --host. Otherwise they refuse the node's certificate.
+    The node's certificate gets the names in the site file's nodes.certificate_names. Give others again with --host.
 
     Exit codes: 1 if the source is incomplete or damaged, or if the old site is running; 2 for a usage error; 3 for a
     wrong key; 4 if the source is from a newer release. In these cases, no node is created. A trial also exits with 1 if

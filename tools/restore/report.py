@@ -11,6 +11,7 @@ from cluster.node.certificates.checks import fingerprint
 from cluster.node.restore.plan import Plan
 from cluster.node.restore.restored_node import KEK_FILE, PROFILE_FILE, Restoration
 from cluster.node.restore.state_copy import Recovered
+from cluster.services.site.node_names import file_with_names, site_names_in
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import operators
 from cluster.state.codes_used_later import progress_of
@@ -115,7 +116,7 @@ def lines_of(document: dict[str, Any], recovered: Recovered, plan: Plan, *, with
         f"    {program()} node invite",
         "Then enter the token on that machine:",
         f"    {join_line()}",
-        *_further_hosts(plan),
+        *_further_hosts(plan, recovered),
         *(() if plan.tables else ["The new configuration has no table [backups]: add it, or nothing is backed up."]),
         f"Clients keep their certificates; {plan.node.client} must be among their endpoints. Operators:"
         f" {', '.join(document['operators']) or 'none'}"
@@ -130,12 +131,12 @@ def _start(plan: Plan, config: str) -> str:
     return start_command(plan.kek_spec) or command_line("serve", "--config", config)
 
 
-def _further_hosts(plan: Plan) -> Iterable[str]:
-    """Yield a reminder about --host, since a backup lacks the host names in the old certificates."""
-    if not plan.node.further_hosts:
+def _further_hosts(plan: Plan, recovered: Recovered) -> Iterable[str]:
+    """Yield a reminder, since a backup lacks the names that were given with --host."""
+    if not plan.node.further_hosts and not site_names_in(file_with_names(recovered.state)):
         yield (
-            "If clients use a load balancer, they refuse this node, since its certificate lacks the load balancer's"
-            " name. Restore again with --host NAME, and add it to `node join` too."
+            "If clients use a load balancer, they refuse this node until its name is in nodes.certificate_names of the"
+            " site file: see docs/load-balancer.md."
         )
 
 

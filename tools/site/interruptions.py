@@ -1,4 +1,4 @@
-"""Finds the sign-ins that a new host name or floating address would interrupt, and keeps what can be kept.
+"""Finds the sign-ins that a change of the site's names and addresses would interrupt, and keeps what can be kept.
 
 `before` and `after` are the tables of the present and of a valid new site file, as they are written.
 """
@@ -11,6 +11,8 @@ from urllib.parse import urlsplit
 
 from agent.machine.host import Host
 from cluster.services.problems.host_name import is_in_domain, origin_of, passkey_origins, why_no_passkeys
+from cluster.state.site import certificate_names
+from cluster.state.site.permitted_option import WrongOption
 from frontends.saml.names import urls_of
 from frontends.site import texts
 from frontends.site.keepalived import parse_addresses
@@ -102,6 +104,7 @@ async def find(
 ) -> list[Interruption]:
     """`settings` are those after the change."""
     found = [*await _of_passkeys(client, before, after, settings), *_of_applications(before, after)]
+    found += _of_certificate_names(before, after)
     return found + await asyncio.to_thread(_of_floating_addresses, before, after, host)
 
 
@@ -141,6 +144,13 @@ def _of_applications(before: Tables, after: Tables) -> Iterator[Interruption]:
         yield Interruption(
             "app", "All users of the Watchword app must activate it again. Also change the setting app_address."
         )
+
+
+def _of_certificate_names(before: Tables, after: Tables) -> Iterator[Interruption]:
+    with suppress(WrongOption):  # the present file then gives no names
+        if removed := sorted({*certificate_names.names_in(before)} - {*certificate_names.names_in(after)}):
+            text = "Programs can no longer connect to the nodes by these names (see docs/load-balancer.md):"
+            yield Interruption("certificate_name_removed", text, removed)
 
 
 def _of_floating_addresses(before: Tables, after: Tables, host: Host) -> list[Interruption]:

@@ -51,11 +51,17 @@ class IssuingAuthority:
         return valid_until_ms(issuing.certificate)
 
     def sign_node(
-        self, issuing: IssuingKey, public_key: bytes, identity: str, hosts: Sequence[str], now_ms: int
+        self,
+        issuing: IssuingKey,
+        public_key: bytes,
+        identity: str,
+        hosts: Sequence[str],
+        now_ms: int,
+        site_names: Sequence[str],
     ) -> bytes:
         key = serialization.load_der_public_key(public_key)
         assert isinstance(key, ec.EllipticCurvePublicKey | rsa.RSAPublicKey), "`requested_key` returned it"
-        return sign_node(Credential(issuing.certificate, issuing.private_key), key, identity, hosts, now_ms)
+        return sign_node(Credential(issuing.certificate, issuing.private_key), key, identity, hosts, now_ms, site_names)
 
     def issue_joiner(self, issuing: IssuingKey, identity: str, until_ms: int, now_ms: int) -> tuple[bytes, bytes]:
         credential = issue_joiner(Credential(issuing.certificate, issuing.private_key), identity, until_ms, now_ms)

@@ -1,6 +1,7 @@
 """Maintains this node's certificate and private key while it runs.
 
 - The certificate is renewed long before it expires.
+- It has the names that the site file lists for all nodes.
 - The private key is encrypted with the current key-encryption key.
 - Changed files are reloaded. If they are rejected, the log and `watchword status` give the reason, and the current
   certificate stays in use.
@@ -10,17 +11,27 @@ from __future__ import annotations
 
 import asyncio
 import ssl
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Protocol
 
 from structlog.typing import FilteringBoundLogger
 
-from cluster.node.certificates.checks import leads_to
+from cluster.node.certificates.checks import is_under, leads_to
 from cluster.node.certificates.key_file import sealed_key
 from cluster.node.certificates.tls_files import TlsFiles, check_tls_files, load_tls_files, peer_contexts
-from cluster.node.certificates.x509 import DAY_MS, Credential, at, days_left, renew_node, validity
+from cluster.node.certificates.x509 import (
+    DAY_MS,
+    Credential,
+    at,
+    days_left,
+    hosts_of,
+    renew_node,
+    site_names_of,
+    validity,
+    with_site_names,
+)
 from cluster.node.configuration.file_changes import FileChanges, stamp_of
 from cluster.node.configuration.options import LoadedConfiguration
 from cluster.node.errors import CertificateError
@@ -35,12 +46,14 @@ from watchword.reloading import warn_before_expiry
 REFUSED = "certificate_refused"
 ENDS_SOON = "certificate_ends_soon"
 NOT_INSTALLED = "certificate_not_installed"
+NAMES_DIFFER = "certificate_names_differ"
 KEY_BEHIND = "node_key_behind"
 DAYS_LOW = 30
 RETRY_MS = 3_600_000
 READ_AGAIN_MS = 60_000
 # A certificate is renewed after this fraction of its lifetime.
 RENEWED_AFTER = (2, 3)
+_REPLACING = "because the certificate authority is being replaced: finish that with `watchword authority replace`"
 
 Contexts = tuple[ssl.SSLContext, ssl.SSLContext]
 
@@ -128,6 +141,37 @@ class NodeCertificate:
             if changes:
                 self._problems.clear(NOT_INSTALLED)
                 await self._read_again()
+
+    async def follow_names(self, names: Sequence[str], *, is_replacing: bool) -> None:
+        """Give the certificate the site file's names, and take former ones out. A failure is reported as a problem.
+
+        `is_replacing`: the authority is being replaced, so the operator confirms each new certificate.
+        """
+        async with self._turn:
+            difference = _difference(self.tls.chain_pem, names)
+            if not difference:
+                self._problems.clear(NAMES_DIFFER)
+            elif self.at_rest:
+                obstacle = _REPLACING if is_replacing else await self._change_names(names)
+                self._problems.set(NAMES_DIFFER, obstacle and f"the node's certificate {difference}, {obstacle}")
+
+    async def _change_names(self, names: Sequence[str]) -> str | None:
+        """Sign the certificate again, with these names. Returns why that is not possible."""
+        key, path, now_ms = self._issuing(), self._configuration.certificate_file, self._clock.wall_ms()
+        if self._refused:
+            return "because its files were refused: fix that first"
+        if not is_under(self.tls.chain_pem, key.root_certificate) or await run_in(self._worker, path.is_symlink):
+            return f"and another CA or program manages {path}: install one with the names in nodes.certificate_names"
+        chain_pem = with_site_names(Credential(key.certificate, key.private_key), self.tls.chain_pem, names)
+        if not leads_to(chain_pem, self.tls.root_pem, now_ms):
+            return "and a new one would not be valid: check the clock, and when the certificate expires"
+        try:
+            await run_in(self._worker, lambda: replace_file(path, chain_pem))
+        except OSError as error:
+            return f"and {path} can't be written ({error.strerror}): make its directory writable for the node"
+        self._log.info("certificate_names_changed", names=" ".join(names))
+        await self._read_again()
+        return None
 
     async def _check(self) -> None:
         changed = self._changes.completed(await run_in(self._worker, lambda: stamp_of(self.paths)))
@@ -267,6 +311,15 @@ class NodeCertificate:
             return
         self._log.info("certificate_renewed")
         await self._read_again()
+
+
+def _difference(chain_pem: bytes, names: Sequence[str]) -> str:
+    """How a certificate differs from the site file's names, or an empty string. Another CA may issue a wildcard."""
+    of_site = site_names_of(chain_pem)
+    present = {each.lower() for each in (*hosts_of(chain_pem), *of_site)}
+    if lacking := [each for each in names if present.isdisjoint({each, f"*.{each.partition('.')[2]}"})]:
+        return f"lacks the name {lacking[0]}"
+    return next((f"still has the name {each}" for each in of_site if each not in names), "")
 
 
 def is_due(chain_pem: bytes, now_ms: int) -> bool:

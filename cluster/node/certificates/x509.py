@@ -4,12 +4,16 @@ A root certificate signs the issuing authority's, which signs those of nodes and
 identity, a URI among its subject alternative names (`cluster.state.core.names`). Roles are not in certificates but in
 the replicated state.
 
+A node's certificate has the node's own host names, followed by those from the site file. Its subject says how many
+those are (`OU=site names: 2`), so that they can be taken out again, and the certificate stays the only file to change.
+
 The functions are pure, except that keys and serial numbers are random. Times are integer milliseconds UTC.
 """
 
 from __future__ import annotations
 
 import ipaddress
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
@@ -31,6 +35,7 @@ CLIENT_DAYS = 730
 DAY_MS = 86_400_000
 # A new certificate must be valid on a peer whose clock is a little behind, too.
 BACKDATED = timedelta(minutes=5)
+_SITE_NAMES = "site names: "
 
 
 class Validity(NamedTuple):
@@ -82,18 +87,16 @@ def make_issuing(root: Credential, cluster_id: str, now_ms: int) -> Credential:
     return Credential(_pem(certificate), _key_pem(key))
 
 
-def issue_node(issuing: Credential, identity: CertificateIdentity, hosts: Sequence[str], now_ms: int) -> Credential:
+def issue_node(
+    issuing: Credential,
+    identity: CertificateIdentity,
+    hosts: Sequence[str],
+    now_ms: int,
+    site_names: Sequence[str] = (),
+) -> Credential:
     """A node's certificate, for servers and clients. `hosts`: the host names and IP addresses that reach the node."""
-    alternatives = [x509.UniformResourceIdentifier(identity.uri), *(_host(host) for host in dict.fromkeys(hosts))]
-    usages = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
-    return _issue(
-        issuing,
-        common_name=f"node {identity.name}",
-        alternatives=alternatives,
-        usages=usages,
-        days=NODE_DAYS,
-        now_ms=now_ms,
-    )
+    key = ec.generate_private_key(ec.SECP256R1())
+    return Credential(sign_node(issuing, key.public_key(), identity.uri, hosts, now_ms, site_names), _key_pem(key))
 
 
 def issue_server(issuing: Credential, hosts: Sequence[str], now_ms: int) -> Credential:
@@ -139,7 +142,7 @@ def sign_client(
     return _sign(
         issuing,
         public_key,
-        common_name=f"{parsed.kind} {parsed.name}"[:64],
+        subject=_name(f"{parsed.kind} {parsed.name}"[:64]),
         alternatives=[x509.UniformResourceIdentifier(identity)],
         usages=[ExtendedKeyUsageOID.CLIENT_AUTH],
         validity=Validity(issued_ms, until_ms),
@@ -148,17 +151,16 @@ def sign_client(
 
 
 def sign_node(
-    issuing: Credential, public_key: CertificatePublicKeyTypes, identity: str, hosts: Sequence[str], now_ms: int
+    issuing: Credential,
+    public_key: CertificatePublicKeyTypes,
+    identity: str,
+    hosts: Sequence[str],
+    now_ms: int,
+    site_names: Sequence[str] = (),
 ) -> bytes:
     """A certificate for a node that keeps its private key; returns it, followed by the authority's (PEM)."""
-    return _sign(
-        issuing,
-        public_key,
-        common_name=f"node {identity.rpartition('/')[2]}",
-        alternatives=[x509.UniformResourceIdentifier(identity), *(_host(host) for host in dict.fromkeys(hosts))],
-        usages=[ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH],
-        validity=Validity(now_ms, min(now_ms + NODE_DAYS * DAY_MS, valid_until_ms(issuing.chain_pem))),
-    )
+    own = [x509.UniformResourceIdentifier(identity), *(_host(host) for host in dict.fromkeys(hosts))]
+    return _sign_node(issuing, public_key, identity, own, site_names, Validity(now_ms, now_ms + NODE_DAYS * DAY_MS))
 
 
 def issue_joiner(issuing: Credential, identity: str, until_ms: int, now_ms: int) -> Credential:
@@ -167,7 +169,7 @@ def issue_joiner(issuing: Credential, identity: str, until_ms: int, now_ms: int)
     chain = _sign(
         issuing,
         key.public_key(),
-        common_name="joining node",
+        subject=_name("joining node"),
         alternatives=[x509.UniformResourceIdentifier(identity)],
         usages=[ExtendedKeyUsageOID.CLIENT_AUTH],
         validity=Validity(now_ms, until_ms),
@@ -180,26 +182,27 @@ def renew_node(issuing: Credential, own: Credential, now_ms: int) -> Credential:
 
     Because the key stays the same, only one file changes, atomically.
     """
-    certificate, authority = _certificate(own.chain_pem), _certificate(issuing.chain_pem)
-    names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    identity = identity_of(own.chain_pem)
-    assert identity is not None, "the node's certificate was checked when it was read"
-    until_ms = min(now_ms + NODE_DAYS * DAY_MS, _ms(authority.not_valid_after_utc))
-    chain = _sign(
-        issuing,
-        certificate.public_key(),
-        common_name=f"node {identity.name}",
-        alternatives=list(names),
-        usages=[ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH],
-        validity=Validity(now_ms, until_ms),
-    )
-    return Credential(chain, own.key_pem)
+    lifetime = Validity(now_ms, now_ms + NODE_DAYS * DAY_MS)
+    return Credential(_sign_again(issuing, own.chain_pem, site_names_of(own.chain_pem), lifetime), own.key_pem)
+
+
+def with_site_names(issuing: Credential, chain_pem: bytes, site_names: Sequence[str]) -> bytes:
+    """A node's certificate with these names in place of its former ones from the site file.
+
+    It is valid for the same period, so a client with a slow clock accepts it whenever it accepted the former one.
+    """
+    from_ms, until_ms = validity(chain_pem)
+    return _sign_again(issuing, chain_pem, site_names, Validity(_ms(at(from_ms) + BACKDATED), until_ms))
 
 
 def hosts_of(certificate: bytes) -> list[str]:
-    """The host names and IP addresses in a certificate (DER, or the first one of PEM)."""
-    names = parsed(certificate).extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    return [*names.get_values_for_type(x509.DNSName), *map(str, names.get_values_for_type(x509.IPAddress))]
+    """The host names and IP addresses in a certificate (DER, or the first one of PEM), without the site file's."""
+    return _hosts_among(_alternatives_of(certificate)[0])
+
+
+def site_names_of(certificate: bytes) -> list[str]:
+    """The host names and IP addresses that a node's certificate has only from the site file."""
+    return _hosts_among(_alternatives_of(certificate)[1])
 
 
 def validity(certificate: bytes) -> Validity:
@@ -239,7 +242,7 @@ def _issue(
     chain = _sign(
         issuing,
         key.public_key(),
-        common_name=common_name,
+        subject=_name(common_name),
         alternatives=alternatives,
         usages=usages,
         validity=Validity(now_ms, now_ms + days * DAY_MS),
@@ -248,11 +251,52 @@ def _issue(
     return Credential(chain, _key_pem(key))
 
 
+def _sign_node(
+    issuing: Credential,
+    public_key: CertificatePublicKeyTypes,
+    identity: str,
+    own: Sequence[x509.GeneralName],
+    site_names: Sequence[str],
+    validity: Validity,
+) -> bytes:
+    """`own` includes the identity. A name that is both the node's own and the site's counts as its own."""
+    added = [name for name in map(_host, site_names) if name not in own]
+    count = [x509.NameAttribute(NameOID.ORGANIZATIONAL_UNIT_NAME, f"{_SITE_NAMES}{len(added)}")] if added else []
+    return _sign(
+        issuing,
+        public_key,
+        subject=x509.Name([*count, *_name(f"node {identity.rpartition('/')[2]}")]),
+        alternatives=[*own, *added],
+        usages=[ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH],
+        validity=Validity(validity.from_ms, min(validity.until_ms, valid_until_ms(issuing.chain_pem))),
+    )
+
+
+def _sign_again(issuing: Credential, chain_pem: bytes, site_names: Sequence[str], validity: Validity) -> bytes:
+    identity, (own, _) = identity_of(chain_pem), _alternatives_of(chain_pem)
+    assert identity is not None, "the node's certificate was checked when it was read"
+    return _sign_node(issuing, _certificate(chain_pem).public_key(), identity.uri, own, site_names, validity)
+
+
+def _alternatives_of(certificate: bytes) -> tuple[list[x509.GeneralName], list[x509.GeneralName]]:
+    """The subject alternative names: the holder's own, and those from the site file."""
+    found = parsed(certificate)
+    names = list(found.extensions.get_extension_for_class(x509.SubjectAlternativeName).value)
+    units = "".join(str(each.value) for each in found.subject.get_attributes_for_oid(NameOID.ORGANIZATIONAL_UNIT_NAME))
+    count = re.fullmatch(f"{_SITE_NAMES}([0-9]{{1,3}})", units)
+    first = max(len(names) - int(count[1]), 0) if count else len(names)
+    return names[:first], names[first:]
+
+
+def _hosts_among(names: Sequence[x509.GeneralName]) -> list[str]:
+    return [str(each.value) for each in names if isinstance(each, x509.DNSName | x509.IPAddress)]
+
+
 def _sign(
     issuing: Credential,
     public_key: CertificatePublicKeyTypes,
     *,
-    common_name: str,
+    subject: x509.Name,
     alternatives: Sequence[x509.GeneralName],
     usages: Sequence[x509.ObjectIdentifier],
     validity: Validity,
@@ -260,7 +304,7 @@ def _sign(
 ) -> bytes:
     issuer, issuer_key = _certificate(issuing.chain_pem), private_key(issuing.key_pem)
     certificate = (
-        _builder(_name(common_name), issuer.subject, public_key, validity, serial)
+        _builder(subject, issuer.subject, public_key, validity, serial)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(_key_usage(signs_certificates=False), critical=True)
         .add_extension(x509.ExtendedKeyUsage(usages), critical=False)

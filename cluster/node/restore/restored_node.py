@@ -23,6 +23,7 @@ from cluster.node.errors import ClockError
 from cluster.node.restore.checks import check_restore
 from cluster.node.restore.plan import Plan
 from cluster.node.restore.state_copy import Recovered
+from cluster.services.site.node_names import file_with_names, site_names_in
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.certificates import FIRST_LIFETIME_MS
@@ -139,7 +140,8 @@ def _write_node(
     now_ms: int,
 ) -> None:
     authority = Credential(issuing.certificate, issuing.private_key)
-    own = issue_node(authority, node_identity(made.identity.cluster_id, made.member_id), plan.node.hosts, now_ms)
+    node = node_identity(made.identity.cluster_id, made.member_id)
+    own = issue_node(authority, node, plan.node.hosts, now_ms, site_names_in(file_with_names(made.state)))
     write_file(files, directory / bootstrap.CA_FILE, issuing.root_certificate)
     write_file(files, directory / bootstrap.CERTIFICATE_FILE, own.chain_pem)
     write_file(files, directory / bootstrap.KEY_FILE, own.key_pem)

@@ -41,9 +41,15 @@ class Authority(Protocol):
         ...
 
     def sign_node(
-        self, issuing: IssuingKey, public_key: bytes, identity: str, hosts: Sequence[str], now_ms: int
+        self,
+        issuing: IssuingKey,
+        public_key: bytes,
+        identity: str,
+        hosts: Sequence[str],
+        now_ms: int,
+        site_names: Sequence[str],
     ) -> bytes:
-        """Issue a node's certificate for these host names and IP addresses. Returns it and the CA's, in PEM."""
+        """Issue a node's certificate for its own hosts and the site file's names. Returns it and the CA's, in PEM."""
         ...
 
     def issue_joiner(self, issuing: IssuingKey, identity: str, until_ms: int, now_ms: int) -> tuple[bytes, bytes]:

@@ -19,6 +19,7 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_older
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.site.agents import services_in
+from cluster.services.site.node_names import file_with_names, site_names_in
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.certificates import node_operator_name, serial_of
@@ -165,6 +166,7 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         )
         generated = self._hosting.random_bytes(MEMBER_ID_BYTES)
         result = await self._change(command, request.request_id, context, generated)
+        site_names = await asyncio.to_thread(site_names_in, file_with_names(self._gateway.state))
         state, member_id = self._gateway.state, Join.ANSWER.of(result)
         if member_id not in member_reads.members(state):
             raise CallError(ErrorKind.INVITATION_SPENT)
@@ -174,6 +176,7 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
             f"watchword://{state.identity.cluster_id}/node/{member_id}",
             hosts,
             self._wall_ms(),
+            site_names,
         )
         return self._join_response(
             state, member_id, chain, self._hosting.membership.kek_text() if request.wants_kek else ""

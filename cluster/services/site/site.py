@@ -17,7 +17,7 @@ from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.rules import group_checks
 from cluster.services.rules.current_file import with_names
-from cluster.services.site import permitted_groups
+from cluster.services.site import node_names, permitted_groups
 from cluster.services.site.agents import AgentCalls, report_message, services_in
 from cluster.services.site.console_changes import branding_in, choices_in, details_in
 from cluster.services.site.file_facts import adds_new_options, display_names_in, facts_of, plugin_origins_in, tables_in
@@ -377,6 +377,7 @@ async def _packed_facts(state: State, command: ActivateSite, *, is_bound: bool) 
         refuse_newer(state, upgrades.EARLIER_RELEASES[oldest])
         problem = "the site file adds an option that a machine with the previous release can't read"
         raise CallError(ErrorKind.CLUSTER_VERSION, problem, advice="finish the upgrade of all machines first")
+    await asyncio.to_thread(node_names.check, after)
     facts = await asyncio.to_thread(facts_of, before, after)
     if facts.console_url or facts.groups:
         refuse_newer(state, features.GUARDED_SITE)

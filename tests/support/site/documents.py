@@ -53,6 +53,7 @@ password = "ldap"
 WHOLE = parsed(b"""
 organization = {name = "Example Ltd", contact = "Helpdesk", logo = "secret:logo.svg", accent_color = "#7a1f5c"}
 proxy = {address = "http://proxy.example:3128"}
+nodes = {certificate_names = ["watchword.example.org", "192.0.2.40"]}
 web = {address = "https://mfa.example.org", certificate_file = "secret:web.pem", key = "secret:web-key.pem"}
 app = {address = "https://app.example.org:8443", certificate_file = "secret:app.pem", key = "secret:app-key.pem"}
 portal = {}
