@@ -12,6 +12,7 @@ from watchword import errors
 from watchword.call_stream import SharingChannel
 from watchword.failover import FailoverPolicy
 from watchword.incarnation import IncarnationMemory
+from watchword.shared_name import target_of
 from watchword.v1.administration_pb2_grpc import AdministrationStub
 from watchword.v1.api_keys_pb2_grpc import ApiKeysStub
 from watchword.v1.app_pb2_grpc import AppStub
@@ -66,7 +67,9 @@ class Stubs:
     """The services of one endpoint, over one channel that connects when it is first used."""
 
     def __init__(self, endpoint: str, credentials: grpc.ChannelCredentials) -> None:
-        self.channel = SharingChannel(grpc.aio.secure_channel(endpoint, credentials, options=CHANNEL_OPTIONS))
+        target, named = target_of(endpoint)
+        options = (*CHANNEL_OPTIONS, ("grpc.default_authority", named)) if named else CHANNEL_OPTIONS
+        self.channel = SharingChannel(grpc.aio.secure_channel(target, credentials, options=options))
         channel = cast("grpc.aio.Channel", self.channel)
         self.authentication = AuthenticationStub(channel)
         self.administration = AdministrationStub(channel)

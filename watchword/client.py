@@ -60,6 +60,7 @@ from watchword.problem_calls import ProblemCalls
 from watchword.profile import ENDPOINTS_MAX, Profile
 from watchword.rule_calls import RuleCalls
 from watchword.self_service_calls import SelfServiceCalls
+from watchword.shared_name import SharedName
 from watchword.site_calls import SiteCalls
 from watchword.token_calls import TokenCalls
 from watchword.v1 import administration_pb2 as administration
@@ -136,6 +137,7 @@ class Client(
                 field="timeout",
             )
         self._endpoints = profile.endpoints
+        self._shared_name = SharedName(profile.endpoints, self._use)
         credentials = credentials or load_credentials(profile, datetime.now(UTC))
         self._credentials = grpc.ssl_channel_credentials(credentials.ca, credentials.key, credentials.certificate)
         self._pem = credentials
@@ -166,6 +168,7 @@ class Client(
     async def close(self) -> None:
         for verifier in self._verifiers:
             verifier.abandon()
+        await self._shared_name.close()
         await self._nearness.close()
         stubs, self._stubs, self._retired = [*self._stubs.values(), *self._retired], {}, []
         await asyncio.gather(*(each.channel.close() for each in stubs))
@@ -182,8 +185,13 @@ class Client(
         """Use these nodes for all new calls. Calls and streams in progress continue."""
         if not 1 <= len(endpoints) <= ENDPOINTS_MAX:
             raise errors.InvalidArgument(f"there must be 1 to {ENDPOINTS_MAX} endpoints", field="endpoints")
-        if tuple(endpoints) != self._endpoints:
-            usual, self._endpoints = self._endpoints[self._first % len(self._endpoints)], tuple(endpoints)
+        if tuple(endpoints) != self._shared_name.listed:
+            self._shared_name.listed = tuple(endpoints)
+            self._use(tuple(endpoints))
+
+    def _use(self, endpoints: tuple[str, ...]) -> None:
+        if endpoints != self._endpoints:
+            usual, self._endpoints = self._endpoints[self._first % len(self._endpoints)], endpoints
             self._first = endpoints.index(usual) if usual in endpoints else 0
             self._nearness.start_over(len(endpoints), self._first)
             for verifier in self._verifiers:
@@ -232,6 +240,7 @@ class Client(
             self._endpoints,
             first=self._first % len(self._endpoints),
             nearness=self._nearness,
+            on_failure=self._shared_name.look_up,
             timeout_s=self._timeout_s,
             policy=self._policy,
             budget=self._budget,
@@ -332,7 +341,7 @@ class Client(
             except grpc.aio.AioRpcError as error:
                 return checked_error(error, endpoint, self._incarnations), None
 
-        endpoints = self._endpoints
+        endpoints = self._shared_name.listed
         answers = await asyncio.gather(*map(ask, endpoints))
         for _, metadata in answers:
             self._incarnations.observe(metadata)
@@ -410,10 +419,11 @@ class Client(
             raise errors.InvalidArgument(f"the request is larger than {REQUEST_BYTES_MAX} bytes", advice="shorten it")
         deadline = self._monotonic() + min(self._timeout_s, timeout_s or self._timeout_s)
         policy = replace(self._policy, attempt_s_max=attempt_s_max) if attempt_s_max else self._policy
-        endpoints = self._endpoints  # `use_endpoints` may replace them meanwhile
+        endpoints = self._endpoints  # they may be replaced meanwhile
         usual = self._nearness.choose(self._first % len(endpoints))
         leader = None if isinstance(request, BeginRequest) and request.pin else self._nearness.leader
-        failover = Failover(policy, len(endpoints), usual if leader is None else leader, deadline, self._random)
+        first = (usual if leader is None else leader) % len(endpoints)  # a copy of a client keeps its earlier endpoints
+        failover = Failover(policy, len(endpoints), first, deadline, self._random)
         failed: list[errors.Unavailable] = []
         while (attempt := failover.next(self._monotonic())) is not None:
             if attempt.delay_s > 0:
@@ -429,24 +439,25 @@ class Client(
                 failover.failed()
             except grpc.aio.AioRpcError as rpc_error:
                 error = checked_error(rpc_error, endpoint, self._incarnations)
-                if isinstance(error, errors.OlderIncarnation):
-                    self._nearness.failed(attempt.endpoint)
-                    failed.append(error)
-                    failover.failed()
-                    continue
-                if rpc_error.code() not in RETRIED or not isinstance(error, errors.Unavailable):
+                is_older = isinstance(error, errors.OlderIncarnation)
+                if not (is_older or rpc_error.code() in RETRIED) or not isinstance(error, errors.Unavailable):
                     raise error from rpc_error
                 failed.append(error)
                 overloaded = isinstance(error, errors.Overloaded)
                 if overloaded and not self._budget.refused():
                     break
-                failover.failed(overloaded=overloaded, retry_after_s=details_of(rpc_error).retry_after_s)
+                wait_s = 0.0 if is_older else details_of(rpc_error).retry_after_s
+                failover.failed(overloaded=overloaded, retry_after_s=wait_s)
             else:
                 if attempt.endpoint != leader:  # so that clients spread over the nodes again if PINs are turned on
                     self._first = attempt.endpoint
                 self._budget.answered()
                 return response
             self._nearness.failed(attempt.endpoint)
+            self._shared_name.look_up()
+            if len(endpoints) == 1 < len(self._endpoints):  # the addresses of the name have become known
+                endpoints = self._endpoints
+                failover = Failover(policy, len(endpoints), 1, deadline, self._random)
         raise preferred(failed) if failed else errors.NoAnswerInTime("the call timed out before it reached a node")
 
     def _in_turn(self) -> list[tuple[str, Stubs]]:
@@ -458,6 +469,7 @@ class Client(
         stubs = self._stubs.get(endpoint)
         if stubs is None:
             stubs = self._stubs[endpoint] = Stubs(endpoint, self._credentials)
+            self._shared_name.look_up()
         return stubs
 
     def _request_id(self, given: str | None) -> str:

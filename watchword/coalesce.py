@@ -61,12 +61,14 @@ class CoalescingVerifier:
         new_request_id: Callable[[], str],
         incarnations: IncarnationMemory,
         nearness: Nearness | None = None,
+        on_failure: Callable[[], None] = lambda: None,
     ) -> None:
         assert in_flight_max > 0, "at least one request must be allowed"
         self._begin = begin
         self._endpoints = [_Endpoint(name) for name in endpoints]
         self._first = first
         self._nearness = nearness or Nearness()
+        self._on_failure = on_failure
         self._timeout_s = timeout_s
         self._policy = policy
         self._budget = budget
@@ -288,6 +290,7 @@ class CoalescingVerifier:
     def _avoid(self, endpoint: _Endpoint) -> None:
         """Prefer other nodes for a while, longer after each failure in a row. Simultaneous failures count once."""
         now = asyncio.get_running_loop().time()
+        self._on_failure()
         if endpoint.retry_at <= now:
             endpoint.failures += 1
             endpoint.retry_at = now + self._backoff_s(endpoint.failures)

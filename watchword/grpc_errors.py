@@ -194,8 +194,9 @@ def _unavailable(code: grpc.StatusCode, details: Details, endpoint: str) -> erro
     elif _CERTIFICATE_REFUSED.search(details.message):
         error = errors.NoConnection(
             f"{endpoint} has a certificate that the profile's CA did not issue, or not for this address",
-            advice="use the profile of that cluster, and an address that is in the node's certificate; if the node's IP"
-            " address has changed, run `watchword diagnose` on its machine",
+            advice="use the profile of that cluster, and an address that is in the node's certificate; list a load"
+            " balancer's in nodes.certificate_names of the site file; if the node's IP address has changed, run"
+            " `watchword diagnose` on its machine",
         )
     error.refused = "Connection refused" in details.message
     error.not_sent = _NEVER_CONNECTED.match(details.message) is not None

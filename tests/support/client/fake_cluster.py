@@ -57,7 +57,7 @@ class FakeNode(grpc.GenericRpcHandler):
     - `streaming` handles VerifyStream calls, `streams` counts them, and `batches` has their messages.
     """
 
-    def __init__(self, authority: Authority) -> None:
+    def __init__(self, authority: Authority, host: str = "127.0.0.1", port: int = 0, name: str = "") -> None:
         self.answers: dict[str, list[Answer | str]] = {}
         self.requests: list[tuple[str, Any]] = []
         self.streaming: Streaming | None = None
@@ -71,13 +71,13 @@ class FakeNode(grpc.GenericRpcHandler):
             for service in module.DESCRIPTOR.services_by_name.values()
             for method in service.methods
         }
-        leaf = authority.leaf("watchword://c0/node/d0")
+        leaf = authority.leaf("watchword://c0/node/d0", host=name or host)
         credentials = grpc.ssl_server_credentials(
             [(leaf.key_pem, leaf.certificate_pem)], authority.certificate_pem, require_client_auth=True
         )
         self._server = grpc.server(ThreadPoolExecutor(8))
         self._server.add_generic_rpc_handlers((self,))
-        self.endpoint = f"127.0.0.1:{self._server.add_secure_port('127.0.0.1:0', credentials)}"
+        self.endpoint = f"{host}:{self._server.add_secure_port(f'{host}:{port}', credentials)}"
         self._server.start()
 
     def service(self, handler_call_details: grpc.HandlerCallDetails) -> Any:

@@ -1,0 +1,68 @@
+"""A profile with one DNS name for all nodes. The name is localhost, which gRPC itself resolves to the first node."""
+
+import socket
+from unittest.mock import Mock
+
+import pytest
+
+from cluster.services.errors import CallError, ErrorKind
+from tests.support.client.fake_cluster import HANG, FakeNode
+from tests.support.client.streaming import decided, each, failing
+from watchword import errors, shared_name
+from watchword.client import Client
+from watchword.failover import FailoverPolicy
+from watchword.v1.authentication_pb2 import DECISION_ACCEPT, VerifyResponse
+from watchword.v1.cluster_pb2 import GetStatusResponse
+
+NO_QUORUM = CallError(ErrorKind.NO_QUORUM)
+
+
+def record(monkeypatch, *addresses):
+    found = [(socket.AF_INET6 if ":" in each else socket.AF_INET, 0, 0, "", (each, 0)) for each in addresses]
+    monkeypatch.setattr(socket, "getaddrinfo", Mock(return_value=found))
+
+
+def two_nodes(cluster, second_name="localhost"):
+    """The first has no quorum, and the second accepts. Returns them with the profile."""
+    first = FakeNode(cluster.authority, name="localhost")
+    port = int(first.endpoint.rpartition(":")[2])
+    second = FakeNode(cluster.authority, "127.0.0.2", port, second_name)
+    cluster.nodes += [first, second]
+    first.answers |= {"Verify": [NO_QUORUM], "GetStatus": [GetStatusResponse()]}
+    second.answers |= {"Verify": [VerifyResponse(decision=DECISION_ACCEPT)], "GetStatus": [GetStatusResponse()]}
+    each(failing(NO_QUORUM), first)
+    each(decided, second)
+    return first, second, cluster.profile().at(f"localhost:{port}")
+
+
+@pytest.mark.parametrize("failure", [NO_QUORUM, HANG])
+async def test_a_call_leaves_a_node_that_keeps_its_connection(fake_cluster, monkeypatch, failure):
+    first, second, profile = two_nodes(fake_cluster)
+    first.answers["Verify"] = [failure]
+    record(monkeypatch, "127.0.0.2", "127.0.0.1")
+    async with Client(profile, policy=FailoverPolicy(attempt_s_max=1.0)) as client:
+        assert (await client.verify("alice", "123456")).accepted
+        assert first.asked("Verify")[0] == second.asked("Verify")[0]
+        assert [*await client.get_statuses()] == [*profile.endpoints]
+
+
+@pytest.mark.parametrize("is_stream", [False, True])
+async def test_the_name_is_looked_up_again_after_a_failure(fake_cluster, monkeypatch, is_stream):
+    *_, profile = two_nodes(fake_cluster)
+    monkeypatch.setattr(shared_name, "AGAIN_S", 0.0)
+    record(monkeypatch, "127.0.0.1", "::2")
+    async with Client(profile) as client, client.stream() as verifier:
+        await client.get_status()
+        await client.get_status()
+        assert socket.getaddrinfo.call_count == 1
+        record(monkeypatch, "127.0.0.1", "127.0.0.2")
+        assert (await (verifier if is_stream else client).verify("alice", "alice")).accepted
+
+
+async def test_an_address_needs_a_certificate_for_the_name(fake_cluster, monkeypatch):
+    _, second, profile = two_nodes(fake_cluster, second_name="127.0.0.2")
+    record(monkeypatch, "127.0.0.1", "127.0.0.2")
+    async with Client(profile, timeout_s=1.5) as client:
+        with pytest.raises(errors.Unavailable):
+            await client.verify("alice", "123456")
+    assert second.requests == []
