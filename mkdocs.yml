@@ -55,6 +55,7 @@ nav:
           - roll-out.md
           - site.md
           - machines.md
+          - load-balancer.md
           - containers.md
           - manual-install.md
           - upgrade.md

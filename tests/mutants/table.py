@@ -31,6 +31,7 @@ from tests.mutants import (
     ldap_proxy,
     locations,
     logons,
+    node_names,
     offsite,
     pages,
     password_changes,
@@ -110,6 +111,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *returning_access.MUTANTS,
     *comparisons.MUTANTS,
     *trial.MUTANTS,
+    *node_names.MUTANTS,
     *backup_histories.MUTANTS,
 )
 BY_NAME = {mutant.name: mutant for mutant in MUTANTS}

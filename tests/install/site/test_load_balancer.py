@@ -1,0 +1,147 @@
+"""An installed site gets a load balancer, as docs/load-balancer.md describes it. The tests run in order."""
+
+import re
+import shutil
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import pytest
+
+from tests.install import bases, domain, packages
+from tests.install.gateway import Token
+from tests.install.machines import DOMAIN, NETWORK, Machine, wait_for
+from tests.install.site import front_end
+from tests.install.site.company import Company
+
+BALANCER, ALL_NODES = f"{NETWORK}.40", f"nodes.{DOMAIN}"
+ENDPOINTS = {"balanced": BALANCER, "direct": ALL_NODES}  # by the name of the front end, and of its user
+NAMES_S = 60
+CODES = 10_000
+SIGN_INS = 20  # of each front end, during each fault
+
+
+@pytest.fixture(scope="module")
+def balancer(company: Company) -> Machine:
+    """The machine with HAProxy. It also runs the front ends, for which it has the package."""
+    site, first = company.site, company.site.machines[0]
+    machine = domain.member(site.lab, "lb", 40)
+    machine.install(packages.built(12))
+    text = (bases.ROOT / "docs/haproxy.cfg").read_text()
+    machine.write("/etc/haproxy/haproxy.cfg", re.sub(r"192\.0\.2\.1(\d):7400", rf"{NETWORK}.\1:7400", text))
+    machine.run("systemctl restart haproxy")
+    shutil.copy(front_end.__file__, machine.path("/root"))
+    for each in site.machines:
+        site.dc.run(f"samba-tool dns add -U administrator%{domain.PASSWORD} dc1 {DOMAIN} nodes A {each.address}")
+    for name, host in ENDPOINTS.items():
+        first.run(f"watchword client add {name} --role frontend --out /share/{name}")
+        machine.run(
+            f"""cp -r /share/{name} .; sed -i 's/^endpoints.*/endpoints = ["{host}:7400"]/' {name}/client.toml"""
+        )
+        first.run(f"watchword user add {name}@{DOMAIN}")
+        token = Token(first, name)
+        machine.write(f"/root/{name}/codes", "\n".join(token.code() for _ in range(CODES)))
+    return machine
+
+
+def states(balancer: Machine) -> dict[str, tuple[str, int]]:
+    """Each node's state in HAProxy, and how often it has gone down."""
+    ask = "import socket as s; c = s.socket(s.AF_UNIX); c.connect('/run/haproxy/admin.sock'); c.send(b'show stat\\n')"
+    lines = balancer.run("python3", f"{ask}; print(c.makefile().read())").splitlines()
+    rows = [line.split(",") for line in lines if line.startswith("watchword_nodes,node-")]
+    return {row[1].replace("node", "vpn"): (row[17], int(row[22])) for row in rows}
+
+
+def until_all_up(company: Company, balancer: Machine) -> None:
+    company.site.settle(3)
+    wait_for(lambda: [state for state, _ in states(balancer).values()] == ["UP"] * 3, "three nodes in HAProxy")
+
+
+def results(balancer: Machine, name: str) -> list[str]:
+    return balancer.path(f"/root/{name}/results").read_text().splitlines()
+
+
+def until_more_sign_ins(balancer: Machine) -> None:
+    wanted = {name: len(results(balancer, name)) + SIGN_INS for name in ENDPOINTS}
+    wait_for(lambda: all(len(results(balancer, name)) >= each for name, each in wanted.items()), "sign-ins", 300)
+
+
+@contextmanager
+def no_sign_in_fails(balancer: Machine) -> Iterator[None]:
+    """The front ends keep running afterward."""
+    before = {name: len(results(balancer, name)) for name in ENDPOINTS}
+    yield
+    until_more_sign_ins(balancer)
+    for name, count in before.items():
+        seconds, outcomes = zip(*(each.split(" ", 1) for each in results(balancer, name)[count:]), strict=True)
+        print(f"{name}: {len(seconds)} sign-ins, the slowest in {max(map(float, seconds))} s")  # noqa: T201
+        assert set(outcomes) == {"accepted"}
+
+
+def processes(company: Company) -> list[str]:
+    return [
+        each.run("systemctl show --property Id,MainPID 'watchword*.service' | sort") for each in company.site.machines
+    ]
+
+
+def has_names(balancer: Machine, machine: Machine) -> bool:
+    """Whether the node shows a valid certificate for both names. It then refuses the connection, which has none."""
+    connect = f"openssl s_client -connect {machine.address}:7400 -alpn h2 -CAfile direct/ca.pem"
+    shown = (
+        balancer.attempt(f"{connect} {each}") for each in (f"-verify_ip {BALANCER}", f"-verify_hostname {ALL_NODES}")
+    )
+    return all("Verification: OK" in each.stdout for each in shown)
+
+
+def test_a_running_site_gets_the_names(company: Company, balancer: Machine) -> None:
+    site, first = company.site, company.site.machines[0]
+    until_all_up(company, balancer)
+    renew = "watchword client renew --profile balanced/client.toml"
+    assert "nodes.certificate_names" in " ".join(balancer.attempt(renew).stderr.split())
+    assert not any(has_names(balancer, each) for each in site.machines)
+    before = processes(company)
+    with company.without_a_failed_sign_in() as attempts:
+        wait_for(lambda: attempts.count > 2, "sign-ins before the change")
+        table = f'[nodes]\ncertificate_names = ["{BALANCER}", "{ALL_NODES}"]\n'
+        first.write("site.toml", f"{first.run('watchword site show')}\n{table}")
+        began_s = time.monotonic()
+        first.run("watchword site apply site.toml")
+        wait_for(lambda: all(has_names(balancer, each) for each in site.machines), "the names")
+        waited_s, count = time.monotonic() - began_s, attempts.count
+        print(f"all nodes had the names after {waited_s:.1f} s")  # noqa: T201
+        wait_for(lambda: attempts.count > count + 5, "sign-ins after the change")
+    assert (waited_s < NAMES_S, processes(company)) == (True, before)
+    assert "certificate" not in site.status()
+    balancer.run(renew)
+    for name in ENDPOINTS:
+        balancer.write(f"/root/{name}/results", "")
+        balancer.run(
+            f"systemd-run --unit {name} --same-dir -p StandardOutput=append:/root/{name}/results"
+            f" /opt/watchword/.venv/bin/python front_end.py {name}/client.toml {name}@{DOMAIN} {name}/codes"
+        )
+    with no_sign_in_fails(balancer):
+        until_more_sign_ins(balancer)
+
+
+def test_each_machine_goes_silent(company: Company, balancer: Machine) -> None:
+    """So each front end loses its node at least once, and with it the leader."""
+    with no_sign_in_fails(balancer):
+        for each in company.site.machines:
+            each.run(f"watchword node transfer {each.name}")
+            with each.silent():
+                wait_for(lambda name=each.name: states(balancer)[name][0] == "DOWN", "HAProxy to notice it")
+                until_more_sign_ins(balancer)
+            until_all_up(company, balancer)
+
+
+def test_each_node_is_killed(company: Company, balancer: Machine) -> None:
+    """The machine and its services keep running, and systemd starts the node again."""
+    with no_sign_in_fails(balancer):
+        for each in company.site.machines:
+            each.run(f"watchword node transfer {each.name}")
+            _, downs = states(balancer)[each.name]
+            each.run("systemctl kill --signal KILL watchword")
+            wait_for(lambda name=each.name, downs=downs: states(balancer)[name][1] > downs, "HAProxy to notice it")
+            until_more_sign_ins(balancer)
+            until_all_up(company, balancer)
+    assert all(has_names(balancer, each) for each in company.site.machines)
