@@ -16,6 +16,7 @@ from tests.install.site.company import Company
 
 BALANCER, ALL_NODES = f"{NETWORK}.40", f"nodes.{DOMAIN}"
 ENDPOINTS = {"balanced": BALANCER, "direct": ALL_NODES}  # by the name of the front end, and of its user
+HOME = "/root"  # where the commands of a machine run
 NAMES_S = 60
 CODES = 10_000
 SIGN_INS = 20  # of each front end, during each fault
@@ -30,7 +31,7 @@ def balancer(company: Company) -> Machine:
     text = (bases.ROOT / "docs/haproxy.cfg").read_text()
     machine.write("/etc/haproxy/haproxy.cfg", re.sub(r"192\.0\.2\.1(\d):7400", rf"{NETWORK}.\1:7400", text))
     machine.run("systemctl restart haproxy")
-    shutil.copy(front_end.__file__, machine.path("/root"))
+    shutil.copy(front_end.__file__, machine.path(HOME))
     for each in site.machines:
         site.dc.run(f"samba-tool dns add -U administrator%{domain.PASSWORD} dc1 {DOMAIN} nodes A {each.address}")
     for name, host in ENDPOINTS.items():
@@ -40,7 +41,7 @@ def balancer(company: Company) -> Machine:
         )
         first.run(f"watchword user add {name}@{DOMAIN}")
         token = Token(first, name)
-        machine.write(f"/root/{name}/codes", "\n".join(token.code() for _ in range(CODES)))
+        machine.write(f"{HOME}/{name}/codes", "\n".join(token.code() for _ in range(CODES)))
     return machine
 
 
@@ -58,7 +59,7 @@ def until_all_up(company: Company, balancer: Machine) -> None:
 
 
 def results(balancer: Machine, name: str) -> list[str]:
-    return balancer.path(f"/root/{name}/results").read_text().splitlines()
+    return balancer.path(f"{HOME}/{name}/results").read_text().splitlines()
 
 
 def until_more_sign_ins(balancer: Machine) -> None:
@@ -114,9 +115,9 @@ def test_a_running_site_gets_the_names(company: Company, balancer: Machine) -> N
     assert "certificate" not in site.status()
     balancer.run(renew)
     for name in ENDPOINTS:
-        balancer.write(f"/root/{name}/results", "")
+        balancer.write(f"{HOME}/{name}/results", "")
         balancer.run(
-            f"systemd-run --unit {name} --same-dir -p StandardOutput=append:/root/{name}/results"
+            f"systemd-run --unit {name} --same-dir -p StandardOutput=append:{HOME}/{name}/results"
             f" /opt/watchword/.venv/bin/python front_end.py {name}/client.toml {name}@{DOMAIN} {name}/codes"
         )
     with no_sign_in_fails(balancer):
