@@ -12,10 +12,10 @@ from tests.support.kept_files import kept_path
 INSTALL_S = 300
 
 
-def conda_program(name: str, version: str) -> str:
-    """The path of the program in the package of the same name. It is installed once for all tests."""
+def conda_program(name: str, version: str, program: str = "") -> str:
+    """The path of a package's program, by default that of the same name. It is installed once for all tests."""
     directory = kept_path(f"{name}-{version}")
-    installed = directory / "bin" / name
+    installed = directory / "bin" / (program or name)
     with Path(f"{directory}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not installed.exists() and (micromamba := shutil.which("micromamba")):

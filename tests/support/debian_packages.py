@@ -25,7 +25,8 @@ OFTEN_NEEDED = (
     *("libpam-radius-auth", "libsasl2-modules", "nodejs", "oathtool", "openssh-server", "openvpn", "pamtester"),
     *("pebble", "postfix", "prometheus", "radsecproxy", "rclone", "rsyslog", "rsyslog-openssl", "samba", "samba-ad-dc"),
     *("samba-ad-provision", "samba-dsdb-modules", "samba-vfs-modules", "sasl2-bin", "slapd", "swtpm", "winbind"),
-    *("libapache2-mod-auth-mellon", "xz-utils"),
+    *("libapache2-mod-auth-mellon", "xz-utils", "libprotobuf-dev", "protobuf-compiler", "protobuf-compiler-grpc"),
+    *("protobuf-compiler-grpc-java-plugin", "protoc-gen-go", "protoc-gen-go-grpc"),
 )
 SEARCHED = os.pathsep.join([os.environ.get("PATH", ""), "/usr/sbin", "/usr/bin"])
 
