@@ -1,13 +1,15 @@
-"""The option --groups, which limits a helpdesk, for the commands that grant roles."""
+"""The options of the commands that grant roles: --groups limits a helpdesk, and --application a program."""
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 if TYPE_CHECKING:
     from watchword.client import Client
+    from watchword.v1.administration_pb2 import Role
 
 GroupsOption = Annotated[
     list[str] | None,
@@ -19,6 +21,25 @@ GroupsOption = Annotated[
         show_default=False,
     ),
 ]
+ApplicationOption = Annotated[
+    str | None,
+    typer.Option(
+        help="Instead of a role: sign users in to this program, which `application add --program` has added.",
+        metavar="NAME",
+        show_default=False,
+    ),
+]
+
+
+def roles_of(names: Sequence[StrEnum] | None, application: str | None) -> "list[Role.ValueType]":
+    """Raises InvalidArgument unless exactly one of the two options is given."""
+    from watchword.errors import InvalidArgument
+    from watchword.v1.administration_pb2 import ROLE_PROGRAM, Role
+
+    if bool(names) == (application is not None):
+        advice = "give either --role, or --application for a program"
+        raise InvalidArgument("a credential has either roles or an application", field="roles", advice=advice)
+    return [Role.Value(f"ROLE_{each.name}") for each in names] if names else [ROLE_PROGRAM]
 
 
 def scope_of(groups: list[str] | None) -> list[str]:

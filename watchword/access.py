@@ -17,7 +17,8 @@ class AccessContext:
     - `password_checked`: the user's password was correct. Only then does a rule exempt the user.
     - `page_methods`: only for a sign-in that ends with `finish_sign_in`, the methods that the application accepts.
 
-    Without it, rules match the arguments `application` and `address`, and exempt no one.
+    Without it, rules match the arguments `application` and `address`, and exempt no one. With a program's own
+    credential, only `user_address` counts, since the cluster knows the rest.
     """
 
     key: str = ""

@@ -26,6 +26,7 @@ class ApiKeyCalls(ScopeCalls):
         lifetime_ms: int,
         networks: Sequence[str] = (),
         scope: Sequence[str] = (),
+        application: str = "",
     ) -> tuple[str, messages.ApiKey]:
         """Generate a key, and return it with its record. Only its digest is sent, so nothing can show it again."""
         key = api_keys.new_key(name)
@@ -35,6 +36,7 @@ class ApiKeyCalls(ScopeCalls):
             digest=api_keys.digest_of(key),
             roles=roles,
             scope=await self._scope(scope),
+            application=text("application", application),
             networks=[text("networks", each) for each in networks],
             lifetime_ms=lifetime_ms,
         )

@@ -17,6 +17,7 @@ class ClientCalls(ScopeCalls):
         csr: bytes,
         *,
         scope: Sequence[str] = (),
+        application: str = "",
         request_id: str | None = None,
     ) -> administration.AddClientResponse:
         """Issue a certificate for the key that signed `csr` (PKCS #10, PEM). A retry gets the same serial number."""
@@ -25,6 +26,7 @@ class ClientCalls(ScopeCalls):
             name=text("name", name),
             roles=roles,
             scope=await self._scope(scope),
+            application=text("application", application),
             csr=csr,
         )
         return await self._call(lambda stubs: stubs.administration.AddClient, request)

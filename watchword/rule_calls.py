@@ -68,7 +68,7 @@ class RuleCalls(Calls):
         self,
         user_id: str,
         *,
-        access: AccessContext,
+        access: AccessContext = AccessContext(),  # noqa: B008 - it is immutable
         application: str = "",
         address: str = "",
         other_names: Iterable[str] = (),

@@ -412,6 +412,11 @@ class ErrorKind(Enum):
     SECRET_CHANGED = _precondition(
         "another operator has set the secret {name} meanwhile", "check it with `watchword secret list`", "replaces"
     )
+    NO_PROGRAM = _precondition(
+        "the site has no application of the kind program with this name",
+        "add it with `watchword application add NAME --program`",
+        "application",
+    )
     NO_SAML_APPLICATION = _precondition(
         "there is no SAML application {name}", "see `watchword application list`", "name"
     )

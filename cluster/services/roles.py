@@ -256,7 +256,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "DisableToken": DisableToken.ACCESS,
         "DeleteToken": DeleteToken.ACCESS,
         "AddClient": AddClient.ACCESS,
-        "ListClients": allow(*AUDIT),
+        "ListClients": allow(*AUDIT, console=True),
         "RevokeClient": RevokeClient.ACCESS,
         "RenewClient": RenewClient.ACCESS,
         "SetPin": SetPin.ACCESS,

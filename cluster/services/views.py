@@ -140,6 +140,7 @@ def client_message(client: ClientView) -> administration_pb2.Client:
         identity=client.identity,
         roles=[administration_pb2.Role.Value(f"ROLE_{role.name}") for role in client.roles],
         scope=client.scope,
+        application=client.application,
         created_ms=client.created_ms,
         created_by=client.created_by,
         revoked_ms=client.revoked_ms,

@@ -71,8 +71,7 @@ from cluster.state.sessions import revocation, sessions
 from cluster.state.settings.records import SETTINGS, Rules, Settings
 from cluster.state.sign_in import continuations, tallies
 from cluster.state.sign_in.commands import WithPin
-from cluster.state.site import machines
-from cluster.state.site.records import NEEDS
+from cluster.state.site import machines, programs
 from cluster.state.staff import access_changes
 from cluster.state.staff import console as staff_console
 from cluster.state.users import deleted_users, former_users
@@ -443,7 +442,10 @@ class State:
     def _run(self, envelope: Envelope, command: Command, now_ms: int) -> tuple[Result, Transaction | None]:
         """The handler's result and its transaction; no transaction if the handler refused or failed."""
         transaction = Transaction(self._store)
-        client = envelope.client
+        client, roles = envelope.client, self.roles_of(envelope.client)
+        access = programs.access_of(self, client, envelope.access) if Role.PROGRAM in roles else envelope.access
+        if access is None:
+            return Result(Code.PERMISSION_DENIED, field="application"), None
         context = Context(
             now_ms,
             self._rules,
@@ -451,9 +453,9 @@ class State:
             client.removeprefix(self._prefix),
             envelope.request_id,
             envelope.generated,
-            self.roles_of(client),
+            roles,
             self._identity.command_version,
-            envelope.access,
+            access,
             self.access_rules,
             self._applications,
             envelope.session,
@@ -490,8 +492,8 @@ class State:
         self._persons = self._prefix + STAFF_USER
         self._keys = self._prefix + KEY
         self._roles: dict[str, frozenset[Role]] = {}
-        needs = ((key.decode(), self.read(NEEDS, key)) for key in self.keys(NEEDS))
-        self._applications = {service: frozenset(need.applications) for service, need in needs if need}
+        by_service = programs.applications_by_service(self)
+        self._applications = {service: frozenset(names) for service, names in by_service.items()}
         if (rule_list := self.read(RULE_LISTS, ACTIVE)) != self._rule_list:
             try:
                 self._rule_list, self.access_rules = rule_list, rule_revisions.index_of(self, rule_list)

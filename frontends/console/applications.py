@@ -37,6 +37,7 @@ from frontends.errors import ConfigurationError
 from frontends.saml import importing
 from frontends.saml.reading import Unreadable, provider_in
 from frontends.site import editable, services, texts
+from frontends.site.credentials import valid_credentials
 from frontends.site.reading import SiteError, Tables, parsed
 from frontends.site.running import connection_details
 from frontends.web.forms import form_of
@@ -100,6 +101,12 @@ KINDS: Final[Mapping[str, Kind]] = {
         said("IP addresses"),
         said("The addresses or networks of the application’s servers, one per line."),
         "watchword application add NAME --ldap ADDRESS",
+    ),
+    "program": Kind(
+        said("Your own program"),
+        said("Programs that call Watchword’s gRPC or HTTP API"),
+        "",
+        command="watchword application add NAME --program --password-checked",
     ),
 }
 DETAILS: Final = {
@@ -222,6 +229,8 @@ class ApplicationPages:
         is_starting = details.get("servers") == [] and any(
             options["kind"] in each.services for each in machines.machines
         )
+        now_ms = int(self.console.site.now_s() * 1000)
+        credentials = await valid_credentials(staff.client, now_ms) if options["kind"] == "program" else ()
         return self.console.page(
             "application",
             staff,
@@ -241,6 +250,7 @@ class ApplicationPages:
             entity_ids=options.get("entity_ids", ()),
             servers=details.get("servers"),
             details={label: details[key] for key, label in DETAILS.items() if details.get(key)},
+            credentials=[each for each in credentials if each.application == name],
             secret=secret,
             unmet=unmet,
             has_secret="secret" in options,

@@ -171,6 +171,8 @@ def _of_services(name: str, site: ListMachinesResponse) -> Step:
     if not site.revision:
         return Step(State.UNKNOWN, NO_SITE, "watchword status")
     if not (configured := set(topic.services).intersection(site.services)):
+        if name == "application" and site.programs:
+            return Step(State.DONE)
         return Step(State.TO_DO, command=topic.command, is_optional=name == "directory")
     results = [each for machine in site.machines for each in _results(machine, configured, site.changed_ms)]
     return Step(State.DONE, command="watchword alerts test" if name == "alerts" else "", can_test=True, results=results)

@@ -25,12 +25,15 @@ CAUSES: Final = {
     "remember_s": said("An earlier second factor counts again"),
     "service_accounts": said("Service accounts"),
     "code_only": said("A code is the only factor"),
+    "any_application": said("A front end can choose its own application"),
 }
 CONDITIONS: Final = {
     "groups": said("Groups"),
     "named users": said("Users"),
     "hours": said("Time periods"),
     "networks": said("Networks"),
+    "certificate": said("Certificate"),
+    "API key": said("API key"),
     "duration": said("Duration"),
     "some memberships are unknown": said("Some memberships are unknown"),
     "no longer in effect": said("No longer in effect"),

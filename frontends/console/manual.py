@@ -57,6 +57,7 @@ OF_KINDS: Final = {
     "plugin": "plugins/README.md",
     "entra": "entra.md",
     "ldap": "ldap.md",
+    "program": "client.md",
 }
 _COMMENT: Final = re.compile(r"^<!--.*-->$", re.MULTILINE)
 _GUIDE: Final = re.compile(r"\]\((gateways/[\w-]+\.md)\)")

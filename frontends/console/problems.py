@@ -87,6 +87,10 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("The certificate of %(subject)s expires %(until)s."),
         said("Renew it before then, or the program will stop working."),
     ),
+    "api_key_ends": Plain(
+        said("The API key %(subject)s expires %(until)s."),
+        said("Replace it before then, or the program will stop working."),
+    ),
     "archive_lags": Plain(
         said("The archive of %(subject)s is behind."),
         said("If all servers were lost now, the latest changes would be, too."),

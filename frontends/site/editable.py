@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from cluster.state.core.records import Role
 from cluster.state.site import kept_options
-from cluster.state.site.declarations import SERVICE_OF
 from cluster.state.site.peers import has_plain_peers, wrong_details
 from cluster.state.site.permitted_option import OPTION as PERMITTED
 from cluster.state.site.records import (
@@ -200,7 +199,7 @@ def _offer(
     checking = {"first_factor": "directory"} if kind in WEB_KINDS else {"password": "ldap"}
     directory = uses_with(**checking) if has_directory else None
     need = Need(tuple(map(Role, services.roles_of(service, tables))), tuple(sorted(shared)))
-    is_needed = any(SERVICE_OF[each["kind"]] == service for each in tables["applications"].values())
+    is_needed = any(each["kind"] == kind for each in tables["applications"].values())
     offer = Offer(need, is_needed, None if directory is None else tuple(sorted(directory)))
     return offer, {name: tuple(each) for name, each in (directory or shared).items()}
 

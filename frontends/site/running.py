@@ -63,6 +63,7 @@ def connection_details(
         "saml": _of_saml(base, name, options, certificates) if options["kind"] == "saml" else {},
         "plugin": {"url": f"{base}/v/{secret or 'SECRET'}"},
         "entra": {"discovery": f"{base}/entra/{well_known}", "client_id": options.get("client_id")},
+        "program": {},
     }
     return {"name": name, "kind": options["kind"], **of_kind[options["kind"]], "secret": secret}
 

@@ -169,4 +169,5 @@ APPLICATIONS: Final[dict[str, type[Struct]]] = {
     ),
     "plugin": _table("plugin", *_of(PluginClientOptions, but={"name"}), _PERMITTED),
     "entra": _table("entra", *_of(EntraOptions, but={"signing_keys", "application_key"}), _PERMITTED),
+    "program": _table("program", ("password_checked", bool, False), _PERMITTED),
 }

@@ -218,7 +218,7 @@ def _check_ldap_proxy(tables: Tables) -> None:
 
 def services_in(tables: Tables) -> list[str]:
     """The services that the site needs: those with a table, except that applications decide for their kinds."""
-    needed = {SERVICE_OF[each["kind"]] for each in tables["applications"].values()}
+    needed = {SERVICE_OF.get(each["kind"]) for each in tables["applications"].values()}
     needed |= tables.keys() - {*SERVICE_OF.values(), "directory"}
     if any(each.get("items") for each in directories_in(tables).values()):
         needed.add("directory")

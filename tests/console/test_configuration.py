@@ -13,11 +13,12 @@ from frontends.site.reading import parsed
 from tests.support.console.desk import SITE, desk, fields_in, text_of
 from tests.support.console.fake import MARKUP
 from tests.support.portal.visitor import alert
+from tests.support.services.site import CSR
 from tests.support.state.applications import PNG, TENANT
 from tests.support.state.fixtures import reloaded
 from tools.site import changes
 from watchword import errors
-from watchword.v1.administration_pb2 import ROLE_HELPDESK
+from watchword.v1.administration_pb2 import ROLE_HELPDESK, ROLE_PROGRAM
 from watchword.v1.people_pb2 import HeldLease
 from watchword.v1.site_pb2 import ChangeBrandingRequest
 
@@ -49,6 +50,21 @@ async def upload(desk, path, page=None, **fields):
     given = (fields_in(page, path) if page else {}) | fields
     files = {name: ("file", each) if isinstance(each, bytes) else (None, each.encode()) for name, each in given.items()}
     return await desk.browser.post(f"/console{path}", files=files)
+
+
+async def test_a_program_has_a_page_with_its_credentials_and_its_permitted_groups(desk):
+    await changes.activate(desk.operator, f'{SITE}[applications.shop]\nkind = "program"\n', 1)
+    assert "watchword application add NAME --program" in text_of(await desk.get("/applications/add"))
+    assert "Your own program" in text_of(await desk.get("/applications"))
+    assert "no valid certificate or API key" in text_of(await desk.get("/application?name=shop"))
+    await desk.operator.add_client("shop-1", [ROLE_PROGRAM], CSR, application="shop")
+    await desk.operator.add_api_key("shop-2", [ROLE_PROGRAM], lifetime_ms=10**10, application="shop")
+    page = text_of(await desk.get("/application?name=shop"))
+    for words in ("shop-1 Certificate", "shop-2 API key", "only codes work", "Limit to permitted groups"):
+        assert words in page
+    assert "Only for shop" in text_of(await desk.get("/staff"))
+    await add(desk, "radius", name="VPN", id="other", peers="192.0.2.77")
+    assert not any(each.revoked_ms for each in await desk.operator.list_api_keys()), "another change keeps them"
 
 
 async def with_directory(desk):

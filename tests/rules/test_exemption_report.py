@@ -52,7 +52,7 @@ async def with_site(org: Organization, *, forwards: bool = True, **applications:
 async def report(org: Organization, *applications: str) -> list[dict[str, str]]:
     page = await org.operator.get_report(console.GetReportRequest(kind=console.REPORT_KIND_EXEMPTIONS))
     rows = (dict(zip(page.columns, each.cells, strict=True)) for each in page.rows)
-    return [each for each in rows if each["application"] in applications]
+    return [each for each in rows if each["application"] in applications and each["cause"] != "any_application"]
 
 
 async def counts(org: Organization, application: str) -> dict[str, int]:
@@ -65,7 +65,7 @@ def test_each_option_of_an_application_declares_whether_it_exempts_anybody() -> 
         kind: {*each.__struct_fields__} for kind, each in schema.APPLICATIONS.items()
     }
     declared = {cause for each in OPTIONS.values() for cause in each.values() if cause}
-    assert declared == {name for name, each in CAUSES.items() if not each.result} - {"bypass"}
+    assert declared == {name for name, each in CAUSES.items() if not each.result} - {"bypass", "any_application"}
 
 
 def test_each_cause_has_its_wording_and_is_in_the_manual() -> None:
@@ -217,6 +217,8 @@ async def test_the_command_says_what_it_does_not_cover_and_gets_all_pages(
     org: Organization, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await org.add("anna")
+    for name in ("frontend", "everything"):  # these could choose their application
+        await org.operator.revoke_client(name)
     await org.apply(rule('applications = ["a", "b", "c"]', 'action = "skip"'))
     monkeypatch.setattr("tools.users.reports.PAGE", 2)
     assert await org.command("report", "exemptions") == 0

@@ -23,9 +23,13 @@ WITHOUT_PROMPTS = {"radius-hold", "ldap"}
 # A bind doesn't say where the user is.
 WITHOUT_ADDRESS = {"ldap"}
 # The application has checked the password, and sends a name that no directory resolves.
-AFTER_PASSWORD = {"plugin", "adfs", "oidc-second", "entra"}
+AFTER_PASSWORD = {"plugin", "adfs", "oidc-second", "entra", "program"}
+# The application sends the name as the cluster has it.
+WITH_EXACT_NAMES = {"program", "program-passcode"}
 # There is no password. A PIN comes with the choice of a phone, which never rings without one.
-WITHOUT_PASSWORD = {"radius-passcode"}
+WITHOUT_PASSWORD = {"radius-passcode", "program-passcode"}
+# Not even a PIN makes a phone ring.
+WITHOUT_PHONES = {"program-passcode"}
 # The factor opens a session, with this event. The password follows unless a passkey or a required PIN was given.
 SESSIONS = {"portal": "session_opened", "console": "console_opened"}
 # Neither a PIN nor a new passkey replaces the password, and the password links that passkey to the account.
@@ -79,6 +83,7 @@ def is_supported(row: Row) -> bool:
         (row.method == PASSKEY and row.path not in WITH_PASSKEYS)
         or (row.path in UNRELEASED and row.version < VERSION)
         or (row.path in FOR_STAFF and row.method not in {PASSKEY, CODE})
+        or (row.path in WITHOUT_PHONES and row.method in BY_PHONE)
         or (row.path in WITHOUT_PROMPTS and _needs_pin_first(row))
         or (row.path in WITHOUT_PASSWORD and row.method in BY_PHONE and row.pins == NO_PIN)
     )
@@ -86,7 +91,7 @@ def is_supported(row: Row) -> bool:
 
 def names(path: str) -> list[str]:
     """The forms of a name that work."""
-    if path in BINDS_ACCOUNTS:
+    if path in BINDS_ACCOUNTS | WITH_EXACT_NAMES:
         return ["principal", "capitals"]
     further = ["distinguished"] if path in BY_BIND else [] if path in AFTER_PASSWORD | BY_LOGON_NAME else ["email"]
     return ["principal", "capitals", "logon", "netbios", *further]

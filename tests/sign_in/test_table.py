@@ -10,7 +10,7 @@ import pytest
 
 from cluster.state.core.commands import VERSION
 from cluster.state.rules import permitted
-from cluster.state.site.declarations import SERVICE_OF
+from cluster.state.site.declarations import KINDS, OWN_PROGRAMS
 from tests.sign_in import expected
 from tests.sign_in.expected import Outcome, Row
 from tests.support.long import long_except
@@ -19,7 +19,7 @@ from tests.support.sign_in.attempts import Attempt
 from tests.support.sign_in.company import NO_PIN, PIN, PIN_MODE, PIN_REQUIRED, PINS, Company, Person, company
 from tests.support.sign_in.directory import DOMAIN, NETBIOS
 from tests.support.sign_in.paths import PATHS, SHORTCUTS, sign_in
-from tests.support.sign_in.servers import APPLICATIONS
+from tests.support.sign_in.servers import APPLICATIONS, PROGRAMS
 from watchword.methods import CODE, METHODS, TEXT
 
 NAMES = {
@@ -46,7 +46,7 @@ async def hired(firm: Company, row: Row) -> Person:
     """Permitted groups are lifted meanwhile, since a passkey is added in the portal."""
     if not permitted.were_used(firm.org.node.state):
         return await firm.hire(row.method)
-    await permit(firm.org, {})
+    await permit(firm.org, {}, firm.site)
     person = await firm.hire(row.method)
     await limit_all(firm)
     if row.wrong != "group":
@@ -104,7 +104,9 @@ async def test_the_whole_table(tmp_path, version, pins, method):
 
 async def test_a_code_with_a_logon_name_a_wrong_password_and_a_lockout(tmp_path):
     async with company(tmp_path) as firm:
-        await compare(firm, (row for row in rows_of(CODE, NO_PIN) if row.wrong or row.name == "logon"))
+        await compare(
+            firm, (row for row in rows_of(CODE, NO_PIN) if row.wrong or row.name == "logon" or row.path in PROGRAMS)
+        )
 
 
 async def test_a_text_message_after_a_pin_while_the_version_is_held(tmp_path):
@@ -150,9 +152,10 @@ async def test_a_sign_in_that_begins_with_the_factor_needs_the_group_too(tmp_pat
 
 
 async def limit_all(firm: Company) -> None:
-    names = (*(name for each in APPLICATIONS.values() for name in each), "portal")
+    names = (*(name for each in APPLICATIONS.values() for name in each), *PROGRAMS, "portal")
     await permit(firm.org, dict.fromkeys(names, (f"local:{GROUP}",)), firm.site)
 
 
 def test_every_kind_of_application_has_a_path():
-    assert {service for service, names in APPLICATIONS.items() if PATHS.keys() & names} == {*SERVICE_OF.values()}
+    tried = {service for service, names in (APPLICATIONS | {OWN_PROGRAMS: PROGRAMS}).items() if PATHS.keys() & names}
+    assert tried == {each.service for each in KINDS.values()}

@@ -5,7 +5,15 @@ from pkgutil import resolve_name
 from agent import probes
 from cluster.state.members.commands import RaiseVersion, ReportMember
 from cluster.state.site.commands import AddMachine
-from cluster.state.site.declarations import BY_COMMAND, KINDS, ROUTES, SERVICES, WITH_SIGN_IN_PAGE, Service
+from cluster.state.site.declarations import (
+    BY_COMMAND,
+    KINDS,
+    OWN_PROGRAMS,
+    ROUTES,
+    SERVICES,
+    WITH_SIGN_IN_PAGE,
+    Service,
+)
 from cluster.state.site.records import MACHINES
 from frontends.console import applications as console
 from frontends.portal.enrollment import RETURNS
@@ -28,8 +36,7 @@ def test_each_kind_of_application_has_its_options_and_its_wording():
     assert RETURNS.keys() == WITH_SIGN_IN_PAGE
     for name, kind in KINDS.items():
         options = schema.APPLICATIONS[name].__struct_fields__
-        assert kind.service in SERVICES
-        assert kind.peers in options
+        assert (kind.service, kind.peers) == (OWN_PROGRAMS, "") or (kind.service in SERVICES and kind.peers in options)
         assert (kind.secret, kind.first_factor) == ("secret" in options, "first_factor" in options), name
 
 

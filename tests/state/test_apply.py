@@ -139,7 +139,7 @@ def test_any_value_in_any_place_of_an_envelope_has_an_answer(place: int, value: 
 
 @given(st.sampled_from(sorted(CURRENT.rows)), st.lists(values, max_size=9))
 def test_any_contents_of_any_kind_have_an_answer(kind: int, contents: list[object]) -> None:
-    driver = Driver(new_state(roles={OPERATOR: list(Role)}))
+    driver = Driver(new_state(roles={OPERATOR: sorted(set(Role) - {Role.PROGRAM})}))
     driver.add_user("anna")
     packed = encode([VERSION, kind, "any", OPERATOR, encode(contents), bytes(30)])
     ((result,),) = driver.entry([packed])
@@ -297,7 +297,7 @@ def test_every_kind_asks_for_a_role(kind: Kind) -> None:
     allowed = [client for role, client in clients.items() if role in CURRENT.rows[kind].roles]
     for client in (STRANGER, "", *(each for each in clients.values() if each not in allowed), *allowed):
         result = driver.run(built, client=client, generated=bytes(30))
-        denied = result.code is Code.PERMISSION_DENIED and result.field != "machine"  # that is a handler's refusal
+        denied = result.code is Code.PERMISSION_DENIED and not result.field  # others come after the role's check
         assert denied is (client not in allowed), client
 
 

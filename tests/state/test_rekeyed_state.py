@@ -47,7 +47,7 @@ TABLES_BY_FATE = {
     "users depend on their secrets, so the report says to replace them": "mails mails_failed pins store_app_key tokens",
     "they grant access without a key, so the report says to review them": """added_with adopted_users bindings
         bound_groups bound_names bound_users console_url group_methods local_users memberships people permitted_groups
-        plugin_origins revision_bindings rule_entries rule_lists settings staff users""",
+        plugin_origins revision_bindings rule_entries rule_lists settings site_programs staff users""",
     "they have no key, and grant nothing": """access_changed application_groups attempts awaited_mails blocks
         bound_codes closed_codes countries deleted_tokens deletions directory_reports failed_confirmations failures
         failures_apart finished_sign_ins foreign_entries former_accounts former_members former_names former_ties

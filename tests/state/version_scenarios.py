@@ -27,7 +27,9 @@ from cluster.state.site.records import (
     REVISIONS_KEPT,
     TURN,
     Application,
+    FactsWithPrograms,
     LaterFileFacts,
+    Program,
 )
 from cluster.state.users.commands import DeleteUser, DisableUser, EnableUser
 from cluster.state.users.fields import POSSIBLY
@@ -205,6 +207,11 @@ def a_site_file_has_permitted_groups(site):
     site.run(ActivateSite(0, site.upload(b"# site"), site.upload(needs_of())), generated=facts)
 
 
+def a_site_file_has_a_program(site):
+    facts = msgspec.msgpack.encode(FactsWithPrograms(programs={"shop": Program()}))
+    site.run(ActivateSite(0, site.upload(b"# site"), site.upload(needs_of())), generated=facts)
+
+
 def a_gone_group_is_bound_anew(site):
     site.ok(ActivateSite(0, site.upload(b"# site"), site.upload(needs_of())))
     for group in (BoundGroup("vpn", "first", misses=MISSES_UNTIL_GONE), BoundGroup("vpn", "second")):
@@ -271,6 +278,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_rule_continues,
         an_api_key_asks_what_the_rules_require,
         a_gone_group_is_bound_anew,
+        a_site_file_has_a_program,
         a_member_of_a_local_group_is_deleted,
         a_user_with_a_familiar_address_is_disabled,
     ),

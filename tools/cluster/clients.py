@@ -1,6 +1,7 @@
 """`watchword client …`: certificates for the programs and administrators that call the cluster."""
 
 import sys
+from collections.abc import Sequence
 from enum import StrEnum
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
@@ -9,13 +10,14 @@ import typer
 
 from tools.output import ExitCode, command_line
 from tools.prompt import STANDARD_INPUT
-from tools.scopes import GroupsOption, scope_of, warn_of_groups, with_scope
+from tools.scopes import ApplicationOption, GroupsOption, roles_of, scope_of, warn_of_groups, with_scope
 from tools.session import Common, Session, command, group
 from tools.times import moment, now_ms
 from watchword import errors
 from watchword.text_files import UnusableFile, plain
 
 if TYPE_CHECKING:
+    from agent.machine.client_files import ClientFiles
     from watchword.client import Client
     from watchword.v1 import administration_pb2 as administration
 
@@ -53,6 +55,7 @@ def client_document(client: "administration.Client", now_ms: int) -> dict[str, A
         "identity": client.identity,
         "roles": role_names(client),
         "scope": list(client.scope),
+        "application": client.application or None,
         "state": state_of(client, now_ms),
         "created_ms": client.created_ms or None,
         "created_by": client.created_by or None,
@@ -88,7 +91,7 @@ def state_of(client: "administration.Client", now_ms: int) -> str:
 def client_row(client: "administration.Client", now_ms: int) -> tuple[str, ...]:
     return (
         client.name,
-        with_scope(" ".join(role_names(client)), client.scope),
+        with_scope(" ".join(role_names(client)), client.scope or [*filter(None, [client.application])]),
         state_of(client, now_ms),
         moment(valid_until_ms(client) or 0),
         moment(client.created_ms),
@@ -101,9 +104,9 @@ async def add(
     session: Session,
     name: NameArgument,
     role: Annotated[
-        list[RoleName],
+        list[RoleName] | None,
         typer.Option("--role", help="A role to grant to the client. May be repeated.", show_default=False),
-    ],
+    ] = None,
     out: Annotated[
         Path | None,
         typer.Option(
@@ -122,6 +125,7 @@ async def add(
         ),
     ] = None,
     groups: GroupsOption = None,
+    application: ApplicationOption = None,
 ) -> ExitCode:
     """Create a certificate and a profile for a new client.
 
@@ -129,44 +133,57 @@ async def add(
     private key is generated locally and is never sent to the cluster. A request for --csr must be PKCS #10, at most 16
     KiB, with an ECDSA P-256 or P-384 key, or an RSA key of 2048 to 4096 bits.
 
-    Roles: frontend signs users in; helpdesk unlocks users, grants bypasses and manages existing tokens; operator
-    manages the cluster; auditor reads everything except secrets; connector adds and updates users and sends email;
-    caller makes phone calls and sends text messages and push notifications; portal lets users manage their own sign-in
-    methods; relay serves the Watchword app; console serves the staff console; api serves the HTTP API.
+    Roles: frontend signs users in, to any application; helpdesk unlocks users, grants bypasses and manages existing
+    tokens; operator manages the cluster; auditor reads everything except secrets; connector adds and updates users and
+    sends email; caller makes phone calls and sends text messages and push notifications; portal lets users manage their
+    own sign-in methods; relay serves the Watchword app; console serves the staff console; api serves the HTTP API.
 
     With --json: the client as docs/command-line.md describes it, and "profile"; with --csr "certificate" and "ca"
 
     For example: watchword client add vpn --role frontend
     """
-    from watchword.v1.administration_pb2 import Role
-
     if out is not None and csr is not None:
         return session.output.wrong_use("--out and --csr cannot be combined", "choose one of them")
-    roles, scope = [Role.Value(f"ROLE_{each.name}") for each in role], scope_of(groups)
+    roles, scope = roles_of(role, application), scope_of(groups)
     if csr is not None:
-        return await _add_with_request(session, name, roles, scope, _read_request(csr))
+        return await _add_with_request(session, name, roles, scope, application or "", _read_request(csr))
     from agent.machine.client_files import making_files
 
     with making_files(directory := Path(name) if out is None else out, name) as files:
         async with session.client() as client:
             await warn_of_groups(client, scope, session.output.note)
-            try:
-                answer = await client.add_client(name, roles, files.request, scope=scope)
-            except errors.Unavailable as error:
-                error.advice = _AFTER_NO_ANSWER
-                raise
-            endpoints = await _endpoints(client, session.profile().endpoints)
-        files.finish(answer.certificate_chain, answer.root_certificate, endpoints)
-    document = client_document(answer.client, now_ms())
-    document["profile"] = str(directory / "client.toml")
-    until = moment(valid_until_ms(answer.client) or 0)
+            added = await issue(session, client, files, roles, scope=scope, application=application or "")
+    profile, until = directory / "client.toml", moment(valid_until_ms(added) or 0)
     session.output.answer(
-        document,
-        f"added {name}, valid until {until}, with the profile {directory / 'client.toml'}",
-        "renew its certificate before it expires:",
-        f"  {command_line('client', 'renew', '--profile', str(directory / 'client.toml'))}",
+        client_document(added, now_ms()) | {"profile": str(profile)},
+        f"added {name}, valid until {until}, with the profile {profile}",
+        *renewal_lines(profile),
     )
     return ExitCode.OK
+
+
+async def issue(
+    session: Session,
+    client: "Client",
+    files: "ClientFiles",
+    roles: "Sequence[administration.Role.ValueType]",
+    *,
+    scope: Sequence[str] = (),
+    application: str = "",
+) -> "administration.Client":
+    """Add a client, and complete its directory."""
+    try:
+        answer = await client.add_client(files.name, roles, files.request, scope=scope, application=application)
+    except errors.Unavailable as error:
+        error.advice = _AFTER_NO_ANSWER
+        raise
+    endpoints = await _endpoints(client, session.profile().endpoints)
+    files.finish(answer.certificate_chain, answer.root_certificate, endpoints)
+    return answer.client
+
+
+def renewal_lines(profile: Path) -> tuple[str, str]:
+    return "renew its certificate before it expires:", f"  {command_line('client', 'renew', '--profile', str(profile))}"
 
 
 async def _endpoints(client: "Client", own: tuple[str, ...]) -> tuple[str, ...]:
@@ -183,26 +200,15 @@ _AFTER_NO_ANSWER = (
 
 
 async def _add_with_request(
-    session: Session, name: str, roles: list[Any], scope: list[str], request: bytes
+    session: Session, name: str, roles: list[Any], scope: list[str], application: str, request: bytes
 ) -> ExitCode:
     async with session.client() as client:
         await warn_of_groups(client, scope, session.output.note)
-        answer = await client.add_client(name, roles, request, scope=scope)
+        answer = await client.add_client(name, roles, request, scope=scope, application=application)
     document = client_document(answer.client, now_ms())
     chain, root = answer.certificate_chain.decode(), answer.root_certificate.decode()
     session.output.answer({**document, "certificate": chain, "ca": root}, *chain.splitlines())
     return ExitCode.OK
-
-
-async def all_clients(client: "Client") -> "list[administration.Client]":
-    """All clients, including revoked ones."""
-    found: list[administration.Client] = []
-    token = ""
-    while True:
-        page = await client.list_clients(page_size=1000, page_token=token)
-        found.extend(page.clients)
-        if not (token := page.next_page_token):
-            return found
 
 
 @command(clients, "list", has_table=True)
@@ -211,6 +217,8 @@ async def list_(session: Session) -> ExitCode:
 
     With --json: {"clients": [CLIENT]}; docs/command-line.md describes CLIENT
     """
+    from frontends.site.credentials import all_clients
+
     async with session.client() as client:
         found = await all_clients(client)
     now = now_ms()

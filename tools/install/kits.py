@@ -19,7 +19,7 @@ from datastore.keys import key_text, parse_kek
 from datastore.private_files import replace_file
 from datastore.recipients import new_recovery_key, parse_recovery_key, recipient_text, recovery_text
 from frontends.site import reading, texts
-from tools.cluster.clients import all_clients
+from frontends.site.credentials import all_clients
 from tools.install import kit_file, kit_offsite
 from tools.install.kit_file import KEK, RECOVERY_KEY, ROOT_KEY, Kit
 from tools.output import Output

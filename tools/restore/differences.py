@@ -38,7 +38,8 @@ _IRRELEVANT_BECAUSE: Final = {
     "they follow from users, devices and rules": """bound_names bound_users deleted_tokens passkeys rule_entries
         serial_numbers""",
     "`revocations` compares the site file itself, and who may enter": """access_changed application_index
-        permitted_groups revision_bindings site_head site_kept_secrets site_parts site_revisions site_uploads""",
+        permitted_groups revision_bindings site_head site_kept_secrets site_parts site_programs site_revisions
+        site_uploads""",
 }
 IRRELEVANT_TABLES: Final = frozenset(" ".join(_IRRELEVANT_BECAUSE.values()).split())
 # Counters, timestamps and authors, and lists of records that are compared themselves.

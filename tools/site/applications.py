@@ -3,6 +3,8 @@
 import json
 from collections.abc import Callable
 from enum import StrEnum
+from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
@@ -25,6 +27,8 @@ TRIES: Final = 8  # when other operators change the site at the same time
 PEERS: Final = {name: each.peers for name, each in KINDS.items()} | {"saml": "entity_ids"}
 SUBJECT_HELP: Final = "With --oidc: what identifies users. Default: permanent_id, but see the setting subject_by_name."
 NAME_ID_HELP: Final = "With --saml: what identifies users. Default: name, unless the metadata asks for another."
+CHECKED_HELP: Final = "With --program or --plugin: it checks the password first. Otherwise only codes work."
+OUT_HELP: Final = "With --program: a new directory for the certificate. Default: ./NAME."
 LABELS: Final = {
     "servers": "{} servers",
     "certificate_name": "Name in the certificate",
@@ -84,6 +88,7 @@ async def add(
     saml: Annotated[
         list[str] | None, _repeated("METADATA", "A SAML metadata file; with --acs-url, an entity ID.")
     ] = None,
+    program: Annotated[bool, typer.Option("--program", help="Your own program, which calls Watchword's API.")] = False,
     acs_url: Annotated[list[str] | None, _repeated("URL", "With --saml: a reply URL, instead of metadata.")] = None,
     permitted_group: Annotated[list[str] | None, _repeated("GROUP", "Only members of this group may sign in.")] = None,
     group: Annotated[list[str] | None, _repeated("GROUP", "A group that the application may see.")] = None,
@@ -95,6 +100,9 @@ async def add(
     subject: Annotated[Subject | None, typer.Option(help=SUBJECT_HELP, show_default=False)] = None,
     public: Annotated[bool, typer.Option("--public", help="With --oidc: an app that has no secret.")] = False,
     name_id: Annotated[NameId | None, typer.Option(help=NAME_ID_HELP, show_default=False)] = None,
+    password_checked: Annotated[bool, typer.Option("--password-checked", help=CHECKED_HELP)] = False,
+    api_key: Annotated[bool, typer.Option("--api-key", help="With --program: an API key, not a certificate.")] = False,
+    out: Annotated[Path | None, typer.Option(help=OUT_HELP, metavar="DIR", show_default=False)] = None,
 ) -> ExitCode:
     """Add an application, and print what to enter on its side.
 
@@ -104,29 +112,39 @@ async def add(
     With --json: {"name", "kind", "secret"}, and "servers" as HOST:PORT for RADIUS and LDAP, "certificate_name" for
     LDAP, "issuer", "discovery" and "client_id" for OpenID Connect, "url" for a plug-in, "discovery" and
     "client_id" for Entra ID, "metadata_url", "entity_id", "sign_in_url", "certificate" in PEM and more for SAML,
-    with "warnings" if the metadata can't be followed
+    with "warnings" if the metadata can't be followed, "credential" and for a certificate "profile" for a program
 
     For example: watchword application add vpn --radius 192.0.2.10 --permitted-group VPN
     """
-    from tools.site import changes
+    from tools.site import changes, programs
     from tools.site.saml_metadata import saml_options
 
     by_kind = {"radius": radius, "oidc": oidc, "plugin": plugin, "entra": entra, "ldap": ldap, "saml": saml}
     only_for: dict[str, tuple[str, object]] = {"--acs-url": ("saml", acs_url), "--name-id": ("saml", name_id)}
     only_for |= {"--service-account": ("ldap", service_account), "--public": ("oidc", public)}
-    kind, peers = _kind_in(by_kind, only_for)
+    only_for |= {"--api-key": ("program", api_key), "--out": ("program", out)}
+    kind, peers = _kind_in(by_kind | {"program": [name] * program}, only_for)
+    if api_key and out:
+        return session.output.wrong_use("--out and --api-key cannot be combined", "choose one of them")
     further, notes = saml_options(peers, acs_url or [], name_id or "", has_groups=bool(group)) if saml else ({}, [])
     further |= _sign_in_options(first_factor, subject, passwordless=passwordless)
     lists = {"service_accounts": service_account, "groups": group, "permitted_groups": permitted_group}
-    further |= {option: each for option, each in lists.items() if each}
+    further |= {option: each for option, each in (lists | {"password_checked": password_checked}).items() if each}
     secret = changes.new_value(name).decode() if KINDS[kind].secret and not public else None
     async with session.client() as client:
         await warn_of_groups(client, [*(group or ()), *(permitted_group or ())], session.output.note)
         further = await _completed(client, kind, further, session.output)
-        text = await _added(
-            client, name, lambda tables: _new_options(name, kind, peers, tables) | further, secret, session.output
+        adding = partial(
+            _added,
+            client,
+            name,
+            lambda tables: _new_options(name, kind, peers, tables) | further,
+            secret,
+            session.output,
         )
-        return await _report_added(session, client, name, text, secret, notes)
+        if program:
+            return await programs.add(session, client, name, adding, out, api_key=api_key)
+        return await _report_added(session, client, name, await adding(), secret, notes)
 
 
 async def _added(
@@ -204,11 +222,12 @@ def _kind_in(by_kind: dict[str, list[str] | None], only_for: dict[str, tuple[str
     """The one kind that was given, with its values. `only_for` has the kind and the value of further options."""
     given = {kind: each for kind in KINDS if (each := by_kind[kind])}
     if len(given) != 1 or len(given.get("entra", ())) > 1:
-        advice = "give one of --radius, --ldap, --saml, --oidc, --plugin, --entra"
+        advice = "give one of --radius, --ldap, --saml, --oidc, --plugin, --entra, --program"
         raise InvalidArgument("an application has one kind", advice=advice)
     for option, (kind, value) in only_for.items():
         if value and kind not in given:
-            raise InvalidArgument(f"{option} is for {kind.upper()} applications", advice=f"add --{kind}, or remove it")
+            those = "programs" if kind == "program" else f"{kind.upper()} applications"
+            raise InvalidArgument(f"{option} is for {those}", advice=f"add --{kind}, or remove it")
     return given.popitem()
 
 
@@ -246,6 +265,8 @@ def _new_options(name: str, kind: str, peers: list[str], tables: dict[str, Any])
         return {"kind": kind, "first_factor": "directory"}
     if kind == "ldap":
         return {"kind": kind, "addresses": peers}
+    if kind == "program":
+        return {"kind": kind}
     options = {"kind": kind, PEERS[kind]: peers, "secret": f"secret:{name}"}
     directories = [tables["directory"]] if "directory" in tables else []
     directories += tables.get("directories", {}).values()
@@ -318,7 +339,7 @@ async def list_(session: Session) -> ExitCode:
     if session.output.as_json:
         session.output.answer({"applications": [{**each, "name": name} for name, each in found.items()]})
     else:
-        peers = {name: each[PEERS[each["kind"]]] for name, each in found.items()}
+        peers = {name: each.get(PEERS[each["kind"]], "") for name, each in found.items()}
         rows = [(n, found[n]["kind"], each if isinstance(each, str) else " ".join(each)) for n, each in peers.items()]
         session.output.table(("APPLICATION", "KIND", "FROM"), rows, empty="There are no applications yet.")
     return ExitCode.OK
@@ -328,19 +349,23 @@ async def list_(session: Session) -> ExitCode:
 async def show(session: Session, name: NameArgument) -> ExitCode:
     """Show an application's options, and what to enter there.
 
-    With --json: as `application add`, with "secret" null, and "options"
+    With --json: as `application add`, with "secret" null, and "options"; for a program, "credentials": [{"kind",
+    "name", "until_ms"}], which are the valid ones
     """
     import tomli_w
 
     from frontends.site import reading
+    from tools.site import programs
 
     async with session.client() as client:
         tables = reading.parsed((await client.get_site()).file)
         document = await _details(client, name, tables, await client.list_machines(), None)
+        lines = [f"Enter this in {name}:", *_lines(document)]
+        if document["kind"] == "program":
+            document["credentials"], lines = await programs.shown_credentials(client, name)
     options = _options_of(name, tables)
     table = tomli_w.dumps({"applications": {name: options}}).splitlines()
-    lines = (*(f"  {line}" for line in table), "", f"Enter this in {name}:", *_lines(document))
-    session.output.answer(document | {"options": options}, *lines)
+    session.output.answer(document | {"options": options}, *(f"  {line}" for line in table), "", *lines)
     return ExitCode.OK
 
 
@@ -385,6 +410,8 @@ async def _change_key(session: Session, name: str, *, activate: bool) -> dict[st
 @command(application, "remove")
 async def remove(session: Session, name: NameArgument) -> ExitCode:
     """Remove an application, and delete its secret. Its users can no longer sign in.
+
+    A program's certificates and API keys are revoked permanently.
 
     With --json: {"name"}
     """

@@ -113,7 +113,7 @@ async def apply_written(
     from agent.machine.host import this_host
     from frontends.site import services, texts
     from tools.cluster.settings import as_text, settings_document
-    from tools.site import changes, interruptions
+    from tools.site import changes, interruptions, programs
 
     tables = services.validated(given.text.encode())
     present, before = await client.get_site(), settings_document(await client.get_settings())
@@ -138,6 +138,7 @@ async def apply_written(
     differs = bool(lines or (kept and (kept.secrets or kept.groups or kept.HasField("rules"))))
     destinations = _show(diff, present.file, given.text, output)
     review = await _reviewed(client, given.text if differs else None, rules, kept, output, affected)
+    programs.warn_of_credentials(old, new, output)
     if not (yes or dry_run):
         _refuse_empty(given, old)
     _confirm(
@@ -154,8 +155,7 @@ async def apply_written(
             output.note(f"only one machine runs {', '.join(single)}, so each change of it causes a short gap")
     if not dry_run:
         await _replace_rules(client, rules, rules_revision, output, waits=bool(groups) and not kept)
-    changes.warn_without_password(given.text, output)
-    _warn_of_short_tokens(old, new, output)
+    _warn_of_applications(given.text, old, new, output)
     interruptions.warn_of_passkeys(new, after, output)
     verdict = "The file is valid. Nothing was changed." if dry_run else f"Revision {revision} is active."
     document = {"revision": revision, "changed": not dry_run and bool(is_new or names or rule_lines), "diff": diff}
@@ -239,7 +239,10 @@ def _confirm(found: "list[Interruption]", review: "ReplaceRulesResponse | None",
         raise FailedPrecondition(f"nothing was changed, because this {risks[0]}", advice=advice)
 
 
-def _warn_of_short_tokens(before: dict[str, Any], after: dict[str, Any], output: Output) -> None:
+def _warn_of_applications(text: str, before: dict[str, Any], after: dict[str, Any], output: Output) -> None:
+    from tools.site import changes
+
+    changes.warn_without_password(text, output)
     for name, each in after.get("applications", {}).items():
         if each["kind"] == "oidc" and "token_lifetime_s" not in each and name not in before.get("applications", {}):
             output.note(f"the tokens of {name} last five minutes; if its sessions end with them, set token_lifetime_s")
@@ -425,7 +428,8 @@ async def revert(
 
     Its group names stand for the same groups as they did then. The last revision that a certificate wrote also gets
     back the secrets and access rules that were changed in the console since. Other secrets and rules, and all settings,
-    keep their present values. It shows who gains and who loses access, and asks as `site apply` does.
+    keep their present values, and the credentials of a removed program stay revoked. It shows who gains and who loses
+    access, and asks as `site apply` does.
 
     With --json: {"revision", "changed", "diff", "destinations", "changes", "interruptions": [{"kind", "text",
     "names"}]}; changes are as in `rules apply`

@@ -4,9 +4,9 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from frontends.oidc.options import is_phishing_resistant
+from frontends.site.credentials import all_clients
 from frontends.site.reading import Tables, parsed
 from frontends.site.services import directories_in
-from tools.cluster.clients import all_clients
 from tools.output import Output
 from tools.site.machines import on_console_name
 from tools.site.rules import with_unknown_addresses

@@ -146,6 +146,8 @@ class _RoleEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Role.ValueType],
     """Sending the cluster's email, and nothing else."""
     ROLE_API: _Role.ValueType  # 12
     """Serving the HTTP API, where each call has the roles of its key (ApiKeys)."""
+    ROLE_PROGRAM: _Role.ValueType  # 21
+    """Signing users in to one application, which the cluster takes from the credential. It can't be combined with others."""
 
 class Role(_Role, metaclass=_RoleEnumTypeWrapper):
     """What a client may do."""
@@ -175,6 +177,8 @@ ROLE_MAILER: Role.ValueType  # 11
 """Sending the cluster's email, and nothing else."""
 ROLE_API: Role.ValueType  # 12
 """Serving the HTTP API, where each call has the roles of its key (ApiKeys)."""
+ROLE_PROGRAM: Role.ValueType  # 21
+"""Signing users in to one application, which the cluster takes from the credential. It can't be combined with others."""
 Global___Role: _TypeAlias = Role  # noqa: Y015
 
 @_typing.final
@@ -1425,6 +1429,7 @@ class Client(_message.Message):
     REVOKED_BY_FIELD_NUMBER: _builtins.int
     CERTIFICATES_FIELD_NUMBER: _builtins.int
     SCOPE_FIELD_NUMBER: _builtins.int
+    APPLICATION_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     identity: _builtins.str
     """The URI in the client's certificates."""
@@ -1435,6 +1440,8 @@ class Client(_message.Message):
     revoked_ms: _builtins.int
     """Unix time in milliseconds; 0 if the client is not revoked."""
     revoked_by: _builtins.str
+    application: _builtins.str
+    """The application to which ROLE_PROGRAM is limited."""
     @_builtins.property
     def roles(self) -> _containers.RepeatedScalarFieldContainer[Global___Role.ValueType]: ...
     @_builtins.property
@@ -1457,10 +1464,11 @@ class Client(_message.Message):
         revoked_by: _builtins.str = ...,
         certificates: _abc.Iterable[Global___Certificate] | None = ...,
         scope: _abc.Iterable[_builtins.str] | None = ...,
+        application: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificates", b"certificates", "created_by", b"created_by", "created_ms", b"created_ms", "identity", b"identity", "name", b"name", "revoked_by", b"revoked_by", "revoked_ms", b"revoked_ms", "roles", b"roles", "scope", b"scope"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "certificates", b"certificates", "created_by", b"created_by", "created_ms", b"created_ms", "identity", b"identity", "name", b"name", "revoked_by", b"revoked_by", "revoked_ms", b"revoked_ms", "roles", b"roles", "scope", b"scope"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1475,6 +1483,7 @@ class AddClientRequest(_message.Message):
     ROLES_FIELD_NUMBER: _builtins.int
     CSR_FIELD_NUMBER: _builtins.int
     SCOPE_FIELD_NUMBER: _builtins.int
+    APPLICATION_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     name: _builtins.str
     """1 to 64 characters: letters, digits, and . _ @ -"""
@@ -1482,6 +1491,8 @@ class AddClientRequest(_message.Message):
     """A certificate signing request (PKCS #10) in PEM. Only its key and its signature are used. The key is ECDSA P-256 or
     P-384, or RSA with 2048 to 4096 bits.
     """
+    application: _builtins.str
+    """Required with ROLE_PROGRAM: an application of the kind "program". Removing it from the site revokes the client."""
     @_builtins.property
     def roles(self) -> _containers.RepeatedScalarFieldContainer[Global___Role.ValueType]:
         """At least one role."""
@@ -1500,10 +1511,11 @@ class AddClientRequest(_message.Message):
         roles: _abc.Iterable[Global___Role.ValueType] | None = ...,
         csr: _builtins.bytes = ...,
         scope: _abc.Iterable[_builtins.str] | None = ...,
+        application: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["csr", b"csr", "name", b"name", "request_id", b"request_id", "roles", b"roles", "scope", b"scope"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "csr", b"csr", "name", b"name", "request_id", b"request_id", "roles", b"roles", "scope", b"scope"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from watchword.v1 import administration_pb2 as watchword_dot_v1_dot_administration__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1bwatchword/v1/api_keys.proto\x12\x0cwatchword.v1\x1a!watchword/v1/administration.proto\"\xcf\x01\n\x06\x41piKey\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x63lient\x18\x02 \x01(\t\x12!\n\x05roles\x18\x03 \x03(\x0e\x32\x12.watchword.v1.Role\x12\x10\n\x08networks\x18\x04 \x03(\t\x12\x12\n\ncreated_ms\x18\x05 \x01(\x03\x12\x12\n\ncreated_by\x18\x06 \x01(\t\x12\x12\n\nexpires_ms\x18\x07 \x01(\x03\x12\x12\n\nrevoked_ms\x18\x08 \x01(\x03\x12\x12\n\nrevoked_by\x18\t \x01(\t\x12\x0e\n\x05scope\x18\x88\x04 \x03(\t\"\x9e\x01\n\x10\x41\x64\x64\x41piKeyRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06\x64igest\x18\x03 \x01(\x0c\x12!\n\x05roles\x18\x04 \x03(\x0e\x32\x12.watchword.v1.Role\x12\x10\n\x08networks\x18\x05 \x03(\t\x12\x13\n\x0blifetime_ms\x18\x06 \x01(\x03\x12\x0e\n\x05scope\x18\x88\x04 \x03(\t\"6\n\x11\x41\x64\x64\x41piKeyResponse\x12!\n\x03key\x18\x01 \x01(\x0b\x32\x14.watchword.v1.ApiKey\"\x14\n\x12ListApiKeysRequest\"9\n\x13ListApiKeysResponse\x12\"\n\x04keys\x18\x01 \x03(\x0b\x32\x14.watchword.v1.ApiKey\"7\n\x13RevokeApiKeyRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\"\x16\n\x14RevokeApiKeyResponse2\x82\x02\n\x07\x41piKeys\x12L\n\tAddApiKey\x12\x1e.watchword.v1.AddApiKeyRequest\x1a\x1f.watchword.v1.AddApiKeyResponse\x12R\n\x0bListApiKeys\x12 .watchword.v1.ListApiKeysRequest\x1a!.watchword.v1.ListApiKeysResponse\x12U\n\x0cRevokeApiKey\x12!.watchword.v1.RevokeApiKeyRequest\x1a\".watchword.v1.RevokeApiKeyResponseB\x1aZ\x18watchword/v1;watchwordv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1bwatchword/v1/api_keys.proto\x12\x0cwatchword.v1\x1a!watchword/v1/administration.proto\"\xe4\x01\n\x06\x41piKey\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x63lient\x18\x02 \x01(\t\x12!\n\x05roles\x18\x03 \x03(\x0e\x32\x12.watchword.v1.Role\x12\x10\n\x08networks\x18\x04 \x03(\t\x12\x12\n\ncreated_ms\x18\x05 \x01(\x03\x12\x12\n\ncreated_by\x18\x06 \x01(\t\x12\x12\n\nexpires_ms\x18\x07 \x01(\x03\x12\x12\n\nrevoked_ms\x18\x08 \x01(\x03\x12\x12\n\nrevoked_by\x18\t \x01(\t\x12\x0e\n\x05scope\x18\x88\x04 \x03(\t\x12\x13\n\x0b\x61pplication\x18\n \x01(\t\"\xb3\x01\n\x10\x41\x64\x64\x41piKeyRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06\x64igest\x18\x03 \x01(\x0c\x12!\n\x05roles\x18\x04 \x03(\x0e\x32\x12.watchword.v1.Role\x12\x10\n\x08networks\x18\x05 \x03(\t\x12\x13\n\x0blifetime_ms\x18\x06 \x01(\x03\x12\x0e\n\x05scope\x18\x88\x04 \x03(\t\x12\x13\n\x0b\x61pplication\x18\x07 \x01(\t\"6\n\x11\x41\x64\x64\x41piKeyResponse\x12!\n\x03key\x18\x01 \x01(\x0b\x32\x14.watchword.v1.ApiKey\"\x14\n\x12ListApiKeysRequest\"9\n\x13ListApiKeysResponse\x12\"\n\x04keys\x18\x01 \x03(\x0b\x32\x14.watchword.v1.ApiKey\"7\n\x13RevokeApiKeyRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\"\x16\n\x14RevokeApiKeyResponse2\x82\x02\n\x07\x41piKeys\x12L\n\tAddApiKey\x12\x1e.watchword.v1.AddApiKeyRequest\x1a\x1f.watchword.v1.AddApiKeyResponse\x12R\n\x0bListApiKeys\x12 .watchword.v1.ListApiKeysRequest\x1a!.watchword.v1.ListApiKeysResponse\x12U\n\x0cRevokeApiKey\x12!.watchword.v1.RevokeApiKeyRequest\x1a\".watchword.v1.RevokeApiKeyResponseB\x1aZ\x18watchword/v1;watchwordv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,19 +34,19 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z\030watchword/v1;watchwordv1'
   _globals['_APIKEY']._serialized_start=81
-  _globals['_APIKEY']._serialized_end=288
-  _globals['_ADDAPIKEYREQUEST']._serialized_start=291
-  _globals['_ADDAPIKEYREQUEST']._serialized_end=449
-  _globals['_ADDAPIKEYRESPONSE']._serialized_start=451
-  _globals['_ADDAPIKEYRESPONSE']._serialized_end=505
-  _globals['_LISTAPIKEYSREQUEST']._serialized_start=507
-  _globals['_LISTAPIKEYSREQUEST']._serialized_end=527
-  _globals['_LISTAPIKEYSRESPONSE']._serialized_start=529
-  _globals['_LISTAPIKEYSRESPONSE']._serialized_end=586
-  _globals['_REVOKEAPIKEYREQUEST']._serialized_start=588
-  _globals['_REVOKEAPIKEYREQUEST']._serialized_end=643
-  _globals['_REVOKEAPIKEYRESPONSE']._serialized_start=645
-  _globals['_REVOKEAPIKEYRESPONSE']._serialized_end=667
-  _globals['_APIKEYS']._serialized_start=670
-  _globals['_APIKEYS']._serialized_end=928
+  _globals['_APIKEY']._serialized_end=309
+  _globals['_ADDAPIKEYREQUEST']._serialized_start=312
+  _globals['_ADDAPIKEYREQUEST']._serialized_end=491
+  _globals['_ADDAPIKEYRESPONSE']._serialized_start=493
+  _globals['_ADDAPIKEYRESPONSE']._serialized_end=547
+  _globals['_LISTAPIKEYSREQUEST']._serialized_start=549
+  _globals['_LISTAPIKEYSREQUEST']._serialized_end=569
+  _globals['_LISTAPIKEYSRESPONSE']._serialized_start=571
+  _globals['_LISTAPIKEYSRESPONSE']._serialized_end=628
+  _globals['_REVOKEAPIKEYREQUEST']._serialized_start=630
+  _globals['_REVOKEAPIKEYREQUEST']._serialized_end=685
+  _globals['_REVOKEAPIKEYRESPONSE']._serialized_start=687
+  _globals['_REVOKEAPIKEYRESPONSE']._serialized_end=709
+  _globals['_APIKEYS']._serialized_start=712
+  _globals['_APIKEYS']._serialized_end=970
 # @@protoc_insertion_point(module_scope)

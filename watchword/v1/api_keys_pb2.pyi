@@ -43,6 +43,7 @@ class ApiKey(_message.Message):
     REVOKED_MS_FIELD_NUMBER: _builtins.int
     REVOKED_BY_FIELD_NUMBER: _builtins.int
     SCOPE_FIELD_NUMBER: _builtins.int
+    APPLICATION_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     client: _builtins.str
     """The caller in the audit trail: "key/NAME", or "key/NAME/2" after the name was added again."""
@@ -52,6 +53,8 @@ class ApiKey(_message.Message):
     revoked_ms: _builtins.int
     """0 if the key is not revoked."""
     revoked_by: _builtins.str
+    application: _builtins.str
+    """The application to which ROLE_PROGRAM is limited."""
     @_builtins.property
     def roles(self) -> _containers.RepeatedScalarFieldContainer[_administration_pb2.Role.ValueType]: ...
     @_builtins.property
@@ -73,10 +76,11 @@ class ApiKey(_message.Message):
         revoked_ms: _builtins.int = ...,
         revoked_by: _builtins.str = ...,
         scope: _abc.Iterable[_builtins.str] | None = ...,
+        application: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "created_by", b"created_by", "created_ms", b"created_ms", "expires_ms", b"expires_ms", "name", b"name", "networks", b"networks", "revoked_by", b"revoked_by", "revoked_ms", b"revoked_ms", "roles", b"roles", "scope", b"scope"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "client", b"client", "created_by", b"created_by", "created_ms", b"created_ms", "expires_ms", b"expires_ms", "name", b"name", "networks", b"networks", "revoked_by", b"revoked_by", "revoked_ms", b"revoked_ms", "roles", b"roles", "scope", b"scope"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -93,6 +97,7 @@ class AddApiKeyRequest(_message.Message):
     NETWORKS_FIELD_NUMBER: _builtins.int
     LIFETIME_MS_FIELD_NUMBER: _builtins.int
     SCOPE_FIELD_NUMBER: _builtins.int
+    APPLICATION_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     name: _builtins.str
     """1 to 64 lowercase letters, digits or any of . _ -"""
@@ -100,9 +105,10 @@ class AddApiKeyRequest(_message.Message):
     """The SHA-256 of the whole key."""
     lifetime_ms: _builtins.int
     """One second to 825 days."""
+    application: _builtins.str
     @_builtins.property
     def roles(self) -> _containers.RepeatedScalarFieldContainer[_administration_pb2.Role.ValueType]:
-        """One or more of ROLE_OPERATOR, ROLE_HELPDESK, ROLE_AUDITOR and ROLE_FRONTEND."""
+        """One or more of ROLE_OPERATOR, ROLE_HELPDESK, ROLE_AUDITOR and ROLE_FRONTEND, or only ROLE_PROGRAM."""
 
     @_builtins.property
     def networks(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
@@ -122,10 +128,11 @@ class AddApiKeyRequest(_message.Message):
         networks: _abc.Iterable[_builtins.str] | None = ...,
         lifetime_ms: _builtins.int = ...,
         scope: _abc.Iterable[_builtins.str] | None = ...,
+        application: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["digest", b"digest", "lifetime_ms", b"lifetime_ms", "name", b"name", "networks", b"networks", "request_id", b"request_id", "roles", b"roles", "scope", b"scope"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "digest", b"digest", "lifetime_ms", b"lifetime_ms", "name", b"name", "networks", b"networks", "request_id", b"request_id", "roles", b"roles", "scope", b"scope"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -338,6 +338,8 @@ Global___Proof: _TypeAlias = Proof  # noqa: Y015
 class ClientInfo(_message.Message):
     """Information about the application and the user's address. The first two fields go into the audit trail.
     Access rules match `application_key` and `user_address`, or if there is no key, the first two fields.
+    For ROLE_PROGRAM, the cluster takes the application and `password_checked` from the credential. Such a client sends
+    only `user_address`, which also goes into the audit trail, or else `address`, which rules don't match.
     """
 
     DESCRIPTOR: _descriptor.Descriptor

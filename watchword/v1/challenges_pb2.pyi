@@ -208,7 +208,7 @@ class AssessRequest(_message.Message):
     """
     directory_id: _builtins.str
     """The permanent ID of the directory account, if the front end has looked it up: objectGUID as 32 hexadecimal digits,
-    or entryUUID. The cluster then recognizes a user whose rename is not synchronized yet.
+    or entryUUID. The cluster then recognizes a user whose rename is not synchronized yet. Ignored for ROLE_PROGRAM.
     """
     after_failure: _builtins.bool
     """The front end asks why an attempt has just failed, so a refusal is not recorded again. Release 0.4 ignores this."""

@@ -1509,10 +1509,13 @@ class ListMachinesResponse(_message.Message):
     LAST_OFFSITE_DRILL_FIELD_NUMBER: _builtins.int
     OFFSITE_FIELD_NUMBER: _builtins.int
     CONSOLE_SHARES_NAME_FIELD_NUMBER: _builtins.int
+    PROGRAMS_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     changed_ms: _builtins.int
     console_shares_name: _builtins.bool
     """Whether the site has a console under the host name of the other pages, because it has no `console_url`."""
+    programs: _builtins.int
+    """The number of applications of the kind "program", which need no service."""
     @_builtins.property
     def machines(self) -> _containers.RepeatedCompositeFieldContainer[Global___Machine]: ...
     @_builtins.property
@@ -1547,10 +1550,11 @@ class ListMachinesResponse(_message.Message):
         last_offsite_drill: Global___Drill | None = ...,
         offsite: Global___OffsiteCopy | None = ...,
         console_shares_name: _builtins.bool = ...,
+        programs: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["kit", b"kit", "last_drill", b"last_drill", "last_offsite_drill", b"last_offsite_drill", "offsite", b"offsite"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["changed_ms", b"changed_ms", "console_shares_name", b"console_shares_name", "kit", b"kit", "last_drill", b"last_drill", "last_offsite_drill", b"last_offsite_drill", "machines", b"machines", "offsite", b"offsite", "revision", b"revision", "services", b"services"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["changed_ms", b"changed_ms", "console_shares_name", b"console_shares_name", "kit", b"kit", "last_drill", b"last_drill", "last_offsite_drill", b"last_offsite_drill", "machines", b"machines", "offsite", b"offsite", "programs", b"programs", "revision", b"revision", "services", b"services"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

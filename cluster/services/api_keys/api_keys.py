@@ -8,14 +8,14 @@ from typing import Any, TypeAlias
 from grpc import aio
 from msgspec.structs import asdict
 
-from cluster.services.clients.clients import ROLES
+from cluster.services.clients.clients import ROLES, application_in
 from cluster.services.core import fields
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.staff.scopes import scope_in
-from cluster.state.api_keys import keys, records
-from cluster.state.api_keys.commands import AddApiKey, AddScopedApiKey, RevokeApiKey
-from cluster.state.api_keys.records import API_KEYS, ApiKey
+from cluster.state.api_keys import records
+from cluster.state.api_keys.commands import AddApiKey, AddProgramApiKey, AddScopedApiKey, RevokeApiKey
+from cluster.state.api_keys.records import API_KEYS, ApiKey, path_of
 from cluster.state.core.names import client_prefix
 from watchword import api_keys
 from watchword.v1 import administration_pb2, api_keys_pb2_grpc
@@ -41,7 +41,9 @@ class ApiKeysService(api_keys_pb2_grpc.ApiKeysServicer):
             _networks(request.networks),
             fields.within("lifetime_ms", request.lifetime_ms, records.LIFETIME_MS_MIN, records.LIFETIME_MS_MAX),
         )
-        if request.scope:
+        if application := application_in(request, command.roles):
+            command = AddProgramApiKey(**asdict(command), application=application)
+        elif request.scope:
             command = AddScopedApiKey(
                 **asdict(command), scope=scope_in(self._gateway.state, request.scope, command.roles)
             )
@@ -73,7 +75,7 @@ class ApiKeysService(api_keys_pb2_grpc.ApiKeysServicer):
             raise CallError(ErrorKind.API_KEY_EXPIRED, name)
         if found.networks and not _is_in(address, found.networks):
             raise CallError(ErrorKind.OTHER_NETWORK, name)
-        return client_prefix(state.identity.cluster_id) + keys.path_of(name, found)
+        return client_prefix(state.identity.cluster_id) + path_of(name, found)
 
     async def catch_up(self, context: Context) -> None:
         await self._gateway.barrier(context)
@@ -112,9 +114,10 @@ def _networks(texts: Sequence[str]) -> tuple[str, ...]:
 def _message(name: str, key: ApiKey) -> messages.ApiKey:
     return messages.ApiKey(
         name=name,
-        client=keys.path_of(name, key),
+        client=path_of(name, key),
         roles=[administration_pb2.Role.Value(f"ROLE_{role.name}") for role in key.roles],
         scope=key.scope,
+        application=key.application,
         networks=key.networks,
         created_ms=key.created_ms,
         created_by=key.created_by,

@@ -24,6 +24,7 @@ from cluster.services.rules.assessing import assessed
 from cluster.services.sign_in import hashing
 from cluster.services.sign_in.authentication import access_of, origin_of
 from cluster.services.sign_in.hashing import HashPool
+from cluster.services.sign_in.programs import confine
 from cluster.services.sign_in.sign_ins import Origin
 from cluster.services.views import user_message, with_block
 from cluster.state.challenges import reads as challenges
@@ -65,6 +66,7 @@ _ADVICE: Final = {
     Reason.PAUSED: authentication.ADVICE_OTHER_METHOD,
     Reason.NUMBER_NEEDED: authentication.ADVICE_OTHER_METHOD,
     Reason.NOT_REACHED: authentication.ADVICE_OTHER_METHOD,
+    Reason.METHOD_NOT_POSSIBLE: authentication.ADVICE_OTHER_METHOD,
     Reason.RULE_METHOD: authentication.ADVICE_OTHER_METHOD,
     Reason.PIN_MISSING: authentication.ADVICE_ASK_PIN,
     Reason.CONTESTED: authentication.ADVICE_BEGIN_AGAIN,
@@ -134,11 +136,15 @@ class ChallengesService(BrowserCalls):
         self._wall_ms = wall_ms
 
     async def Assess(self, request: messages.AssessRequest, context: Context) -> messages.Requirement:
+        confine(self._gateway.state, current_caller().identity, request)
         return await assessed(self._gateway, request, context, self._others)
 
     async def Begin(self, request: messages.BeginRequest, context: Context) -> messages.Challenge:
-        command = begin_command(request)
         state = self._gateway.state
+        lacks_password = confine(state, current_caller().identity, request)
+        command = begin_command(request)
+        if lacks_password:
+            return self._code_only(command.method)
         if is_portal(state.roles_of(current_caller().identity), command.application):
             return await self._begin_at_portal(command, request, context)
         details = get_details(state, command.user_id)
@@ -158,6 +164,12 @@ class ChallengesService(BrowserCalls):
                 others=self._others(command.user_id, method, rule),
             )
         return self.begun(await self._begin(command, request, context), command.user_id, method, rule)
+
+    def _code_only(self, method: Method) -> messages.Challenge:
+        """The answer for a program that has checked no password. It is the same for all names, and rings no phone."""
+        if method in {Method.UNSPECIFIED, Method.OATH_TOKEN}:
+            return messages.Challenge(decision=authentication.DECISION_CHALLENGE, method=people_pb2.METHOD_OATH_TOKEN)
+        return self._rejection(Reason.METHOD_NOT_POSSIBLE, "", method)
 
     def _rule(self, user_id: str, place: AccessContext) -> Rule | None:
         """The access rule that matches, to list only the methods that it allows."""

@@ -17,11 +17,12 @@ from cluster.services.staff.scopes import scope_in
 from cluster.services.views import client_message
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.certificates import serial_of
-from cluster.state.clients.commands import AddClient, AddScopedClient, RenewClient, RevokeClient
+from cluster.state.clients.commands import AddClient, AddProgramClient, AddScopedClient, RenewClient, RevokeClient
 from cluster.state.clients.records import IssuedCertificate
 from cluster.state.core.records import Role
 from watchword.v1 import administration_pb2 as messages
 from watchword.v1 import administration_pb2_grpc
+from watchword.v1.api_keys_pb2 import AddApiKeyRequest
 
 # ruff: noqa: N802 - methods are named as in the contract
 
@@ -40,6 +41,7 @@ ROLES: Final = {
     messages.ROLE_API: Role.API,
     messages.ROLE_CONSOLE: Role.CONSOLE,
     messages.ROLE_EXEMPTIONS: Role.EXEMPTIONS,
+    messages.ROLE_PROGRAM: Role.PROGRAM,
 }
 
 
@@ -56,7 +58,9 @@ class ClientAdministration(administration_pb2_grpc.AdministrationServicer):
         key = requested_key(self._authority, request.csr)
         check_may_issue(self._gateway.state)
         command = AddClient(name, roles, sha256(key).digest(), limits.CLIENT_LIFETIME_MS, self._issuer_until_ms())
-        if request.scope:
+        if application := application_in(request, roles):
+            command = AddProgramClient(**asdict(command), application=application)
+        elif request.scope:
             command = AddScopedClient(
                 **asdict(command), scope=scope_in(self._gateway.state, request.scope, command.roles)
             )
@@ -114,6 +118,15 @@ class ClientAdministration(administration_pb2_grpc.AdministrationServicer):
             raise CallError(ErrorKind.CLIENT_REVOKED, client.name)
         terms = Terms(client.identity, certificate.serial, certificate.issued_ms, certificate.valid_until_ms)
         return self._authority.sign_client(client_reads.issuing_key(self._gateway.state), key, terms)
+
+
+def application_in(request: messages.AddClientRequest | AddApiKeyRequest, roles: tuple[Role, ...]) -> str:
+    """Return the program to which a new credential is to belong, if any. Raises CallError (INVALID_ARGUMENT)."""
+    if Role.PROGRAM in roles and not request.application:
+        raise invalid("application", "must name the program to which the role program is limited")
+    if request.application and (roles != (Role.PROGRAM,) or request.scope):
+        raise invalid("roles", "must be only program, without a scope, for the credential of an application")
+    return fields.bounded("application", request.application, limits.APPLICATION_BYTES_MAX)
 
 
 def client_roles(request: messages.AddClientRequest) -> tuple[Role, ...]:

@@ -9,6 +9,7 @@ from collections.abc import Generator, Iterable
 from cluster.services.members.trials import unexpected
 from cluster.services.problems import comparisons, nodes, services, site
 from cluster.services.site import saml_certificates
+from cluster.state.api_keys.records import API_KEYS
 from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
 from cluster.state.site import saml_keys
@@ -46,6 +47,9 @@ def all_problems(
     for key in tuple(state.keys(ROLES)):
         yield
         found += services.of_client(state, key.decode(), now_ms)
+    for key in tuple(state.keys(API_KEYS)):
+        yield
+        found += services.of_api_key(state, key.decode(), now_ms)
     # The first problem with an ID counts, so an agent can't replace what the node has found about its machine.
     found += completed({status.node.address: status}, reported)
     for application in saml_keys.applications(state):

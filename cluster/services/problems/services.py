@@ -9,6 +9,7 @@ import msgspec
 from cluster.services.challenges.phone_operations import routes_of
 from cluster.services.problems import groups, unmatched
 from cluster.services.rules import review
+from cluster.state.api_keys.records import API_KEYS
 from cluster.state.apply import State
 from cluster.state.challenges import reads as challenge_reads
 from cluster.state.challenges.records import HOUR_MS, LEASE_OF
@@ -194,3 +195,15 @@ def of_client(state: State, identity: str, now_ms: int) -> Iterator[SiteProblem]
         text = f"the certificate of {client.name} is expiring: renew it with `watchword client renew` where it is used"
         level = critical if until_ms < now_ms + 3 * DAY_MS else warning
         yield level("certificate_ends", text, until_ms=until_ms, subject=client.name)
+
+
+def of_api_key(state: State, name: str, now_ms: int) -> Iterator[SiteProblem]:
+    """A key that was made for less than a month may be meant to expire, so its problem is mild and ends with it."""
+    key = state.read(API_KEYS, name.encode())
+    if key is None or key.revoked_ms:
+        return
+    is_temporary = key.expires_ms - key.created_ms <= ENDS_SOON_MS
+    if now_ms - FORGOTTEN_MS * (not is_temporary) < key.expires_ms < now_ms + ENDS_SOON_MS:
+        text = f"the API key {name} is expiring: add another with `watchword api-key add`, and then revoke this one"
+        level = critical if key.expires_ms < now_ms + 3 * DAY_MS and not is_temporary else warning
+        yield level("api_key_ends", text, until_ms=key.expires_ms, subject=name)

@@ -61,7 +61,7 @@ def checks_password(options: Options) -> bool:
     match options.get("kind"):
         case "radius":
             return bool(options.get("password", "passcode") != "passcode")
-        case "plugin" | "oidc":
+        case "plugin" | "oidc" | "program":
             return bool(options.get("password_checked")) or options.get("first_factor") == "directory"
     return True
 
@@ -69,7 +69,8 @@ def checks_password(options: Options) -> bool:
 def _offered(name: str, options: Options) -> frozenset[Proof]:
     if name == CONSOLE:
         return frozenset({Proof.PASSKEY, Proof.CODE})
-    without_phones = options.get("phones") in ("none", False)
+    is_code_only = options.get("kind") == "program" and not checks_password(options)
+    without_phones = is_code_only or options.get("phones") in ("none", False)
     return frozenset(each for each in METHODS.values() if not (without_phones and each.name in BY_PHONE))
 
 

@@ -24,6 +24,7 @@ from cluster.state.users.records import USERS
 ACTION: Final = "action"
 SERVICE_ACCOUNTS: Final = "service_accounts"
 CODE_ONLY: Final = "code_only"
+ANY_APPLICATION: Final = "any_application"
 _FALLBACKS: Final = frozenset({Proof.RECOVERY_CODE, Proof.BYPASS})
 
 
@@ -124,6 +125,7 @@ CAUSES: Final[Mapping[str, Cause]] = {
     "remember_s": Cause(lambda case: case.options.get("remember_s") and case.methods),
     SERVICE_ACCOUNTS: Cause(lambda _: False),  # they are no users
     CODE_ONLY: Cause(_takes_a_code_alone),
+    ANY_APPLICATION: Cause(lambda _: False),  # it has a row for each credential
 }
 
 
@@ -170,4 +172,5 @@ OPTIONS: Final[Mapping[str, Mapping[str, str | None]]] = {
         nobody="""tenant_id client_id application_id cloud people_file only_bound_people application methods proxy
             ca_file timeout_s stand_in"""
     ),
+    "program": _options(password_checked=CODE_ONLY, nobody=""),
 }

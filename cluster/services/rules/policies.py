@@ -1,6 +1,6 @@
 """Reads from a state all that decides who may enter, and how. A review compares two such policies. It is pure."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from cluster.state.apply import State
@@ -11,7 +11,8 @@ from cluster.state.rules.records import RULE_LISTS, WAITING
 from cluster.state.site import revisions as site_revisions
 from cluster.state.site.contents import content_of
 from cluster.state.site.permitted_option import Groups
-from cluster.state.site.records import NEEDS, REVISIONS
+from cluster.state.site.programs import applications_by_service
+from cluster.state.site.records import REVISIONS
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,7 +24,7 @@ class Policy:
     permitted: Groups
     known: KnownGroups
     site_file: bytes
-    services: Mapping[str, tuple[str, ...]]
+    services: Mapping[str, Sequence[str]]
     other_tables: bytes = b""  # of some applications, in place of those in the site file
 
     def proposing(self, index: RuleIndex | None, groups: Groups) -> "Policy":
@@ -33,7 +34,7 @@ class Policy:
 
 def in_effect(state: State, now_ms: int) -> Policy:
     groups = {name: each.active for name, each in permitted.by_application(state).items()}
-    services = {key.decode(): need.applications for key in state.keys(NEEDS) if (need := state.read(NEEDS, key))}
+    services = applications_by_service(state)
     return Policy(state, state.access_rules, groups, known_groups.of(state, now_ms), site_file(state), services)
 
 

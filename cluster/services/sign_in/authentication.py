@@ -16,6 +16,7 @@ from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.roles import may_know_reasons
 from cluster.services.sign_in.first_factor import FirstFactorCalls, identified, identified_by_code
 from cluster.services.sign_in.ms_chap import no_code
+from cluster.services.sign_in.programs import confine
 from cluster.services.sign_in.sign_ins import Origin, PinChange, SignIns, without_pin
 from cluster.services.sign_in.streams import VerifyStreams
 from cluster.services.tokens.passkeys import Passkeys
@@ -65,6 +66,7 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         self.streams = VerifyStreams(self._begin, self._respond_to, stream_limits)
 
     async def Verify(self, request: messages.VerifyRequest, context: Context) -> messages.VerifyResponse:
+        confine(self._gateway.state, current_caller().identity, request)
         origin = origin_of(request.request_id, context, access_of(request.client))
         if request.passkey:
             result = await self._verify_passkey(request, origin, context)
@@ -139,6 +141,7 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         return answer
 
     async def ChangePin(self, request: messages.ChangePinRequest, context: Context) -> messages.ChangePinResponse:
+        confine(self._gateway.state, current_caller().identity, request)
         change = pin_change(request)
         result = await self._sign_ins.change_pin(
             change, origin_of(request.request_id, context, access_of(request.client))
@@ -199,6 +202,7 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         answer: Callable[[Result | CallError], None],
     ) -> None:
         """Start one request of a stream. `answer` gets its outcome."""
+        confine(self._gateway.state, identity, request)
         command, access = verify_command(request), access_of(request.client)
         if not self._sign_ins.pin_required and without_pin(command) is command:
             self._gateway.begin(command, request.request_id, identity, timeout_s, answer, access)

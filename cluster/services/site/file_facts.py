@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from cluster.services.site.new_options import new_options
 from cluster.state.core.names import GROUP
+from cluster.state.rules.records import OWN_APPLICATIONS
 from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.site.declarations import (
     CONFIRMABLE,
@@ -21,7 +22,14 @@ from cluster.state.site.declarations import (
     SERVICE_OF,
     confirmable_tables,
 )
-from cluster.state.site.records import FLOATING_ADDRESSES_MAX, SECRET_NAME, FileFacts, PluginOrigins, display_option
+from cluster.state.site.records import (
+    FLOATING_ADDRESSES_MAX,
+    SECRET_NAME,
+    FileFacts,
+    PluginOrigins,
+    Program,
+    display_option,
+)
 from watchword.text_files import UnusableFile
 from watchword.toml_files import bounded_toml_of
 
@@ -92,6 +100,14 @@ def plugin_origins_in(file: bytes) -> dict[str, PluginOrigins]:
         if each.get("kind") == "plugin" and SECRET_NAME.fullmatch(name)
     }
     return {name: each for name, each in found.items() if each != PluginOrigins()}
+
+
+def programs_in(file: bytes) -> dict[str, Program]:
+    return {
+        name: Program(each.get("password_checked") is True)
+        for name, each in applications_in(file).items()
+        if each.get("kind") == "program" and SECRET_NAME.fullmatch(name) and name not in OWN_APPLICATIONS
+    }
 
 
 def texts_of(options: Mapping[str, Any], option: str) -> tuple[str, ...]:

@@ -20,7 +20,14 @@ from cluster.services.rules.current_file import with_names
 from cluster.services.site import node_names, permitted_groups
 from cluster.services.site.agents import AgentCalls, report_message, services_in
 from cluster.services.site.console_changes import branding_in, choices_in, details_in
-from cluster.services.site.file_facts import adds_new_options, display_names_in, facts_of, plugin_origins_in, tables_in
+from cluster.services.site.file_facts import (
+    adds_new_options,
+    display_names_in,
+    facts_of,
+    plugin_origins_in,
+    programs_in,
+    tables_in,
+)
 from cluster.services.site.saml_certificates import certificates_of
 from cluster.services.site.secret_values import generated_value
 from cluster.state.apply import State
@@ -70,10 +77,13 @@ from cluster.state.site.records import (
     NEEDS,
     PART_BYTES_MAX,
     PARTS_OF_CONTENT_MAX,
+    PROGRAMS,
+    PROGRAMS_MAX,
     REVISIONS,
     SECRET_NAME,
     SECRETS,
     Application,
+    FactsWithPrograms,
     Kit,
     LaterFileFacts,
     MachineReport,
@@ -319,6 +329,7 @@ class SiteService(AgentCalls):
             changed_ms=head.changed_ms,
             console_shares_name=console_origin.is_shared(state),
             services=runnable(state, (key.decode() for key in state.keys(NEEDS))),
+            programs=state.count(PROGRAMS),
             machines=[
                 messages.Machine(
                     name=key.decode(),
@@ -393,6 +404,10 @@ async def _packed_facts(state: State, command: ActivateSite, *, is_bound: bool) 
     if len(msgspec.msgpack.encode(origins)) > (most := _ORIGINS_BYTES_MAX):
         raise invalid("file", f"must have at most {most:,} bytes in passkey_origins and passkey_computers together")
     later = LaterFileFacts(**asdict(facts), permitted=dict(listed), origins=origins)
+    if len(programs := await asyncio.to_thread(programs_in, after)) > PROGRAMS_MAX:
+        raise invalid("file", f"must have at most {PROGRAMS_MAX} applications of the kind program")
+    if programs:
+        return msgspec.msgpack.encode(FactsWithPrograms(**asdict(later), programs=programs))
     return msgspec.msgpack.encode(later if listed or origins else facts)
 
 

@@ -264,6 +264,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         within_s = min(USES_S, budget_s(context.time_remaining) / 2)
         uses = await exemption_report.uses_in(self._trail, request.since_ms, request.until_ms, within_s)
         rows = await asyncio.to_thread(list, exemption_report.rows_of(sides.before, found, uses))
+        rows += await in_slices(exemption_report.credential_rows(state, self._wall_ms()))
         end = int(first) + limit
         following = encode_page_token(str(end)) if rows[end:] else ""
         return _of_trail(exemption_report.COLUMNS, rows[int(first) : end], following, uses.page, now_ms)

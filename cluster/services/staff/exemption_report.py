@@ -1,7 +1,7 @@
 """The report of exemptions: every way in without a second factor, with its uses from the audit trail."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Generator, Iterator, Mapping
 from dataclasses import replace
 from ipaddress import ip_network
 from itertools import islice
@@ -10,12 +10,17 @@ from typing import Final, NamedTuple
 
 from cluster.services.audit.event_source import EventPage, EventRecord, PagedEvents, Wanted
 from cluster.services.rules.applications import Options
-from cluster.services.rules.exemption_causes import CAUSES
+from cluster.services.rules.exemption_causes import ANY_APPLICATION, CAUSES
 from cluster.services.rules.exemptions import Reach, Way
 from cluster.services.rules.population import Side
 from cluster.services.rules.rule_file import schedule_text
 from cluster.services.site.file_facts import display_name_of, texts_of
 from cluster.services.staff.reports import Cells
+from cluster.state.api_keys.records import API_KEYS
+from cluster.state.apply import State
+from cluster.state.clients.records import ROLES
+from cluster.state.core.names import client_name
+from cluster.state.core.records import Role
 from cluster.state.core.results import BYPASS
 from cluster.state.rules.deciding import folded
 from cluster.state.rules.records import Rule
@@ -82,6 +87,21 @@ def rows_of(side: Side, found: Mapping[str, Mapping[Way, Reach]], uses: Uses) ->
                 str(rule.until_ms if rule else reach.until_ms if reach else 0),
                 str(counted[name][way]) if CAUSES[way.cause].event else "",
             )
+
+
+def credential_rows(state: State, now_ms: int) -> Generator[None, None, list[Cells]]:
+    """A row for each front end's certificate or API key, which can name any application and so escape its rules."""
+    found = []
+    for key in tuple(state.keys(ROLES)):
+        if (client := state.read(ROLES, key)) and Role.FRONTEND in client.roles and client.is_current(now_ms):
+            until_ms = max((each.valid_until_ms for each in client.certificates), default=0)
+            found.append((f"certificate: {client_name(key.decode())}", until_ms))
+        yield
+    for key in tuple(state.keys(API_KEYS)):
+        if (api_key := state.read(API_KEYS, key)) and Role.FRONTEND in api_key.roles and api_key.is_valid(now_ms):
+            found.append((f"API key: {key.decode()}", api_key.expires_ms))
+        yield
+    return [(OTHER_APPLICATIONS, ANY_APPLICATION, "", "", "no", name, str(until_ms), "") for name, until_ms in found]
 
 
 def _by_application(side: Side, found: Mapping[str, Mapping[Way, Reach]], uses: Uses) -> dict[str, Counter[Way]]:

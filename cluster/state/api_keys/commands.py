@@ -26,6 +26,15 @@ class AddScopedApiKey(AddApiKey, frozen=True):
     scope: tuple[str, ...] = ()
 
 
+class AddProgramApiKey(AddApiKey, frozen=True):
+    """Adds a key that belongs to an application of the kind `program`."""
+
+    KIND = 1163
+    SINCE = 10
+    ACCESS = allow(Role.OPERATOR)
+    application: str
+
+
 class RevokeApiKey(Command, frozen=True):
     KIND = 401
     SINCE = 7

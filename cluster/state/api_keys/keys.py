@@ -10,21 +10,16 @@ that declare `key=True`, and it changes nothing about staff.
 from msgspec.structs import replace
 
 from cluster.state.api_keys import records
-from cluster.state.api_keys.commands import AddApiKey, AddScopedApiKey, RevokeApiKey
-from cluster.state.api_keys.records import API_KEYS, ApiKey
+from cluster.state.api_keys.commands import AddApiKey, AddProgramApiKey, AddScopedApiKey, RevokeApiKey
+from cluster.state.api_keys.records import API_KEYS, ApiKey, path_of
 from cluster.state.core.commands import NOT_ADMINISTRATIVE, Command
 from cluster.state.core.context import Context, Reads
-from cluster.state.core.names import KEY
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.site import programs
 from cluster.state.staff import protection, scopes
-
-
-def path_of(name: str, key: ApiKey) -> str:
-    """The key's identity without `watchword://CLUSTER/`."""
-    return f"{KEY}{name}" if key.generation == 1 else f"{KEY}{name}/{key.generation}"
 
 
 def roles_of(reads: Reads, path: str, now_ms: int) -> frozenset[Role]:
@@ -56,9 +51,9 @@ def out_of_range(name: str, key: ApiKey) -> str:
     return next((field for field, valid in is_valid.items() if not valid), "")
 
 
-@handles(AddApiKey, AddScopedApiKey)
+@handles(AddApiKey, AddScopedApiKey, AddProgramApiKey)
 def add_api_key(transaction: Transaction, command: AddApiKey, context: Context) -> Result:
-    """ALREADY_EXISTS: `api_key`, a valid key has this name. FAILED_PRECONDITION: `api_keys_max`."""
+    """ALREADY_EXISTS: `api_key`, a valid key has this name. FAILED_PRECONDITION: `api_keys_max`, `no_program`."""
     if not records.LIFETIME_MS_MIN <= command.lifetime_ms <= records.LIFETIME_MS_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "lifetime_ms")
     before = transaction.read(API_KEYS, command.name.encode())
@@ -70,7 +65,9 @@ def add_api_key(transaction: Transaction, command: AddApiKey, context: Context) 
         created_ms=context.now_ms,
         created_by=context.client_short,
         expires_ms=context.now_ms + command.lifetime_ms,
+        application=command.application if isinstance(command, AddProgramApiKey) else "",
     )
+    programs.check_credential(transaction, key.roles, key.application)
     if isinstance(command, AddScopedApiKey):
         key = replace(key, scope=scopes.checked(transaction, command.scope, command.roles, context.now_ms))
     if wrong := out_of_range(command.name, key):
@@ -80,7 +77,7 @@ def add_api_key(transaction: Transaction, command: AddApiKey, context: Context) 
     transaction.write(API_KEYS, command.name.encode(), key)
     if transaction.count(API_KEYS) > records.KEYS_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "api_keys_max")
-    subject = " ".join((path_of(command.name, key), *key.roles))
+    subject = programs.with_application(" ".join((path_of(command.name, key), *key.roles)), key.application)
     return context.changed("api_key_added", scopes.with_scope(subject, key.scope))
 
 

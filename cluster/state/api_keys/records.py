@@ -3,11 +3,12 @@
 import re
 from typing import Final
 
+from cluster.state.core.names import KEY
 from cluster.state.core.records import Record, Role
 from cluster.state.core.store import Table
 
 KEY_NAME: Final = re.compile(r"[a-z0-9][a-z0-9._-]{0,63}")
-KEY_ROLES: Final = frozenset({Role.OPERATOR, Role.HELPDESK, Role.AUDITOR, Role.FRONTEND})
+KEY_ROLES: Final = frozenset({Role.OPERATOR, Role.HELPDESK, Role.AUDITOR, Role.FRONTEND, Role.PROGRAM})
 KEYS_MAX: Final = 1_000  # names, including those of expired and revoked keys
 DIGEST_BYTES: Final = 32
 NETWORKS_MAX: Final = 32
@@ -32,9 +33,15 @@ class ApiKey(Record, frozen=True):
     revoked_ms: int = 0
     revoked_by: str = ""
     scope: tuple[str, ...] = ()  # the groups to which a helpdesk is limited: see `staff.scopes`
+    application: str = ""  # to which the role `program` is bound
 
     def is_valid(self, now_ms: int) -> bool:
         return not self.revoked_ms and now_ms < self.expires_ms
 
 
-API_KEYS: Final = Table("api_keys", ApiKey, later_fields=1)
+def path_of(name: str, key: ApiKey) -> str:
+    """The key's identity without `watchword://CLUSTER/`."""
+    return f"{KEY}{name}" if key.generation == 1 else f"{KEY}{name}/{key.generation}"
+
+
+API_KEYS: Final = Table("api_keys", ApiKey, later_fields=2)

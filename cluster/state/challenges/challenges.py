@@ -74,6 +74,7 @@ from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import PhoneRules, Rules
 from cluster.state.sign_in import attempts, failure_budget, working_factors
 from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX, FAILED_CONFIRMATIONS, PINS, Attempt
+from cluster.state.site.programs import lacks_password
 from cluster.state.users import blocks
 from cluster.state.users.fields import LANGUAGE_CHARACTERS_MAX, PHONE_CHARACTERS_MAX
 from cluster.state.users.group_methods import methods_of
@@ -218,6 +219,8 @@ def _begun(
     transaction: Transaction, command: BeginChallenge, facts: BeginFacts, verdict: Verdict, context: Context
 ) -> Result:
     key = command.user_id.encode()
+    if lacks_password(context):
+        raise Rejected(Reason.METHOD_NOT_POSSIBLE)
     if reason := barred(transaction, key, context) or enforcement.refusal(verdict.rule):
         raise Rejected(reason)
     details = transaction.read(USER_DETAILS, key) or NOBODY

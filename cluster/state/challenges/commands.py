@@ -23,7 +23,7 @@ class BeginChallenge(Asked, frozen=True):
     """
 
     KIND = 42
-    ACCESS = allow(Role.FRONTEND, Role.PORTAL, key=True, effect=Effect.OWN_USE)
+    ACCESS = allow(Role.FRONTEND, Role.PROGRAM, Role.PORTAL, key=True, effect=Effect.OWN_USE)
     COST = 8
     user_id: str
     session: bytes
@@ -92,7 +92,14 @@ class CancelChallenge(Command, frozen=True):
     KIND = 44
     SINCE = 6
     ACCESS = allow(
-        Role.OPERATOR, Role.FRONTEND, Role.PORTAL, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.NONE
+        Role.OPERATOR,
+        Role.FRONTEND,
+        Role.PROGRAM,
+        Role.PORTAL,
+        console=True,
+        passkey=Passkey.NEVER,
+        key=True,
+        effect=Effect.NONE,
     )
     challenge_id: bytes
 

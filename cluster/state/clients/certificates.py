@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.state.clients.commands import AddClient, AddScopedClient, RenewClient, RevokeClient
+from cluster.state.clients.commands import AddClient, AddProgramClient, AddScopedClient, RenewClient, RevokeClient
 from cluster.state.clients.records import (
     CERTIFICATES_KEPT,
     CLIENT_GENERATIONS_MAX,
@@ -28,6 +28,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.site import programs
 from cluster.state.staff import scopes
 
 FIRST_LIFETIME_MS: Final = 730 * 24 * 3600 * 1000
@@ -45,12 +46,14 @@ def serial_of(asked_by: str, request_id: str, key_digest: bytes) -> bytes:
     return bytes((digest[0] & 0x7F | 0x40,)) + digest[1:]
 
 
-@handles(AddClient, AddScopedClient)
+@handles(AddClient, AddScopedClient, AddProgramClient)
 def add_client(transaction: Transaction, command: AddClient, context: Context) -> Result:
     """Add a client. The name may be that of a revoked client."""
     _check_name(command.name)
     if not command.roles:
         raise Refused(Code.INVALID_ARGUMENT, "roles")
+    application = command.application if isinstance(command, AddProgramClient) else ""
+    programs.check_credential(transaction, command.roles, application)
     _check_certificate(command)
     if len(transaction.keys(ROLES)) >= CLIENTS_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "clients_max")
@@ -67,12 +70,14 @@ def add_client(transaction: Transaction, command: AddClient, context: Context) -
         created_ms=context.now_ms,
         created_by=context.client_short,
         certificates=(_certificate(command, context),),
+        application=application,
     )
     if isinstance(command, AddScopedClient):
         client = replace(client, scope=scopes.checked(transaction, command.scope, command.roles, context.now_ms))
     identity = _identity(transaction, command.name, generation)
     transaction.write(ROLES, identity.encode(), client)
-    return context.changed("client_added", scopes.with_scope(_short(identity), client.scope))
+    subject = programs.with_application(_short(identity), application)
+    return context.changed("client_added", scopes.with_scope(subject, client.scope))
 
 
 def node_operator_name(node_name: str) -> str:

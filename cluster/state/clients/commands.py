@@ -30,6 +30,15 @@ class AddScopedClient(AddClient, frozen=True):
     scope: tuple[str, ...] = ()
 
 
+class AddProgramClient(AddClient, frozen=True):
+    """Adds a certificate that belongs to an application of the kind `program`."""
+
+    KIND = 1162
+    SINCE = 10
+    ACCESS = allow(Role.OPERATOR)
+    application: str
+
+
 class RevokeClient(Command, frozen=True):
     KIND = 61
     ACCESS = allow(Role.OPERATOR)

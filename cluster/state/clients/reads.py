@@ -54,6 +54,7 @@ class ClientView:
     revoked_by: str
     certificates: tuple[IssuedCertificate, ...]
     scope: tuple[str, ...] = ()
+    application: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,6 +83,7 @@ def get_client(state: State, identity: str) -> ClientView | None:
         full_client(state, record.revoked_by),
         certificates,
         record.scope,
+        record.application,
     )
 
 

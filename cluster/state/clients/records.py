@@ -44,6 +44,7 @@ class Roles(Record, frozen=True):
     revoked_by: str = ""
     certificates: tuple[IssuedCertificate, ...] = ()  # the latest, oldest first; empty for initial clients
     scope: tuple[str, ...] = ()  # the groups to which a helpdesk is limited: see `staff.scopes`
+    application: str = ""  # to which the role `program` is bound
 
     @property
     def belongs_to_node(self) -> bool:
@@ -122,7 +123,7 @@ class Connector(Record, frozen=True):
 
 
 CONNECTORS: Final = Table("connectors", Connector, later_fields=1)  # by the name of the connector's lease
-ROLES: Final = Table("roles", Roles, unpacked=True, later_fields=1)  # the clients, by identity
+ROLES: Final = Table("roles", Roles, unpacked=True, later_fields=2)  # the clients, by identity
 LEASES: Final = Table("leases", Lease)  # by the lease's name
 REPLACEMENT: Final = Table("authority_replacement", Replacement)  # at most one, under SINGLE
 HOLDERS: Final = Table("authority_holders", Holder)

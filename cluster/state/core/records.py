@@ -39,6 +39,7 @@ class Role(StrEnum):
     API = "api"  # forwards calls that carry an API key
     AGENT = "agent"  # only the certificates of machines have it
     ALERTS = "alerts"  # holds the lease of the alerts connector; only that service of a site has it
+    PROGRAM = "program"  # signs users in to the one application that its credential names: see `site.programs`
 
 
 class ClusterIdentity(Record, frozen=True):

@@ -41,6 +41,7 @@ ROLES_SINCE: Final = {
     Role.API: features.API_KEYS,
     Role.AGENT: features.AGENTS,
     Role.ALERTS: features.ALERTS,
+    Role.PROGRAM: features.PROGRAMS,
 }
 
 

@@ -54,7 +54,7 @@ class Assess(Command, frozen=True):
 
     KIND = 332
     SINCE = 7
-    ACCESS = allow(Role.FRONTEND, key=True, effect=Effect.OWN_USE)  # a key only from features.ASSESSING_KEYS on
+    ACCESS = allow(Role.FRONTEND, Role.PROGRAM, key=True, effect=Effect.OWN_USE)  # keys: see features.ASSESSING_KEYS
     ANSWER = answers.optional(answers.pair(answers.NUMBER, answers.TEXT))  # a recorded Outcome, and its `token_id`
     COST = 3
     user_id: str

@@ -30,7 +30,7 @@ from cluster.state.rules.records import (
 )
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import SETTINGS
-from cluster.state.site.records import NEEDS
+from cluster.state.site.programs import applications_by_service
 from cluster.state.tokens.records import Token
 
 REFUSALS: Final = frozenset({Reason.NOT_PERMITTED, Reason.RULE_DENIED, Reason.RULE_METHOD})
@@ -55,8 +55,7 @@ def place_of(command: Command, access: AccessContext, *, at_portal: bool = False
 
 def service_of(reads: Reads, application: str) -> str:
     """The service of the site that has this application, or an empty string."""
-    needs = ((key, reads.read(NEEDS, key)) for key in reads.keys(NEEDS))
-    return next((key.decode() for key, need in needs if need and application in need.applications), "")
+    return next((service for service, names in applications_by_service(reads).items() if application in names), "")
 
 
 def verdict_for(reads: Reads, command: Command, user_id: str, context: Context, *, at_portal: bool = False) -> Verdict:

@@ -18,7 +18,8 @@ from cluster.state.rules import bindings, known_groups
 from cluster.state.rules.known_groups import Membership
 from cluster.state.rules.records import PORTAL, RULE_LISTS, WAITING, Action, Rule
 from cluster.state.rules.sourced_groups import SourcedGroup
-from cluster.state.site.records import NEEDS, PERMISSIONS, Permission
+from cluster.state.site.programs import applications_by_service
+from cluster.state.site.records import PERMISSIONS, Permission
 
 _SHOWN_CHARACTERS_MAX: Final = 200  # of a list in an event
 
@@ -78,7 +79,7 @@ def awaited(reads: Reads, permission: Permission, now_ms: int) -> list[SourcedGr
 
 
 def store(transaction: Transaction, written: Mapping[str, tuple[str, ...]], context: Context) -> list[Event]:
-    """Take the groups of all applications from a new site file. Call this after the command has written NEEDS."""
+    """Take the groups of all applications from a new site file. Call this after the command has stored those."""
     before, waiting = by_application(transaction), transaction.read(RULE_LISTS, WAITING)
     with_rules = (waiting and waiting.together) or ()
     after, events = {}, []
@@ -104,8 +105,7 @@ def store(transaction: Transaction, written: Mapping[str, tuple[str, ...]], cont
 
 
 def is_of_site(reads: Reads, name: str) -> bool:
-    needs = ((key.decode(), reads.read(NEEDS, key)) for key in reads.keys(NEEDS))
-    return _has({service: need.applications for service, need in needs if need}, name)
+    return _has(applications_by_service(reads), name)
 
 
 def _has(by_service: Mapping[str, Collection[str]], name: str) -> bool:

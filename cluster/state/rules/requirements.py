@@ -45,7 +45,7 @@ from cluster.state.sign_in.records import (
     WRONG_PASSWORDS,
     Attempt,
 )
-from cluster.state.site.declarations import WITH_SIGN_IN_PAGE
+from cluster.state.site.declarations import OWN_PROGRAMS, WITH_SIGN_IN_PAGE
 from cluster.state.site.records import NEEDS, PLUGIN_ORIGINS
 from cluster.state.staff import protection as staff_protection
 from cluster.state.users import blocks, resolver
@@ -55,7 +55,7 @@ from cluster.state.users.records import NOBODY, SOURCE_ID_CHARACTERS_MAX, USER_D
 from cluster.state.users.resolver import Identity, Match
 
 OTHER_NAMES_MAX: Final = 200
-_WITHOUT_PAGES: Final = frozenset({"ldap", "plugins", "radius"})
+_WITHOUT_PAGES: Final = frozenset({"ldap", "plugins", "radius", OWN_PROGRAMS})
 
 
 class Outcome(IntEnum):
@@ -127,7 +127,7 @@ def front_end_of(reads: Reads, command: Assess, place: AccessContext, client: st
         place.password,
         needs_factor=command.needs_factor or service == "entra",
         can_enroll=is_managed and service in WITH_SIGN_IN_PAGE,
-        can_forward=command.can_forward and (service == "radius" or not is_managed),
+        can_forward=command.can_forward and (service == "radius" or not (is_managed or service == OWN_PROGRAMS)),
         in_directory=command.in_directory,
         forward_unknown=command.forward_unknown,
         other_names=command.other_names,

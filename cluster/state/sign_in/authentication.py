@@ -51,6 +51,7 @@ from cluster.state.sign_in.records import (
     Failures,
     Pin,
 )
+from cluster.state.site.programs import lacks_password
 from cluster.state.tokens import code_search
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users import blocks
@@ -149,7 +150,7 @@ def _attempt(transaction: Transaction, command: Verify | WithPin, context: Conte
     key = command.user_id.encode()
     user = transaction.read(USERS, key)
     verdict = enforcement.verdict_for(transaction, command, command.user_id, context)
-    is_apart = isinstance(command, VerifyApart | VerifyPinApart)
+    is_apart = isinstance(command, VerifyApart | VerifyPinApart) or lacks_password(context)
     is_over_budget = is_apart and _is_over_budget(transaction, command, context)
     if user is None or is_over_budget:
         _spend_equal_time(context)

@@ -13,7 +13,7 @@ class Verify(Command, frozen=True):
     """
 
     KIND = 1
-    ACCESS = allow(Role.FRONTEND, key=True, effect=Effect.OWN_USE)
+    ACCESS = allow(Role.FRONTEND, Role.PROGRAM, key=True, effect=Effect.OWN_USE)
     user_id: str
     passcode: str
     token_id: str = ""
@@ -26,7 +26,7 @@ class VerifyApart(Verify, frozen=True):
 
     KIND = 28
     SINCE = 6
-    ACCESS = allow(Role.FRONTEND, key=True, effect=Effect.OWN_USE)
+    ACCESS = allow(Role.FRONTEND, Role.PROGRAM, key=True, effect=Effect.OWN_USE)
 
 
 class VerifyHidden(Verify, frozen=True):
@@ -63,7 +63,7 @@ class VerifyPin(WithPin, frozen=True):
     """Verifies a passcode that begins with a PIN. `generated` is a PinGenerated without `hash`."""
 
     KIND = 30
-    ACCESS = allow(Role.FRONTEND, key=True, effect=Effect.OWN_USE)
+    ACCESS = allow(Role.FRONTEND, Role.PROGRAM, key=True, effect=Effect.OWN_USE)
 
 
 class VerifyPinApart(VerifyPin, frozen=True):
@@ -71,7 +71,7 @@ class VerifyPinApart(VerifyPin, frozen=True):
 
     KIND = 29
     SINCE = 6
-    ACCESS = allow(Role.FRONTEND, key=True, effect=Effect.OWN_USE)
+    ACCESS = allow(Role.FRONTEND, Role.PROGRAM, key=True, effect=Effect.OWN_USE)
 
 
 class IdentifyByCode(VerifyApart, frozen=True):
@@ -94,7 +94,7 @@ class ChangePin(WithPin, frozen=True):
     """Changes a user's PIN after verifying a passcode as in VerifyPin. `generated` is a PinGenerated."""
 
     KIND = 31
-    ACCESS = allow(Role.FRONTEND, key=True, effect=Effect.OWN_USE)
+    ACCESS = allow(Role.FRONTEND, Role.PROGRAM, key=True, effect=Effect.OWN_USE)
 
 
 class SetPin(Command, frozen=True):
@@ -124,7 +124,7 @@ class RehashPin(Command, frozen=True):
 
     KIND = 391
     SINCE = 7
-    ACCESS = allow(Role.FRONTEND, Role.PORTAL, Role.CONSOLE, effect=Effect.OWN_USE)
+    ACCESS = allow(Role.FRONTEND, Role.PROGRAM, Role.PORTAL, Role.CONSOLE, effect=Effect.OWN_USE)
     user_id: str
 
 

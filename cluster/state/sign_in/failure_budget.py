@@ -93,7 +93,7 @@ def failures(reads: Reads, now_ms: int) -> Iterator[tuple[str, int]]:
 
 def _key(reads: Reads, application: str, context: Context) -> bytes:
     """The key of the budget. A portal or a console gets no further budget by naming another application."""
-    if Role.FRONTEND not in context.roles:
+    if context.roles.isdisjoint({Role.FRONTEND, Role.PROGRAM}):
         is_console = Role.CONSOLE in context.roles and (Role.PORTAL not in context.roles or application == "console")
         application = "console" if is_console else PORTAL_APPLICATION
     hour = _hour(context.now_ms)

@@ -26,14 +26,15 @@ class Service(NamedTuple):
 class Kind(NamedTuple):
     """A kind of application. There are no defaults, so that a new kind has to answer each question."""
 
-    service: str  # it runs when the site has such an application
-    peers: str  # the option that lists the addresses or URLs with which the service deals
+    service: str  # it runs when the site has such an application, unless it is OWN_PROGRAMS
+    peers: str  # the option that lists the addresses or URLs with which the service deals, if there is one
     secret: bool  # the application shares a secret with the service
     page: bool  # users sign in on our page, and the peers receive a signed proof
     first_factor: bool  # it has this option
     removable: bool  # by a console, which must not destroy a signing key or make room for another tenant
 
 
+OWN_PROGRAMS: Final = "programs"  # in the place of a service: these applications call the cluster themselves
 KINDS: Final[Mapping[str, Kind]] = {
     "radius": Kind("radius", "addresses", secret=True, page=False, first_factor=False, removable=True),
     "oidc": Kind("oidc", "redirect_uris", secret=True, page=True, first_factor=True, removable=True),
@@ -41,6 +42,7 @@ KINDS: Final[Mapping[str, Kind]] = {
     "plugin": Kind("plugins", "networks", secret=True, page=False, first_factor=True, removable=True),
     "entra": Kind("entra", "tenant_id", secret=False, page=True, first_factor=False, removable=False),
     "ldap": Kind("ldap", "addresses", secret=False, page=False, first_factor=False, removable=True),
+    "program": Kind(OWN_PROGRAMS, "", secret=False, page=False, first_factor=False, removable=False),
 }
 
 

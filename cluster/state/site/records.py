@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.state.core.records import Record, Role
 from cluster.state.core.store import Table
-from cluster.state.site.declarations import KINDS, SERVICES, services_at
+from cluster.state.site.declarations import KINDS, SERVICE_OF, SERVICES, services_at
 
 PART_BYTES_MAX: Final = 48 * 1024  # a request holds 64 KiB
 CONTENT_BYTES_MAX: Final = 1 << 20  # of the site file, or of a secret
@@ -25,6 +25,7 @@ FRESH_MS: Final = 3_600_000
 REVISIONS_KEPT: Final = 20
 SECRETS_MAX: Final = 2_000
 APPLICATIONS_MAX: Final = 1_000
+PROGRAMS_MAX: Final = 200  # the command that activates a file lists them all
 APPLICATION_GROUPS_BYTES_MAX: Final = 8_000  # a connector reports on these and on the rules' groups in one request
 MACHINES_MAX: Final = 64
 FLOATING_ADDRESSES_MAX: Final = 8
@@ -51,7 +52,7 @@ SERVICE_ROLES: Final[Mapping[str, frozenset[Role]]] = {
 }
 
 # The kinds of applications that the console may edit: the service of each, and the option that lists its peers.
-EDITABLE_KINDS: Final = {name: (each.service, each.peers) for name, each in KINDS.items()}
+EDITABLE_KINDS: Final = {name: (each.service, each.peers) for name, each in KINDS.items() if name in SERVICE_OF}
 KINDS_WITH_SECRET: Final = tuple(name for name, each in KINDS.items() if each.secret)  # only these need no Details
 KINDS_WITH_FIXED_PEERS: Final = tuple(name for name, each in KINDS.items() if each.page)
 KINDS_WITHOUT_REMOVAL: Final = tuple(name for name, each in KINDS.items() if not each.removable)
@@ -108,6 +109,18 @@ class LaterFileFacts(FileFacts, frozen=True):
 
     permitted: dict[str, tuple[str, ...]] = {}  # noqa: RUF012 - msgspec copies it
     origins: dict[str, PluginOrigins] = {}  # noqa: RUF012 - msgspec copies it
+
+
+class Program(Record, frozen=True):
+    """An application of the kind `program`. The table's key is its name."""
+
+    password_checked: bool = False
+
+
+class FactsWithPrograms(LaterFileFacts, frozen=True):
+    """The facts of a file with programs. Nodes before command version 10 can't decode them."""
+
+    programs: dict[str, Program] = {}  # noqa: RUF012 - msgspec copies it
 
 
 class Permission(Record, frozen=True):
@@ -358,6 +371,7 @@ PARTS: Final = Table("site_parts", bytes)  # by their SHA-256
 UPLOADS: Final = Table("site_uploads", int)  # until when an unused part is kept, by its SHA-256
 REVISIONS: Final = Table("site_revisions", Revision)
 NEEDS: Final = Table("site_needs", Need, unpacked=True)
+PROGRAMS: Final = Table("site_programs", Program, unpacked=True)
 SECRETS: Final = Table("site_secrets", Secret)
 KEPT_SECRETS: Final = Table("site_kept_secrets", Secret)  # see the module `kept`
 CONSOLE_URL: Final = Table("console_url", str)  # at most one record, under the key SINGLE

@@ -17,7 +17,7 @@ from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.rules import permitted
-from cluster.state.site import console_origin, contents, kept, older_needs
+from cluster.state.site import console_origin, contents, kept, older_needs, programs
 from cluster.state.site.commands import (
     ActivateSite,
     RecordDrill,
@@ -50,6 +50,7 @@ from cluster.state.site.records import (
     SERVICE_ROLES,
     ApplicationIndex,
     Drill,
+    FactsWithPrograms,
     FileFacts,
     Head,
     LaterFileFacts,
@@ -124,6 +125,8 @@ def activate_site(transaction: Transaction, command: ActivateSite, context: Cont
         console_origin.check_machines(transaction)
     if wanted.directories is not msgspec.UNSET:
         retire_others(transaction, wanted.directories, context)
+    if isinstance(facts, FactsWithPrograms):
+        events += programs.store(transaction, facts.programs, context)
     if isinstance(facts, LaterFileFacts):
         events += permitted.store(transaction, facts.permitted, context)
         _write_origins(transaction, facts)
@@ -149,6 +152,7 @@ def _facts_in(context: Context) -> FileFacts | None:
     if context.command_version < features.GUARDED_SITE or not context.generated:
         return None
     kind = LaterFileFacts if context.command_version >= features.PERMITTED_GROUPS else FileFacts
+    kind = FactsWithPrograms if context.command_version >= features.PROGRAMS else kind
     try:
         return msgspec.msgpack.decode(context.generated, type=kind)
     except (msgspec.DecodeError, UnicodeDecodeError):

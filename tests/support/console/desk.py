@@ -14,6 +14,8 @@ from frontends.site.reading import parsed
 from tests.support.console.fake import MARKUP
 from tests.support.portal.visitor import title
 from tests.support.rules.organization import PHONE, Organization, organization
+from tests.support.services.direct_node import CLIENT_ROLES
+from tests.support.services.site import RecordingNode
 from tests.support.web.in_process import BASE, OWN, web
 from tools.site import changes
 from watchword.v1 import administration_pb2 as administration
@@ -83,7 +85,7 @@ def text_of(page: httpx.Response) -> str:
 
 @pytest.fixture
 async def desk(tmp_path: Path) -> AsyncIterator[Desk]:
-    async with organization(tmp_path) as cluster:
+    async with organization(tmp_path, RecordingNode(roles=CLIENT_ROLES)) as cluster:
         await cluster.add("olga", token=False)
         passkey, _ = await cluster.add_passkey(await cluster.session_by_link("olga"))
         await cluster.add("anna", mail="anna@example.org", phone=PHONE, group="vpn", display_name=f"Anna {MARKUP}")

@@ -28,9 +28,10 @@ from tests.support.directory.servers import certified
 from tests.support.rules.organization import Organization, organization
 from tests.support.services.certificates import CLUSTER_ID
 from tests.support.services.direct_node import MEMBER_ID
-from tests.support.services.site import RecordingNode
+from tests.support.services.site import CSR, RecordingNode, leaf_of
 from tests.support.sign_in.directory import Account, Directory
-from tests.support.sign_in.servers import APPLICATIONS, Servers
+from tests.support.sign_in.servers import APPLICATIONS, PROGRAMS, Servers
+from watchword.client import Client
 from watchword.methods import API_VALUES, APP, BYPASS, CALL, PASSKEY, RECOVERY_CODE, TEXT
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import people_pb2 as people
@@ -64,6 +65,7 @@ class Company:
     async def start(self, org: Organization, folder: Path, stack: AsyncExitStack, pins: str) -> None:
         self.org, self.folder, self._stack, self._pins = org, folder, stack, pins
         self.directory, self._numbers = Directory(), count(1)
+        self._programs: dict[str, Client] = {}
         listener = await asyncio.start_server(self.directory.serve, "127.0.0.1", 0)
         stack.callback(listener.close)
         self.ldap = {"servers": [f"ldap://127.0.0.1:{listener.sockets[0].getsockname()[1]}"], "allow_plain": True}
@@ -88,11 +90,20 @@ class Company:
         self.servers = Servers(self.org, self.folder / "changing", ldap, self._stack)
 
     async def _store_site(self) -> None:
-        """Of the site file, the node needs only the plug-ins' origins."""
+        """Of the site file, the node needs only the plug-ins' origins and the programs."""
         plugins = {name: {"kind": "plugin", **own} for name, own in APPLICATIONS["plugins"].items()}
-        self.site = plugins if self.org.node.state.identity.command_version == VERSION else {}
+        programs = {name: {"kind": "program", **own} for name, own in PROGRAMS.items()}
+        self.site = plugins | programs if self.org.node.state.identity.command_version == VERSION else {}
         services = {service: [*names] for service, names in APPLICATIONS.items()}
         await self.org.manage(tomli_w.dumps({"applications": self.site}), **services, directory=[])
+
+    async def program(self, name: str) -> Client:
+        if name not in self._programs:
+            added = await self.org.operator.add_client(
+                f"of-{name}", [administration.ROLE_PROGRAM], CSR, application=name
+            )
+            self._programs[name] = self.org.client(leaf_of(added))
+        return self._programs[name]
 
     def machine(self, name: str, program: Sequence[str] = ()) -> Servers:
         return Servers(self.org, self.folder / name, self.ldap, self._stack, program)

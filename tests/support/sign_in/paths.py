@@ -29,6 +29,7 @@ from tests.support.sign_in.plugins import Provider
 from tests.support.sign_in.servers import APP_URI, ORIGINS, SECRET, secret_of
 from tests.support.web.entra_service import MICROSOFT
 from tests.support.web.in_process import OTHER_SITE
+from watchword.access import AccessContext
 from watchword.methods import APP, BY_PHONE, CALL, CODE, FALLBACKS, PASSKEY, TEXT
 
 NAS_IDENTIFIER = 32
@@ -136,6 +137,23 @@ async def plugin(application: str, attempt: Attempt) -> Admitted | None:
         return answer
 
     return await _by_prompts(attempt, send, first)
+
+
+async def program(application: str, attempt: Attempt) -> Admitted | None:
+    client, name, method = await attempt.company.program(application), attempt.name, attempt.method
+    access = AccessContext(user_address=attempt.address)
+    if (await client.assess(name, access=access)).kind != "SECOND_FACTOR":
+        return None
+    if method in BY_PHONE:
+        begin = partial(client.begin, name, secrets.token_bytes(16), method=method, shows_number=True, access=access)
+        if (challenge := await begin()).advice == "ASK_PIN":
+            challenge = await begin(pin=attempt.pin())
+        if challenge.decision == "PENDING":
+            await attempt.confirm(challenge.number)
+            return Admitted() if (await client.await_(challenge.challenge_id)).accepted else None
+        if challenge.decision != "CHALLENGE":
+            return None
+    return Admitted() if (await client.verify(name, attempt.passcode(), access=access)).accepted else None
 
 
 async def with_password(tab: Tab, attempt: Attempt) -> None:
@@ -278,6 +296,8 @@ PATHS = {
     "plugin": plugin,
     "adfs": plugin,
     "windows": plugin,
+    "program": program,
+    "program-passcode": program,
     "saml": saml,
     "oidc": oidc,
     "oidc-app": oidc,

@@ -28,7 +28,8 @@ SECRET = "0123456789abcdef" * 2  # of every application
 _COMPLETE = {"first_factor": "directory"}
 ORIGINS = {"adfs": "https://adfs.corp.example", "windows": "TS-01"}  # at which passkeys sign
 APP_URI = "com.example.notes://app/callback"
-UNRELEASED = {"adfs", "windows", "oidc-app"}  # the last release doesn't know their options
+PROGRAMS = {"program": {"password_checked": True}, "program-passcode": {}}  # they need no service
+UNRELEASED = {"adfs", "windows", "oidc-app", *PROGRAMS}  # the last release doesn't know their options
 # By service: each application's own options.
 APPLICATIONS: dict[str, dict[str, dict[str, Any]]] = {
     "radius": {

@@ -123,6 +123,7 @@ vpn = {kind = "radius", addresses = ["192.0.2.10"], secret = "secret:vpn", passw
 wiki = {kind = "oidc", redirect_uris = ["https://wiki.example/back"], secret = "secret:wiki"}
 gate = {kind = "saml", entity_ids = ["urn:gate"], acs_urls = ["https://gate.example/acs"], first_factor = "directory"}
 adfs = {kind = "plugin", networks = ["192.0.2.0/24"], secret = "secret:adfs"}
+shop = {kind = "program", password_checked = true}
 git = {kind = "ldap", addresses = ["192.0.2.10"]}
 
 [applications.microsoft]

@@ -88,8 +88,9 @@ class Intrusion(Accounts):
     def __init__(self, seed):
         self.random = random.Random(seed)
         super().__init__(self_code_alone=self.random.randrange(2), oath_pin=int(self.random.random() < 0.15))
-        # An agent reaches users only through the roles of its services, which are among these.
-        roles = [role for role in Role if role not in (Role.OPERATOR, Role.AGENT, Role.ALERTS)]
+        # An agent reaches users only through the roles of its services, which are among these. A program has a
+        # part of a front end's commands.
+        roles = [role for role in Role if role not in (Role.OPERATOR, Role.AGENT, Role.ALERTS, Role.PROGRAM)]
         roles += [role for role in roles if role not in OWN_PROOFS]  # these differ by the stolen proof
         self.role = roles[seed % len(roles)]
         self.proof = OWN_PROOFS.get(self.role) or self.random.choice(STOLEN_PROOFS)

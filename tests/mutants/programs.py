@@ -1,0 +1,37 @@
+"""Mutants for applications of the kind `program`."""
+
+from cluster.services.challenges.challenges import ChallengesService
+from cluster.services.sign_in import programs as requests
+from cluster.services.sign_in.authentication import AuthenticationService
+from cluster.state.apply import State
+from cluster.state.challenges import challenges
+from cluster.state.rules import requirements
+from cluster.state.sign_in import authentication
+from cluster.state.site import programs
+from tests.mutants.directory import _of
+
+OWN = "a program's credential decides its application"
+NO_PASSWORD = "without a password, a program only checks codes"
+_TEST = "rules/test_programs.py::test_"
+_RECORDED, _TRUSTED = "another application was recorded", "apply has trusted it"
+
+# fmt: off
+MUTANTS = (
+    *_of(OWN, f"{_TEST}no_request_passes_a_deny_rule_or_the_permitted_groups",
+         ("program-names-itself", requests.confine, "request.client.CopyFrom(confined)", "pass", _RECORDED),
+         ("program-on-stream", AuthenticationService._begin, "confine(self._gateway.state, identity, request)", "pass",
+          _RECORDED)),
+    *_of(OWN, f"{_TEST}apply_does_not_rely_on_the_node_that_got_the_request",
+         ("program-unconfined", State._run, "if Role.PROGRAM in roles", "if False", _TRUSTED),
+         ("program-claims-password", programs.access_of, " and program.password_checked", "", _TRUSTED),
+         ("program-rings-in-apply", challenges._begun, "if lacks_password(context)", "if False", _TRUSTED)),
+    *_of(OWN, f"{_TEST}after_a_password_rules_exempt_and_phones_ring",
+         ("program-forwards", requirements.front_end_of, " or service == OWN_PROGRAMS", "", "has forwarded")),
+    *_of(OWN, f"{_TEST}credentials_end_with_their_program",
+         ("program-outlived", programs.store, "if not removed", "if True", "they have survived")),
+    *_of(NO_PASSWORD, f"{_TEST}without_a_password_no_phone_rings_and_no_rule_exempts",
+         ("program-lists-methods", ChallengesService.Begin, "if lacks_password", "if False", "depends on the user")),
+    *_of(NO_PASSWORD, f"{_TEST}without_a_password_failures_count_apart",
+         ("program-locks-everywhere", authentication._attempt, " or lacks_password(context)", "", "a stranger can")),
+)
+# fmt: on

@@ -1,0 +1,91 @@
+"""Issues the first credential of an application of the kind `program`, and tells what a change does to credentials."""
+
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
+from itertools import count
+from pathlib import Path
+from typing import Any, Final
+
+from agent.machine.client_files import PROFILE, making_files
+from frontends.site.credentials import all_clients, valid_credentials
+from frontends.site.reading import parsed
+from tools.cluster.api_keys import LIFETIME_MS, storing_advice
+from tools.cluster.clients import issue, renewal_lines
+from tools.output import ExitCode, Output
+from tools.session import Session
+from tools.times import moment, now_ms
+from watchword.client import Client
+from watchword.errors import WatchwordError
+from watchword.v1.administration_pb2 import ROLE_PROGRAM
+
+Tables = dict[str, Any]
+Adding = Callable[[], Awaitable[str]]  # adds the application, and returns the new site file
+_LABELS: Final = {"certificate": "Certificate", "api_key": "API key"}
+
+
+async def add(
+    session: Session, client: Client, name: str, adding: Adding, out: Path | None, *, api_key: bool
+) -> ExitCode:
+    """Add a program with its first credential. No machine runs anything for it, so there is nothing to wait for."""
+    own, output = await _free_name(client, name), session.output
+    document = {"name": name, "kind": "program", "secret": None, "credential": own}
+    if api_key:
+        text = await adding()
+        with _after_adding(name, f"watchword api-key add NAME --application {name}"):
+            key, added = await client.add_api_key(own, [ROLE_PROGRAM], lifetime_ms=LIFETIME_MS, application=name)
+        output.answer(document | {"secret": key}, key)
+        output.note(f"The application {name} is added, with the API key {own}.")
+        output.note(storing_advice(added))
+        if "api" not in parsed(text.encode()):
+            output.note("warning: the site has no table [api], so no machine serves the HTTP API: see docs/api.md")
+        return ExitCode.OK
+    with making_files(directory := Path(own) if out is None else out, own) as files:  # a wrong one changes nothing
+        await adding()
+        with _after_adding(name, _issuing(name)):
+            await issue(session, client, files, [ROLE_PROGRAM], application=name)
+    profile = directory / PROFILE
+    said = f"added the application {name}, with the certificate {own} and the profile {profile}"
+    output.answer(document | {"profile": str(profile)}, said, *renewal_lines(profile))
+    return ExitCode.OK
+
+
+async def _free_name(client: Client, application: str) -> str:
+    """The application's own name, unless a credential has it, such as the `frontend` certificate that it replaces."""
+    taken = {each.name for each in await valid_credentials(client, now_ms())}
+    taken |= {each.name for each in await all_clients(client) if not each.revoked_ms}  # expired ones too
+    names = (application if number == 1 else f"{application[:58]}-{number}" for number in count(1))
+    return next(each for each in names if each not in taken)
+
+
+@contextmanager
+def _after_adding(name: str, issuing: str) -> Iterator[None]:
+    try:
+        yield
+    except WatchwordError as error:
+        error.advice = f"{name} was added; to issue a credential, run: {issuing}"
+        raise
+
+
+async def shown_credentials(client: Client, name: str) -> tuple[list[dict[str, Any]], list[str]]:
+    """A program's valid credentials, for --json and as lines."""
+    own = [each for each in await valid_credentials(client, now_ms()) if each.application == name]
+    lines = [f"  {_LABELS[each.kind]} {each.name}, until {moment(each.until_ms)}" for each in own]
+    documents = [{"kind": each.kind, "name": each.name, "until_ms": each.until_ms} for each in own]
+    return documents, ["Valid credentials:", *(lines or ["  None"]), "", "To issue another:", f"  {_issuing(name)}"]
+
+
+def warn_of_credentials(before: Tables, after: Tables, output: Output) -> None:
+    """A revert or a site file can bring a program back, but never its credentials."""
+    old, new = _names_in(before), _names_in(after)
+    for name in sorted(old - new):
+        output.note(f"warning: removing {name} revokes its certificates and API keys, and no revert brings them back")
+    for name in sorted(new - old):
+        output.note(f"warning: {name} needs a new credential, since any earlier ones stay revoked: {_issuing(name)}")
+
+
+def _names_in(tables: Tables) -> set[str]:
+    return {name for name, each in tables.get("applications", {}).items() if each.get("kind") == "program"}
+
+
+def _issuing(name: str) -> str:
+    return f"watchword client add NAME --application {name}"
