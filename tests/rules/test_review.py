@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 import tomli_w
 
+from cluster.services.rules.rule_file import METHODS
 from cluster.state.core.records import AccessContext
 from cluster.state.rules import enforcement, requirements
 from cluster.state.rules.requirements import Outcome
@@ -114,13 +115,18 @@ async def compare_random_changes(org: Organization, rounds: int) -> None:
         real, reviewed = defaultdict(set), defaultdict(list)
         for place, after in requirements_of(org, start_ms).items():
             for kind in real_differences(before[place], after):
-                real[place[0], kind].add(place[1])
-        for application, kind, users, *examples in changes_in(checked):
-            reviewed[application, kind] += examples + [None] * (users - len(examples))
+                # A user who gets a further method when a rule ends is in two rows, so each method is counted apart.
+                weaker = weaker_methods(before[place], after) if kind == "+weaker_methods" else [None]
+                for method in weaker:
+                    real[place[0], kind, method].add(place[1])
+        for each in checked.review.changes:
+            users = [*each.examples, *[None] * (each.users - len(each.examples))]
+            for method in [METHODS[name] for name in each.methods] or [None]:
+                reviewed[each.application, "+" * each.gain + each.kind, method] += users
         counts = [{key: len(users) for key, users in each.items()} for each in (reviewed, real)]
         assert counts[0] == counts[1], f"the review differs: {text}"
         assert all(set(each) - {None} <= real[key] for key, each in reviewed.items()), text
-        seen |= {kind for _, kind in real}
+        seen |= {kind for _, kind, _ in real}
     assert {"access", "+access", "exemption", "+exemption", "method", "+method", "+weaker_methods"} <= seen
 
 
