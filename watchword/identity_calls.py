@@ -88,7 +88,7 @@ class IdentityCalls(Calls):
     async def report_accounts(
         self, lease: str, epoch: int, accounts: Mapping[str, identities.AccountState.ValueType]
     ) -> None:
-        """Report the directory accounts of at most 100 unmatched users, by their names. Needs release 0.6.0."""
+        """Internal: Report the directory accounts of at most 100 unmatched users, by their names."""
         request = identities.ReportAccountsRequest(
             request_id=self._request_id(None), lease=text("lease", lease), epoch=epoch, accounts=accounts
         )

@@ -2,7 +2,7 @@
 
 It reads the packages in DIRECTORY: commands with their options, messages and services of `watchword.v1`, the client
 library's signatures, and the stable upper-case words of the server's answers. From 0.3.0 on, it also reads exit
-codes and the names of events.
+codes and the names of events. Internal calls are left out, with their messages and the client's methods for them.
 """
 
 from __future__ import annotations
@@ -15,12 +15,13 @@ import json
 import pkgutil
 import re
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from enum import IntEnum
 from pathlib import Path
 from typing import Any
 
 REASON = re.compile(r"[A-Z][A-Z0-9]*(_[A-Z0-9]+)+")
+INTERNAL = re.compile(r"^service (\w+)|// Internal:.*\n(?: *//.*\n)* *rpc (\w+)", re.MULTILINE)
 CLIENT = {f"watchword.{name}" for name in ("blocking", "client", "coalesce", "errors", "profile", "verification")}
 
 
@@ -49,26 +50,49 @@ def commands() -> dict[str, Any]:
     return found
 
 
-def messages() -> dict[str, Any]:
+def internal_calls(directory: Path) -> set[str]:
+    """The full names of the calls that the .proto files mark as internal."""
+    found, service = set(), ""
+    for file in directory.glob("proto/watchword/v1/*.proto"):
+        for match in INTERNAL.finditer(file.read_text()):
+            service = match[1] or service
+            if match[2]:
+                found.add(f"watchword.v1.{service}.{match[2]}")
+    return found
+
+
+def types_of(calls: Iterable[Any]) -> set[str]:
+    """The full names of the messages and enumerations that these calls use."""
+    found = set()
+    waiting = [kind for call in calls for kind in (call.input_type, call.output_type)]
+    while waiting:
+        kind = waiting.pop()
+        if kind is not None and kind.full_name not in found:
+            found.add(kind.full_name)
+            waiting += [field.message_type or field.enum_type for field in getattr(kind, "fields", ())]
+    return found
+
+
+def messages(internal: set[str]) -> dict[str, Any]:
     """Fields by number and type, enumerations, and the methods of the services."""
-    found: dict[str, Any] = {}
-    for module in pkgutil.iter_modules(importlib.import_module("watchword.v1").__path__):
-        if not module.name.endswith("_pb2"):
-            continue
-        file = importlib.import_module(f"watchword.v1.{module.name}").DESCRIPTOR
+    modules = [each.name for each in pkgutil.iter_modules(importlib.import_module("watchword.v1").__path__)]
+    files = [importlib.import_module(f"watchword.v1.{name}").DESCRIPTOR for name in modules if name.endswith("_pb2")]
+    calls = [call for file in files for service in file.services_by_name.values() for call in service.methods]
+    public = [call for call in calls if call.full_name not in internal]
+    left_out = types_of(calls) - types_of(public)
+    found: dict[str, Any] = {call.full_name: [call.input_type.full_name, call.output_type.full_name] for call in public}
+    for file in files:
         waiting = list(file.message_types_by_name.values())
         while waiting:
             message = waiting.pop()
             waiting += message.nested_types
-            for field in message.fields:
+            for field in () if message.full_name in left_out else message.fields:
                 kind = field.message_type or field.enum_type
                 type_ = kind.full_name if kind else field.type
                 found[field.full_name] = [field.number, type_, field.is_repeated]
         for enumeration in file.enum_types_by_name.values():
-            found[enumeration.full_name] = {value.name: value.number for value in enumeration.values}
-        for service in file.services_by_name.values():
-            for method in service.methods:
-                found[method.full_name] = [method.input_type.full_name, method.output_type.full_name]
+            if enumeration.full_name not in left_out:
+                found[enumeration.full_name] = {value.name: value.number for value in enumeration.values}
     return found
 
 
@@ -85,7 +109,8 @@ def client() -> dict[str, Any]:
                 found[f"{module}.{name}"] = parameters(member)
             elif inspect.isclass(member):
                 for inner, method in inspect.getmembers(member, inspect.isfunction):
-                    if not inner.startswith("_") or inner == "__init__":
+                    is_internal = (method.__doc__ or "").startswith("Internal:")
+                    if (not inner.startswith("_") or inner == "__init__") and not is_internal:
                         found[f"{module}.{name}.{inner}"] = parameters(method)
     return found
 
@@ -142,7 +167,7 @@ if __name__ == "__main__":
     sys.path.insert(0, str(directory))
     contract = {
         "commands": commands(),
-        "messages": messages(),
+        "messages": messages(internal_calls(directory)),
         "client": client(),
         "reasons": reasons(directory),
     }

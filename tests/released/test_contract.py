@@ -11,13 +11,15 @@ from typing import Any
 
 import pytest
 
-from tests.released.releases import missing, old_program
+from tests.released.releases import COMMAND_VERSIONS, missing, old_program
 
 pytestmark = pytest.mark.timeout(600)  # a whole program is compiled, which takes long on a busy machine
 
 DESCRIBE = [sys.executable, "-P", str(Path(__file__).with_name("describe.py"))]
 ROOT = Path(__file__).resolve().parents[2]
 BECAME_OPTIONAL = ": False, now True"  # a parameter that has a default now can still be given
+# The calls since the last release that other programs may use, such as "Challenges.Assess". They will stay forever.
+NEW_PUBLIC_CALLS: set[str] = set()
 
 
 @cache
@@ -42,6 +44,26 @@ def test_what_a_program_uses_of_a_release_is_still_there(contracts: tuple[dict[s
     assert old["client"].keys() - new["client"].keys() == set()
     assert [each for each in missing(old["client"], new["client"]) if not each.endswith(BECAME_OPTIONAL)] == []
     assert set(old["reasons"]) - set(new["reasons"]) == set()
+
+
+def test_a_new_call_is_declared_as_public_or_internal(contracts, version: str) -> None:
+    old, new = contracts
+    calls = {name for name, value in new["messages"].items() if isinstance(value, list) and len(value) == 2}
+    assert "watchword.v1.Challenges.Assess" in calls
+    if version == [*COMMAND_VERSIONS][-1]:
+        added = {name.removeprefix("watchword.v1.") for name in calls - old["messages"].keys()}
+        assert added == NEW_PUBLIC_CALLS, (
+            'if only Watchword uses a call, begin its comment and the docstring of its method with "Internal:"; '
+            "otherwise add it to NEW_PUBLIC_CALLS, which is emptied at each release"
+        )
+
+
+def test_an_internal_call_is_not_part_of_the_promise() -> None:
+    """So a later release may change it. Marking a released call counts as removing it."""
+    promised = described(ROOT)
+    names = [*promised["messages"], *promised["client"]]
+    assert [name for name in names if "ReportAccounts" in name or name.endswith(".report_accounts")] == []
+    assert {"watchword.v1.Administration.SetLocal", "watchword.client.Client.set_local"} <= {*names}
 
 
 def test_new_parameters_may_be_left_out(contracts: tuple[dict[str, Any], dict[str, Any]]) -> None:

@@ -342,8 +342,9 @@ class AdministrationServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ReportAccounts(self, request, context):
-        """Reports the directory accounts that have the names of unmatched users. With the setting follow_disabled_accounts,
-        such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason LEASE_LOST.
+        """Internal: Reports the directory accounts that have the names of unmatched users. With the setting
+        follow_disabled_accounts, such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason
+        LEASE_LOST.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

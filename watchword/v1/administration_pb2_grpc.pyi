@@ -59,8 +59,9 @@ class AdministrationStub:
     first whether an account has the name. FAILED_PRECONDITION with the reason SYNCHRONIZED_USER.
     """
     ReportAccounts: _grpc.UnaryUnaryMultiCallable[_identities_pb2.ReportAccountsRequest, _identities_pb2.ReportAccountsResponse]
-    """Reports the directory accounts that have the names of unmatched users. With the setting follow_disabled_accounts,
-    such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason LEASE_LOST.
+    """Internal: Reports the directory accounts that have the names of unmatched users. With the setting
+    follow_disabled_accounts, such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason
+    LEASE_LOST.
     """
     ListDeletedUsers: _grpc.UnaryUnaryMultiCallable[_identities_pb2.ListDeletedUsersRequest, _identities_pb2.ListDeletedUsersResponse]
     """Lists the deleted users who can still be restored, in the order of their deletion."""
@@ -175,8 +176,9 @@ class AdministrationAsyncStub(AdministrationStub):
     first whether an account has the name. FAILED_PRECONDITION with the reason SYNCHRONIZED_USER.
     """
     ReportAccounts: _aio.UnaryUnaryMultiCallable[_identities_pb2.ReportAccountsRequest, _identities_pb2.ReportAccountsResponse]  # type: ignore[assignment]
-    """Reports the directory accounts that have the names of unmatched users. With the setting follow_disabled_accounts,
-    such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason LEASE_LOST.
+    """Internal: Reports the directory accounts that have the names of unmatched users. With the setting
+    follow_disabled_accounts, such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason
+    LEASE_LOST.
     """
     ListDeletedUsers: _aio.UnaryUnaryMultiCallable[_identities_pb2.ListDeletedUsersRequest, _identities_pb2.ListDeletedUsersResponse]  # type: ignore[assignment]
     """Lists the deleted users who can still be restored, in the order of their deletion."""
@@ -354,8 +356,9 @@ class AdministrationServicer(metaclass=_abc_1.ABCMeta):
         request: _identities_pb2.ReportAccountsRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_identities_pb2.ReportAccountsResponse, _abc.Awaitable[_identities_pb2.ReportAccountsResponse]]:
-        """Reports the directory accounts that have the names of unmatched users. With the setting follow_disabled_accounts,
-        such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason LEASE_LOST.
+        """Internal: Reports the directory accounts that have the names of unmatched users. With the setting
+        follow_disabled_accounts, such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason
+        LEASE_LOST.
         """
 
     @_abc_1.abstractmethod
