@@ -40,6 +40,7 @@ extra:
     pysyncobj.md: 0.1
     recovery-by-hand.md: 0.3
     format.md: 0.2
+    program-examples.md: 0.5
     testing.md: 0.2
     log-events.md: 0.3
     command-line.md: 0.3
@@ -84,6 +85,7 @@ nav:
           - Passwords and passwordless sign-in: first-factor.md
           - Expired passwords: expired-passwords.md
           - ldap.md
+          - program.md
           - api.md
           - web.md
       - VPNs and gateways:
@@ -163,6 +165,7 @@ nav:
       - Programming:
           - api-reference.md
           - client.md
+          - program-examples.md
           - format.md
       - Release notes: project/CHANGELOG.md
       - changes-0.5.md

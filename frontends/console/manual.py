@@ -57,9 +57,10 @@ OF_KINDS: Final = {
     "plugin": "plugins/README.md",
     "entra": "entra.md",
     "ldap": "ldap.md",
-    "program": "client.md",
+    "program": "program.md",
 }
 _COMMENT: Final = re.compile(r"^<!--.*-->$", re.MULTILINE)
+_INCLUDE: Final = re.compile(r"^<!-- include: (\S+) -->$", re.MULTILINE)
 _GUIDE: Final = re.compile(r"\]\((gateways/[\w-]+\.md)\)")
 _SCHEME: Final = re.compile(r"[a-z]+:")
 
@@ -100,11 +101,22 @@ def guides() -> dict[str, list[tuple[str, str]]]:
     }
 
 
+def with_includes(markdown: str, folder: Path) -> str:
+    """Replace each line `<!-- include: FILE -->` with a code block of that file, so that a page needs no copy of it."""
+
+    def block(match: re.Match[str]) -> str:
+        file = folder / match[1]
+        return f"```{file.suffix[1:]}\n{file.read_text(encoding='utf-8')}```"
+
+    return _INCLUDE.sub(block, markdown)
+
+
 @cache
 def page(name: str) -> Page:
     """Convert one of `files`. Its relative links stay as they are, since the URLs have the layout of the files."""
     parser = MarkdownIt("commonmark", {"html": False}).enable("table")
-    tokens = parser.parse(_COMMENT.sub("", files()[name].read_text(encoding="utf-8")))
+    file = files()[name]
+    tokens = parser.parse(_COMMENT.sub("", with_includes(file.read_text(encoding="utf-8"), file.parent)))
     titles: dict[str, str] = {}
     for position, token in enumerate(tokens):
         if token.type == "heading_open":

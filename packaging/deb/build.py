@@ -72,6 +72,7 @@ def add_system_files(root: Path, source: Path) -> None:
         write(root / "DEBIAN" / script, (HERE / script).read_text())
     shutil.copytree(source / "manual", root / MANUAL)
     shutil.copytree(source / "docs", root / "usr/share/doc/watchword/docs")  # the files that error messages name
+    shutil.copytree(source / "proto", root / "usr/share/doc/watchword/proto")
     page = run(sys.executable, "-B", "-m", "tools.generate_reference.manual_page")
     write(root / "usr/share/man/man1/watchword.1.gz", page)
     for shell, file in COMPLETIONS.items():

@@ -19,6 +19,8 @@ from mkdocs.structure.files import File, Files, InclusionLevel
 from mkdocs.structure.pages import Page
 from pymdownx.slugs import slugify
 
+from frontends.console.manual import with_includes
+
 HERE: Final = Path(__file__).resolve().parent
 ROOT: Final = HERE.parents[1]
 DOCS: Final = ROOT / "docs"
@@ -83,7 +85,7 @@ def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, **_: objec
     def relinked(link: re.Match[str]) -> str:
         return posixpath.relpath(address(target(source, link[0])), posixpath.dirname(name) or ".")
 
-    return RELATIVE_LINK.sub(relinked, "\n".join(converted(markdown)))
+    return RELATIVE_LINK.sub(relinked, "\n".join(converted(with_includes(markdown, source.parent))))
 
 
 def converted(markdown: str) -> Iterator[str]:

@@ -3,6 +3,7 @@
 import posixpath
 import re
 import tomllib
+from html import unescape
 from pathlib import Path
 
 import pytest
@@ -41,6 +42,14 @@ def test_the_manual_is_installed_with_the_program() -> None:
     project = tomllib.loads((manual.ROOT / "pyproject.toml").read_text())
     patterns = project["tool"]["setuptools"]["package-data"]["watchword_server"]
     assert {"docs/**/*", *manual.OUTSIDE} <= set(patterns)
+
+
+@pytest.mark.parametrize(
+    ("name", "file"),
+    [("program-examples", "node/sign-in.js"), ("program-examples", "go/cluster.go"), ("program", "hedging.json")],
+)
+def test_a_page_shows_the_files_that_it_includes(name: str, file: str) -> None:
+    assert manual.files()[f"docs/examples/{file}"].read_text() in unescape(str(manual.page(f"docs/{name}.md").html))
 
 
 def test_pages_link_to_the_manual_which_serves_only_its_own_files(site: Web) -> None:

@@ -68,6 +68,7 @@ def test_every_bundled_library_is_listed_with_its_license(machine: Machine) -> N
     *listed, manual = json.loads(machine.run("cat /usr/share/doc/watchword/sbom.cdx.json"))["components"]
     assert "lunr" in [each["name"] for each in manual["components"]]
     assert "Watchword" in machine.run("cat /usr/share/doc/watchword/manual/index.html")
+    assert "rpc Verify(" in machine.run("cat /usr/share/doc/watchword/proto/watchword/v1/authentication.proto")
     bundled = machine.run("ls -d /opt/watchword/.venv/lib/*/site-packages/*.dist-info").split()
     assert sorted(each["version"] for each in listed) == sorted(
         re.split(r"-|\.dist-info", each)[-2] for each in bundled

@@ -37,7 +37,7 @@ byte-order mark, and may have any line endings.
 """
 PAGES: Final = {
     "organization": "web.md#add-your-logo-and-colors",
-    "program": "client.md",
+    "program": "program.md",
     "proxy": "site.md#use-an-http-proxy",
     "nodes": "load-balancer.md",
     **{name: each.manual for name, each in SERVICES.items() if each.manual},

@@ -1,0 +1,104 @@
+import { randomUUID } from 'node:crypto'
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import grpc from '@grpc/grpc-js'
+import { loadSync } from '@grpc/proto-loader'
+
+const CALL_MS = 10_000
+const ATTEMPT_MS = 2_500
+const RETRIED = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'ABORTED', 'CANCELLED', 'RESOURCE_EXHAUSTED']
+const OPTIONS = { 'grpc.keepalive_time_ms': 10_000, 'grpc.max_reconnect_backoff_ms': 1_000, 'grpc.enable_http_proxy': 0 }
+const contract = loadSync(['watchword/v1/challenges.proto', 'google/rpc/error_details.proto'], {
+  includeDirs: [fileURLToPath(new URL('proto', import.meta.url))],
+  keepCase: true, enums: String, longs: Number, defaults: true,
+})
+
+// Sends each call to a node that answers. Keep one Cluster for the life of the program.
+export class Cluster {
+  // `certificate` is a path such as shop/shop.pem. Its key and ca.pem are beside it.
+  constructor(certificate, endpoints) {
+    const files = [join(dirname(certificate), 'ca.pem'), certificate.replace(/\.pem$/, '.key'), certificate]
+    const credentials = grpc.credentials.createSsl(...files.map(file => readFileSync(file)))
+    this.nodes = endpoints.map(endpoint => new grpc.Client(endpoint, credentials, OPTIONS))
+    this.preferred = 0
+    this.file = join(dirname(certificate), 'client.incarnation')
+    this.newest = parseIncarnation(existsSync(this.file) ? readFileSync(this.file, 'ascii').trim() : undefined)
+    if (!this.newest.counter) throw new Error(`${this.file} does not name an incarnation`)
+  }
+
+  // Rules 1 and 2: every attempt sends the same request, and has a deadline.
+  async call(service, method, request) {
+    const definition = contract[`watchword.v1.${service}`][method]
+    const first = this.preferred
+    const end = performance.now() + CALL_MS
+    for (let attempt = 0; ; attempt++) {
+      const index = (first + attempt) % this.nodes.length
+      const timeout = Math.min(ATTEMPT_MS, end - performance.now())
+      const { response, code, details, metadata } = await send(this.nodes[index], definition, request, timeout)
+      const isFromNode = code === grpc.status.OK || metadata.get('grpc-status-details-bin').length > 0
+      const isOlder = isFromNode && !this.isCurrent(metadata.get('watchword-incarnation')[0])
+      if (code === grpc.status.OK && !isOlder) {
+        this.preferred = index
+        return response
+      }
+      const error = isOlder ? new Error('the node is of an older incarnation') : errorOf(code, details, metadata)
+      if (!isOlder && !RETRIED.includes(grpc.status[code])) throw error
+      const isLastNode = (attempt + 1) % this.nodes.length === 0
+      const wait = isLastNode ? (error.retryMs || 200) * (1 + Math.random() / 4) : 0
+      if (performance.now() + wait + 50 > end) throw error
+      await sleep(wait)
+    }
+  }
+
+  // Rule 5: a node with data from before a restore could accept a used code.
+  isCurrent(text) {
+    const seen = parseIncarnation(text)
+    if (seen.counter < this.newest.counter) return false
+    if (seen.counter === this.newest.counter && this.newest.id) return !seen.id || seen.id === this.newest.id
+    this.newest = seen
+    try {
+      if (seen.counter > 1) {
+        const temporary = `${this.file}.${randomUUID()}`
+        writeFileSync(temporary, `${text}\n`, { flush: true })
+        renameSync(temporary, this.file)
+      }
+    } catch (error) {
+      console.error(`The incarnation will be forgotten at the next start: ${error.message}`)
+    }
+    return true
+  }
+}
+
+// No text means incarnation 1. A malformed one gets the counter 0, which is never current.
+function parseIncarnation(text) {
+  if (text === undefined) return { counter: 1, id: '' }
+  const [, counter = 0, id = ''] = /^(\d{1,10})-([0-9a-f]{32})$/.exec(text) ?? []
+  return { counter: Number(counter), id }
+}
+
+// Resolves to the response, with the status and its trailing metadata.
+function send(node, { path, requestSerialize, responseDeserialize }, request, timeout) {
+  return new Promise(resolve => {
+    const done = (error, response) =>
+      error ? resolve(error) : call.on('status', status => resolve({ ...status, response }))
+    const options = { deadline: Date.now() + timeout }
+    const call = node.makeUnaryRequest(path, requestSerialize, responseDeserialize, request, options, done)
+  })
+}
+
+// Rule 4: the details of an error have its stable reason, and the time to wait.
+function errorOf(code, message, metadata) {
+  const [bytes] = metadata.get('grpc-status-details-bin')
+  const details = bytes ? contract['google.rpc.Status'].deserialize(bytes).details : []
+  const detail = type => {
+    const found = details.find(each => each.type_url.endsWith(`/${type}`))
+    return found && contract[type].deserialize(found.value)
+  }
+  const info = detail('google.rpc.ErrorInfo')
+  const delay = detail('google.rpc.RetryInfo')?.retry_delay
+  const retryMs = delay && delay.seconds * 1e3 + delay.nanos / 1e6
+  const error = new Error(`${info?.reason ?? grpc.status[code]}: ${message}`)
+  return Object.assign(error, { reason: info?.reason, retryMs })
+}

@@ -1,0 +1,131 @@
+"""Both examples sign users in with every method, at a real node and with the credential that the manual issues."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import aclosing
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from tests.examples.programs import ACCEPTED, ADDRESS, ASKS_CODE, REJECTED, Terminal, running
+from tests.examples.shop import ADD_SHOP, APP_SETTINGS, add_phone, approve
+from tests.support.app_phone import DECLINE
+from tests.support.command_lines import block_of
+from tests.support.rules.organization import PHONE, WRONG, Organization, organization
+from tests.support.services.direct_node import CLIENT_ROLES
+from tests.support.services.site import RecordingNode
+from watchword.client import Client
+from watchword.profile import load_profile
+from watchword.v1 import challenges_pb2 as challenges
+from watchword.v1 import people_pb2 as people
+from watchword.v1.errands_pb2 import Errand
+
+RULES = """
+[[rules]]
+name = "Contractors"
+applications = ["shop"]
+groups = ["local:Contractors"]
+action = "deny"
+
+[[rules]]
+name = "Office"
+applications = ["shop"]
+networks = ["198.51.100.0/24"]
+action = "skip"
+"""
+
+
+@pytest.fixture
+async def org(tmp_path: Path) -> AsyncIterator[Organization]:
+    async with organization(tmp_path, RecordingNode(roles=CLIENT_ROLES)) as made:
+        yield made
+
+
+@pytest.fixture
+async def terminal(example: list[str], org: Organization, tmp_path: Path) -> AsyncIterator[Terminal]:
+    assert await org.command(*ADD_SHOP, "--out", str(tmp_path / "shop")) == 0
+    async with running(example, tmp_path / "shop/shop.pem", org.server.address) as made:
+        yield made
+
+
+async def job_of(org: Organization, lease: people.HeldLease) -> Errand:
+    async with aclosing(org.role("caller").attend(lease)) as jobs:
+        return await anext(jobs)
+
+
+async def test_a_code_is_accepted_once(org: Organization, terminal: Terminal) -> None:
+    await org.add("anna")
+    code = org.code("anna")
+    assert [await terminal.with_code("anna", each) for each in (WRONG, code, code)] == [REJECTED, ACCEPTED, REJECTED]
+    assert await terminal.with_code("nobody", code) == REJECTED
+
+
+async def test_the_rules_of_the_application_apply(org: Organization, terminal: Terminal) -> None:
+    await org.add("anna")
+    await org.add("carl", group="Contractors")
+    await org.apply(RULES)
+    assert await terminal.begin("carl") == REJECTED
+    assert await terminal.begin("anna", "198.51.100.7") == ACCEPTED
+    assert await terminal.begin("anna") == ASKS_CODE
+
+
+async def test_a_call_is_accepted_or_denied_and_a_code_replaces_one_that_fails(org, terminal: Terminal) -> None:
+    await org.add("anna", phone=PHONE, method=people.METHOD_PHONE_CALL)
+    assert await terminal.with_code("anna", org.code("anna")) == ACCEPTED, "no connector is running"
+    lease = (await org.open_phones())["voice"]
+    for outcome, said in (
+        (challenges.OUTCOME_PRESSED, ACCEPTED),
+        (challenges.OUTCOME_HUNG_UP, REJECTED),
+        (challenges.OUTCOME_BUSY, ASKS_CODE),
+    ):
+        assert await terminal.begin("anna") == f"Answer the call to …{PHONE[-4:]}."
+        await org.role("caller").report(lease, await job_of(org, lease), outcome)
+        assert await terminal.next() == said
+
+
+async def test_a_text_message_is_sent_after_the_pin(org: Organization, terminal: Terminal) -> None:
+    await org.add("anna", token=False, phone=PHONE, method=people.METHOD_TEXT_MESSAGE, pin_mode=True)
+    await org.operator.set_pin("anna", "735219")
+    lease = (await org.open_phones())["texts"]
+    assert await terminal.begin("anna") == "PIN:"
+    assert await terminal.type("735219") == f"We sent a code to …{PHONE[-4:]}."
+    assert await terminal.next() == ASKS_CODE
+    assert await terminal.type((await job_of(org, lease)).text_code) == ACCEPTED
+
+
+async def test_an_approval_needs_the_number_that_is_shown(org: Organization, terminal: Terminal) -> None:
+    await org.operator.set_settings(APP_SETTINGS)
+    relay = org.role("relay")
+    phone = await add_phone(org.operator, relay, "anna")
+    await approve(phone, relay, await terminal.begin("anna"))
+    assert await terminal.next() == ACCEPTED
+
+    await terminal.begin("anna")
+    (question,) = (await relay.get_questions(phone.visit, ())).questions
+    await relay.answer(phone.visit, question.question_id, DECLINE)
+    assert await terminal.next() == REJECTED
+
+
+async def test_the_manuals_python_function_signs_users_in(org: Organization, tmp_path: Path) -> None:
+    assert await org.command(*ADD_SHOP, "--out", str(tmp_path / "shop")) == 0
+    await org.operator.set_settings(APP_SETTINGS)
+    await org.add("anna")
+    await org.add("carl", group="Contractors")
+    await org.apply(RULES)
+    phone = await add_phone(org.operator, org.role("relay"), "dora")
+    page: dict[str, Any] = {}
+    exec(block_of("client.md", "python"), page)
+    typed, numbers = asyncio.Queue[str](), asyncio.Queue[str]()
+    screen = SimpleNamespace(ask=lambda _: typed.get(), show=lambda _, number: numbers.put_nowait(number))
+    async with Client(load_profile(tmp_path / "shop/client.toml"), timeout_s=30) as client:
+        for user, code, accepted in (("anna", WRONG, False), ("anna", org.code("anna"), True), ("carl", "", False)):
+            typed.put_nowait(code)
+            assert await page["sign_in"](client, user, ADDRESS, screen) is accepted
+        assert await page["sign_in"](client, "anna", "198.51.100.7", screen) is True
+        waiting = asyncio.create_task(page["sign_in"](client, "dora", ADDRESS, screen))
+        await approve(
+            phone, org.role("relay"), f"Approve the request in your app. Enter the number {await numbers.get()}."
+        )
+        assert await waiting is True
