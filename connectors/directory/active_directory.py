@@ -1,12 +1,11 @@
 """LDAP filters for Active Directory, and the meaning of its attributes. Pure.
 
-Active Directory finds members of nested groups itself (matching rule IN_CHAIN), and numbers all changes (uSNChanged).
-Sources: [MS-ADTS] 3.1.1.3.4.4.3 (IN_CHAIN), 2.2.16 (userAccountControl), 3.1.1.1.9 (uSNChanged); [MS-ADA3] 2.120
-(primaryGroupID); [MS-DTYP] 2.4.2 (SIDs).
+Active Directory numbers all changes (uSNChanged). Sources: [MS-ADTS] 2.2.16 (userAccountControl), 3.1.1.1.9
+(uSNChanged); [MS-ADA3] 2.120 (primaryGroupID); [MS-DTYP] 2.4.2 (SIDs).
 """
 
 import re
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable
 
 from connectors.directory.users import Entry
 from connectors.ldap_entries import LdapEntry, domain_of
@@ -20,30 +19,16 @@ OWN_POLICY = "msDS-ResultantPSO"  # a user's fine-grained password policy
 ATTRIBUTES = (ID, SID, PRIMARY_GROUP, "userAccountControl", "accountExpires")
 USERS = "(objectCategory=person)(objectClass=user)"
 GROUPS = "(objectClass=group)"
-IN_CHAIN = "1.2.840.113556.1.4.1941"
+CONTAINERS = "(|(objectClass=organizationalUnit)(objectClass=container))"
 ACCOUNT_DISABLE = 0x2
 GLOBAL_GROUP = 0x2
 NEVER = 0x7FFF_FFFF_FFFF_FFFF
 SECONDS_1601_TO_1970 = 11_644_473_600
-# An account or group of another forest. Shorter SIDs are well-known identities, such as Authenticated Users.
+# An account or group of another forest. Other SIDs are well-known identities, such as Authenticated Users.
 _FOREIGN = re.compile(r"CN=(S-1-5-21(?:-[0-9]+)+),CN=ForeignSecurityPrincipals,", re.IGNORECASE)
+_WELL_KNOWN = re.compile(r"CN=S-1-(?!5-21-)[0-9-]+,CN=ForeignSecurityPrincipals,", re.IGNORECASE)
 _ESCAPED_BYTE = r"\\\1"
 _NUMBER = re.compile(r"-?[0-9]{1,19}")
-
-
-def within(groups: Sequence[str]) -> str:
-    """A filter for members of these groups, also through nested groups.
-
-    `groups`: distinguished names, escaped for a filter (RFC 4515).
-    """
-    members = "".join(f"(memberOf:{IN_CHAIN}:={group})" for group in groups)
-    return f"(|{members})" if members else ""
-
-
-def named_or_within(groups: Sequence[str]) -> str:
-    """A filter for these groups and all groups nested in them."""
-    named = "".join(f"(distinguishedName={group})" for group in groups)
-    return f"(&{GROUPS}(|{named}{within(groups)}))"
 
 
 def with_primary(sids: Iterable[bytes]) -> str:
@@ -72,18 +57,14 @@ def stranger(member: str, domains: Collection[str]) -> str:
     return "" if domain_of(member) in domains else member
 
 
+def is_well_known(member: str) -> bool:
+    """Whether a member is an identity such as Authenticated Users, which Windows gives to users at their logon."""
+    return bool(_WELL_KNOWN.match(member))
+
+
 def newer(number: int) -> str:
     """Build a filter for entries that changed after the given update sequence number."""
     return f"({CHANGED}>={number + 1})"
-
-
-def membership_changed(groups: Sequence[str], number: int) -> str:
-    """Build a filter for changes that can affect the membership of users whose own entries have not changed.
-
-    These are changes of the groups, of groups nested in them, and of containers.
-    """
-    in_groups = named_or_within(groups) if groups else ""
-    return f"(&{newer(number)}(|(objectClass=organizationalUnit)(objectClass=container){in_groups}))"
 
 
 def id_of(entry: LdapEntry) -> str:

@@ -6,7 +6,7 @@ from typing import TypeVar
 
 from connectors.directory.configuration import Access
 from connectors.errors import DirectoryRefused, DirectoryUnavailable
-from connectors.ldap import Code, InvalidFilter, LdapError, Scope, Session, connected
+from connectors.ldap import GLOBAL_CATALOG_PORTS, Code, InvalidFilter, LdapError, Scope, Session, connected, endpoint_of
 from connectors.ldap_entries import LdapEntry
 from connectors.outgoing import NoServerAnswered
 from watchword.problems import ACCOUNT_REFUSED
@@ -23,6 +23,7 @@ class Connection:
         self.server = server
         self._session = session
         self._access = access
+        self.is_catalog = endpoint_of(server)[2] in GLOBAL_CATALOG_PORTS
 
     async def search(self, base: str, scope: Scope, filter_text: str, attributes: Sequence[str]) -> list[LdapEntry]:
         """All matching entries. They are read page by page, and the timeout is per page."""

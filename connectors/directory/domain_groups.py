@@ -1,9 +1,10 @@
-"""Checks what searches by `memberOf` miss in Active Directory, by comparing them with the groups' own lists.
+"""Follows nested groups in Active Directory by `memberOf`, and checks the result against the groups' own lists.
 
-A domain controller gives no error for an attribute that the account may not read. It only finds fewer entries.
+A domain controller could follow them itself, with the matching rule IN_CHAIN, but that costs it seconds for each group
+in a large domain. It gives no error for an attribute that the account may not read. It only finds fewer entries.
 """
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from connectors.directory import active_directory
@@ -13,46 +14,114 @@ from connectors.ldap import Scope
 from connectors.ldap_entries import LdapEntry, canonical_name, domain_of, escaped
 
 NAMES_PER_SEARCH = 100
+NAMED_MEMBERS_MAX = 500
+_ATTRIBUTES = ("objectClass", active_directory.ID, active_directory.SID, active_directory.GROUP_TYPE)
+# The classes whose members have them in `memberOf`. Windows uses only the first for permissions.
+_WITH_MEMBERS = frozenset({b"group", b"groupofnames"})
+_ONLY_WITH_MEMBERS = f"(|{active_directory.GROUPS}(objectClass=groupOfNames))"
 
 
 @dataclass(frozen=True, slots=True)
-class Missed:
-    """`names`: members whose entries can be read, except for `memberOf`. `problems`: about all other missed members."""
+class Nesting:
+    """Some groups, and all that are nested in them.
 
-    names: tuple[str, ...]
-    problems: tuple[Problem, ...]
+    `parents`: each member has one of these in `memberOf`, except for the `missed` ones, whose entries can be read apart
+    from that attribute. `problems` are about all other members that don't count.
+    """
+
+    groups: tuple[LdapEntry, ...] = ()
+    parents: tuple[str, ...] = ()
+    missed: tuple[str, ...] = ()
+    problems: tuple[Problem, ...] = ()
 
 
-async def missed_members(
-    connection: Connection, base: str, groups: Sequence[LdapEntry], domains: Collection[str]
-) -> Missed:
-    """Find the missed direct members of `groups`. `base` is their domain, and `domains` are all that are searched."""
+async def nested_groups(connection: Connection, top: str, names: Sequence[str]) -> list[LdapEntry]:
+    """These groups and those nested in them. Unlike `nesting_of`, this reads no other members."""
+    base = _base_of(connection, top)
+    level = await _search(connection, base, "distinguishedName", names, active_directory.GROUPS)
+    found = {each.name: each for each in level}
+    while level:
+        below = await _search(connection, base, "memberOf", [each.name for each in level], _ONLY_WITH_MEMBERS)
+        level = [each for each in below if each.name not in found]
+        found |= {each.name: each for each in level}
+    return [*found.values()]
 
-    async def search(attribute: str, names: Sequence[str], condition: str = "") -> list[str]:
-        return [
-            entry.name
-            for any_of in filters_for(attribute, names)
-            for entry in await connection.search(base, Scope.SUBTREE, f"(&{condition}{any_of})", ["objectClass"])
-        ]
 
-    listed = [(group.name, member) for group in groups for member in await _members(connection, group.name)]
-    names = [group.name for group in groups]
-    found = {*names, *await search("memberOf", names)}
-    missed = [
-        (group, member) for group, member in listed if member not in found and domain_of(member) == domain_of(base)
-    ]
+async def nesting_of(connection: Connection, top: str, names: Sequence[str], domains: Collection[str]) -> Nesting:
+    """Follow these groups, level by level. `top` is the server's domain, and `domains` are all that are searched."""
+    base = _base_of(connection, top)
+    level = await _search(connection, base, "distinguishedName", names, active_directory.GROUPS)
+    groups, found = [*level], {each.name for each in level}
+    parents, listed = list[str](), list[tuple[LdapEntry, str]]()
+    waiting = [each.name for each in level] if len(level) == len(names) else [*names]
+    while waiting:
+        parents += waiting
+        lists = {group.name: await _members(connection, group.name) for group in level}
+        members = [(group, member) for group in level for member in lists[group.name]]
+        below = [each for each in await _entries_in(connection, base, waiting, lists) if each.name not in found]
+        found.update(each.name for each in below)
+        # A controller that also has the global catalog knows which of its users are in another domain's group.
+        outside = {member for _, member in members if member not in found and domain_of(member) != domain_of(top)}
+        found |= outside
+        waiting = [*(each.name for each in below if _WITH_MEMBERS & _classes(each)), *sorted(outside)]
+        level = [each for each in below if b"group" in _classes(each)]
+        groups += level
+        listed += members
+    unseen = [(group, member) for group, member in listed if member not in found]
     # A missed group was not followed, so its own members are unknown.
     no_group = f"(objectCategory=*)(objectClass=top)(!{active_directory.GROUPS})"
-    readable = await search("distinguishedName", sorted({member for _, member in missed}), no_group)
+    entries = await _search(connection, base, "distinguishedName", sorted({each for _, each in unseen}), no_group)
+    readable = [each.name for each in entries]
     explained = {*map(canonical_name, readable)}
-    hidden = {group for group, member in missed if canonical_name(member) not in explained}
+    hidden = {group.name for group, member in unseen if canonical_name(member) not in explained}
     hidden |= {group.name for group in groups if not group.value(active_directory.GROUP_TYPE)}
     problems = [Problem(group, Trouble.HIDDEN_MEMBERS) for group in sorted(hidden)]
-    only_own = {group.name for group in groups if active_directory.is_global(group)}
-    for group, member in listed:
-        if group not in only_own and (who := active_directory.stranger(member, domains)):
-            problems.append(Problem(who, Trouble.OTHER_DOMAIN, group))
-    return Missed(tuple(readable), tuple(problems))
+    return Nesting(tuple(groups), tuple(parents), tuple(readable), (*problems, *_not_counted(listed, domains)))
+
+
+async def _entries_in(
+    connection: Connection, base: str, parents: Sequence[str], lists: Mapping[str, Sequence[str]]
+) -> list[LdapEntry]:
+    """The entries that have one of `parents` in `memberOf`.
+
+    Samba has no index for that attribute, and would look at every entry. So the search also names the members, if the
+    parents' own `lists` are short. An empty list may be a hidden one.
+    """
+    names = sorted({name for each in lists.values() for name in each})
+    if len(parents) <= NAMES_PER_SEARCH and len(names) <= NAMED_MEMBERS_MAX and all(map(lists.get, parents)):
+        return await _search(connection, base, "distinguishedName", names, next(filters_for("memberOf", parents)))
+    return await _search(connection, base, "memberOf", parents)
+
+
+def _not_counted(listed: Sequence[tuple[LdapEntry, str]], domains: Collection[str]) -> Iterator[Problem]:
+    """Yield the problems about members that are no entries of these domains. A global group can have none."""
+    others = [(group.name, member) for group, member in listed if not active_directory.is_global(group)]
+    for group, member in others:
+        if who := active_directory.stranger(member, domains):
+            yield Problem(who, Trouble.OTHER_DOMAIN, group)
+    for group in sorted({group for group, member in others if active_directory.is_well_known(member)}):
+        yield Problem(group, Trouble.WELL_KNOWN)
+
+
+def _base_of(connection: Connection, top: str) -> str:
+    """In a global catalog, an empty base is the whole forest, where groups may be nested through any domain."""
+    return "" if connection.is_catalog else top
+
+
+def _classes(entry: LdapEntry) -> set[bytes]:
+    return {each.lower() for each in entry.values.get("objectclass", ())}
+
+
+async def _search(
+    connection: Connection, base: str, attribute: str, names: Sequence[str], condition: str = ""
+) -> list[LdapEntry]:
+    """The entries that have one of these values, each once."""
+    found = {
+        entry.name: entry
+        for any_of in filters_for(attribute, names)
+        for entry in await connection.search(base, Scope.SUBTREE, f"(&{condition}{any_of})", _ATTRIBUTES)
+    }
+    return [*found.values()]
 
 
 def filters_for(attribute: str, names: Sequence[str]) -> Iterator[str]:

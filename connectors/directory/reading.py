@@ -16,12 +16,12 @@ from connectors.directory import account_marks, active_directory
 from connectors.directory.account_marks import is_enabled, ldap_time, marks_of_others
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection
-from connectors.directory.domain_groups import Missed, filters_for, missed_members
+from connectors.directory.domain_groups import Nesting, filters_for, nested_groups, nesting_of
 from connectors.directory.groups import BY_NUMBER, BY_UID, GROUPS, Members, all_groups, members_of
 from connectors.directory.options import ItemOptions, Options
 from connectors.directory.users import Entry, Problem, Trouble
 from connectors.errors import DirectoryRefused
-from connectors.ldap import GLOBAL_CATALOG_PORTS, InvalidFilter, Scope, endpoint_of, parsed_filter
+from connectors.ldap import InvalidFilter, Scope, parsed_filter
 from connectors.ldap_entries import LdapEntry, canonical_name, domain_of, escaped
 
 LDAP_ID = "entryUUID"
@@ -289,15 +289,15 @@ class ActiveDirectory(_Items):
 
     def __init__(self, connection: Connection, options: Options, missing: frozenset[str]) -> None:
         super().__init__(connection, options, missing)
-        self._nested: dict[tuple[str, ...], list[LdapEntry]] = {}
-        self._missed: dict[tuple[str, ...], Missed] = {}
+        self._of_items: set[bytes] | None = None
+        self._nestings: dict[tuple[str, ...], Nesting] = {(): Nesting()}
 
     async def mark(self) -> str:
         root = await self._connection.read("", ["dsServiceName", "highestCommittedUSN"])
         service = root and await self._connection.read(root.text("dsServiceName"), ["invocationId"])
         if not root or not service or not service.values.get("invocationid"):
             return ""
-        groups = digest(each.value(active_directory.ID) for each in await self._groups(self._all_groups))
+        groups = digest(await self._groups_of_items())
         return f"{service.values['invocationid'][0].hex()}:{groups}:{root.text('highestCommittedUSN')}"
 
     async def top(self) -> str:
@@ -309,22 +309,19 @@ class ActiveDirectory(_Items):
         all_of = f"(&{active_directory.GROUPS}{filter_text})"
         return await self._connection.search(await self.top(), Scope.SUBTREE, all_of, attributes)
 
-    async def _groups(self, groups: Sequence[str]) -> list[LdapEntry]:
-        """Return these groups and all groups nested in them. The result of the first call is cached."""
-        key = tuple(groups)
-        if groups and key not in self._nested:
-            filter_text = active_directory.named_or_within([*map(escaped, groups)])
-            attributes = [active_directory.ID, active_directory.SID, active_directory.GROUP_TYPE]
-            domain = await self.top()
-            self._nested[key] = await self._connection.search(domain, Scope.SUBTREE, filter_text, attributes)
-        return self._nested.get(key, [])
+    async def _groups_of_items(self) -> set[bytes]:
+        """The IDs of the items' groups and of all groups nested in them. The result of the first call is cached."""
+        if self._of_items is None:
+            groups = await nested_groups(self._connection, await self.top(), self._all_groups)
+            self._of_items = {each.value(active_directory.ID) for each in groups}
+        return self._of_items
 
     async def members(self, group: str) -> GroupMembers | None:
         if await self._connection.read(group, ["objectClass"]) is None:
             return None
         found = [await self._users(ItemOptions(group, (group,), base), "") for base in await self.bases()]
         entries = {entry.id: entry for entries in found for entry in entries}
-        return GroupMembers([*entries.values()], (await self._missed_in((group,))).problems)
+        return GroupMembers([*entries.values()], (await self._nesting((group,))).problems)
 
     async def foreign_members(self, members: Sequence[str]) -> GroupMembers:
         """A member that is not found counts as resolved: the SIDs of deleted accounts stay in other forests' groups."""
@@ -346,14 +343,13 @@ class ActiveDirectory(_Items):
             len(sids) + len(names) - beyond,
         )
 
-    async def _missed_in(self, groups: tuple[str, ...]) -> Missed:
-        """What a search for the members of these groups misses. The result of the first call is cached."""
-        if groups not in self._missed:
+    async def _nesting(self, groups: tuple[str, ...]) -> Nesting:
+        """The result of the first call is cached."""
+        if groups not in self._nestings:
             top = await self.top()
             bases = (top, *(item.base or self.options.directory.base for item in self.options.items))
-            nested = await self._groups(groups)
-            self._missed[groups] = await missed_members(self._connection, top, nested, {*map(domain_of, bases)})
-        return self._missed[groups]
+            self._nestings[groups] = await nesting_of(self._connection, top, groups, {*map(domain_of, bases)})
+        return self._nestings[groups]
 
     async def changed(self, mark: str) -> ChangedEntries | None:
         before, _, since = mark.rpartition(":")
@@ -362,10 +358,13 @@ class ActiveDirectory(_Items):
             return None
         if number == since:
             return ChangedEntries([], frozenset())
-        groups = [*map(escaped, self._all_groups)]
-        if await self._any(await self.top(), active_directory.membership_changed(groups, int(since))):
-            return None
         newer = active_directory.newer(int(since))
+        # These changes can affect users whose own entries have not changed.
+        if await self._any(await self.top(), f"(&{newer}{active_directory.CONTAINERS})"):
+            return None
+        groups = await self.find_groups(newer, [active_directory.ID]) if self._all_groups else []
+        if (await self._groups_of_items()).intersection(each.value(active_directory.ID) for each in groups):
+            return None
         users = f"(&{active_directory.USERS}{newer})"
         ids = await self._connection.search(await self.top(), Scope.SUBTREE, users, [active_directory.ID])
         if not ids:
@@ -374,25 +373,25 @@ class ActiveDirectory(_Items):
         return ChangedEntries(found, frozenset(map(active_directory.id_of, ids)))
 
     async def selected(self, item: ItemOptions, newer: str = "") -> list[Entry]:
-        found = GroupMembers(await self._users(item, newer), (await self._missed_in(item.groups)).problems)
+        found = GroupMembers(await self._users(item, newer), (await self._nesting(item.groups)).problems)
         self._note(found.problems)
         if found.has_hidden:
             self.possible[item] = await self._users(replace(item, groups=()), newer)
         return found.entries
 
     async def _users(self, item: ItemOptions, newer: str) -> list[Entry]:
-        members = active_directory.within([escaped(group) for group in item.groups])
         base = await self._checked_base(item)
-        further = f"{item.filter}{newer}"
-        found = await self._search(item, base, f"(&{active_directory.USERS}{members}{further})")
-        for named in filters_for("distinguishedName", (await self._missed_in(item.groups)).names):
-            found = [*found, *await self._search(item, base, f"(&{active_directory.USERS}{named}{further})")]
-        sids = {sid for group in await self._groups(item.groups) if (sid := group.value(active_directory.SID))}
+        nesting, further = await self._nesting(item.groups), f"{item.filter}{newer}"
+        members = [*filters_for("memberOf", nesting.parents), *filters_for("distinguishedName", nesting.missed)]
+        found: list[LdapEntry] = []
+        for any_of in members if item.groups else [""]:
+            found += await self._search(item, base, f"(&{active_directory.USERS}{any_of}{further})")
+        sids = {sid for group in nesting.groups if (sid := group.value(active_directory.SID))}
         if sids:
             others = f"(&{active_directory.USERS}{active_directory.with_primary(sids)}{further})"
             by_primary_group = await self._search(item, base, others)
             found = [*found, *(each for each in by_primary_group if active_directory.primary_group(each) in sids)]
-        now_s, is_catalog = time.time(), endpoint_of(self._connection.server)[2] in GLOBAL_CATALOG_PORTS
+        now_s, is_catalog = time.time(), self._connection.is_catalog
         unique = {each.name: each for each in found}.values()
         return [active_directory.entry_of(each, now_s, is_catalog=is_catalog) for each in unique]
 

@@ -3,6 +3,7 @@
 The cluster stores these memberships apart from its users, so the items need not select the groups.
 """
 
+from collections import deque
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
@@ -32,6 +33,7 @@ ALL_FOREIGN_BYTES_MAX: Final = 256_000
 INCOMPLETE: Final = {
     Trouble.HIDDEN_MEMBERS: "the directory hides members; let the account read all members and nested groups",
     Trouble.OTHER_DOMAIN: "its members from other domains don't count; name one group from each domain",
+    Trouble.WELL_KNOWN: "a member such as Authenticated Users counts as nobody; add Domain Users instead",
 }
 
 Found = GroupMembers | str | None
@@ -165,30 +167,46 @@ def _is_unread(members: Found) -> bool:
 
 
 async def _read(configuration: Configuration, wanted: GetWantedGroupsResponse, *, by_names: bool) -> _Read:
-    """If the directory can't be reached, no group is missing, and no binding changes."""
-    stored = {each.name: each for each in wanted.bound}
+    """Read each group from the first server that answers for it. A group that none does costs only its own members.
 
-    async def read(connection: Connection) -> _Read:
-        reader, result = reader_of(connection, configuration.options), _Read({}, {}, [])
-        for name in wanted.names:
+    A group that can't be read is not missing, and its binding doesn't change.
+    """
+    stored, foreign = {each.name: each for each in wanted.bound}, {each.name: each.foreign for each in wanted.foreign}
+    result, waiting, servers = _Read({}, {}, []), deque([*wanted.names, *foreign]), configuration.access.servers
+    stopped: list[str] = []  # the servers that have answered at first, but not for the first waiting group
+
+    async def read(connection: Connection) -> None:
+        reader = reader_of(connection, configuration.options)
+        await reader.top()  # a server that doesn't even answer this would fail for every group
+        while waiting:
+            name = waiting[0]
+            stopped.append(connection.server)
             try:
-                await _read_group(reader, stored.get(name) or BoundGroup(name=name), result, by_names=by_names)
+                if name in foreign:
+                    result.found[name] = await reader.foreign_members(foreign[name])
+                else:
+                    await _read_group(reader, stored.get(name) or BoundGroup(name=name), result, by_names=by_names)
             except DirectoryRefused as error:
                 result.found[name] = error.message
-        if wanted.binds:
-            _pass_on_foreign(result)
-        for each in wanted.foreign:
-            try:
-                result.found[each.name] = await reader.foreign_members(each.foreign)
-            except DirectoryRefused as error:
-                result.found[each.name] = error.message
-        return result
+            stopped.clear()
+            waiting.popleft()
 
-    names = [*wanted.names, *(each.name for each in wanted.foreign)]
-    try:
-        return await read_from_any(configuration.access, read) if names else _Read({}, {}, [])
-    except (DirectoryRefused, DirectoryUnavailable) as error:
-        return _Read(dict.fromkeys(names, error.message), {}, [])
+    while waiting:
+        try:
+            await read_from_any(configuration.access, read)
+        except (DirectoryRefused, DirectoryUnavailable) as error:
+            if not stopped or isinstance(error, DirectoryRefused):
+                result.found.update(dict.fromkeys(waiting, error.message))
+                break
+            problem = servers.problems.get(stopped[0], "no answer")
+            result.found[waiting.popleft()] = (
+                f"the search for its members has failed ({problem}), so the last ones stay"
+            )
+            while stopped:  # a server that has really failed does so again with the next connection
+                servers.answered(stopped.pop())
+    if wanted.binds:
+        _pass_on_foreign(result)
+    return result
 
 
 async def _read_group(reader: Reader, before: BoundGroup, result: _Read, *, by_names: bool) -> None:

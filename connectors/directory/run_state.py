@@ -19,7 +19,9 @@ ERROR_MAX = 500
 SERVERS_MAX = 4
 BACKOFF_S_MAX = 3600
 CLOCKS_MS = 60_000  # allowed difference between the clocks of the connectors' machines
-_HIDDEN = frozenset({Trouble.HIDDEN_STATE, Trouble.HIDDEN_MEMBERS, Trouble.MISSING_GROUP, Trouble.UNWATCHED})
+_HIDDEN = frozenset(
+    {Trouble.HIDDEN_STATE, Trouble.HIDDEN_MEMBERS, Trouble.MISSING_GROUP, Trouble.UNWATCHED, Trouble.WELL_KNOWN}
+)
 _URGENT = _HIDDEN | {Trouble.REFUSED, Trouble.STAYS, Trouble.NEW_ID}
 
 

@@ -99,6 +99,7 @@ class Trouble(StrEnum):
     NO_DETAILS = "no_person"
     NO_MEMBERS = "no_members"  # of a dynamic group
     OTHER_DOMAIN = "other_domain"  # a member of a group
+    WELL_KNOWN = "well_known"  # a group has a member such as Authenticated Users
     NOWHERE = "nowhere"  # an attribute of the configuration
     REFUSED = "refused"
     STAYS = "stays"  # the user has left the directory, but an operator has enabled the user again

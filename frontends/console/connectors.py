@@ -33,6 +33,7 @@ TROUBLES: Final = {
     "missing_group": said("is a group that was not found. Correct the directory item"),
     "hidden_members": said("has members that Watchword may not read"),
     "other_domain": said("was skipped, because it belongs to another domain"),
+    "well_known": said("has a member such as Authenticated Users, which counts as nobody"),
     "no_name": said("has no name"),
     "name_taken": said("has the same name as another entry"),
     "no_number": said("has no valid phone number"),

@@ -162,6 +162,10 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("Members from other domains are skipped in a group of the directory %(subject)s."),
         said("Use one group for each domain."),
     ),
+    "directory_well_known": Plain(
+        said("A group of the directory %(subject)s has a member such as Authenticated Users, which counts as nobody."),
+        said("Add Domain Users to the group instead."),
+    ),
     "protected_group_unread": Plain(
         said("Helpdesks can’t change users until the protected group %(subject)s is read."), UNREAD
     ),

@@ -22,6 +22,7 @@ from tools.site import local
 UNKNOWN = "what a directory hides enables no user, empties no group, and is reported"
 HIDDEN = "connectors/directory/test_hidden.py::test_"
 ENTRIES = "connectors/directory/test_group_entries.py::test_"
+NESTING = "connectors/directory/test_nesting.py::test_"
 FROM_SITE = "site/test_commands_from_site.py::test_"
 
 
@@ -35,12 +36,16 @@ MUTANTS = (
     *_of(UNKNOWN, f"{HIDDEN}a_hardened_domain_enables_no_user_and_empties_no_group",
          ("hidden-state", active_directory._is_enabled, "return None", "return True", "hidden state was enabled"),
          ("hidden-returns", plan.plan, "each.active is None", "False", "with a hidden state was"),
-         ("hidden-member-of", domain_groups.missed_members, "tuple(readable)", "()", "lost its members"),
+         ("hidden-member-of", domain_groups.nesting_of, "tuple(readable)", "()", "lost its members"),
          ("hidden-unreported", run_state.Memory.with_problems, "tuple(troubles)", "()", "right is not named")),
     *_of(UNKNOWN, f"{HIDDEN}hidden_and_foreign_members_are_reported",
-         ("hidden-foreign", domain_groups.missed_members, "group not in only_own", "False", "were not reported"),
-         ("hidden-nested", domain_groups.missed_members, "sorted(hidden)", "()", "exactly the disabled"),
+         ("hidden-foreign", domain_groups._not_counted, "in others:", "in ():", "were not reported"),
+         ("hidden-nested", domain_groups.nesting_of, "sorted(hidden)", "()", "exactly the disabled"),
          ("hidden-keeps-disabled", hidden_members.possible_ids, "is not False", "or True", "exactly the disabled")),
+    *_of("nested groups count", f"{NESTING}the_members_are_those_that_the_controller_finds_itself",
+         ("nested-one-level", domain_groups.nesting_of, "if _WITH_MEMBERS & _classes(each)", "if False", "differs")),
+    *_of("one group's failure costs no other", f"{NESTING}a_group_that_times_out_keeps_its_members_and_others_change",
+         ("one-group-fails-all", rule_groups._read, "if not stopped or", "if True or", "was not updated")),
     *_of(UNKNOWN, f"{HIDDEN}an_ldap_group_with_hidden_members_is_not_empty",
          ("hidden-ldap", groups._is_empty, "not absent", "True", "lost its members"),
          ("hidden-leaves", run.compare, "each.id not in undecided", "True", "hidden member has left"),

@@ -34,6 +34,7 @@ TROUBLES = {
     "no_person": "is in a group, but is skipped, since its objectClass is not that of a user",
     "no_members": "is a dynamic group, and the server lists no members of it",
     "other_domain": "is skipped, since it belongs to another domain or forest; it is a member of",
+    "well_known": "has a member such as Authenticated Users, which counts as nobody; add Domain Users instead",
     "nowhere": "is in no entry; correct it, or let the account read it:",
     "refused": "is refused by the cluster:",
     "stays": "has left the directory, and is still enabled in the cluster",

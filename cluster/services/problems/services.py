@@ -55,10 +55,16 @@ class _Run(msgspec.Struct):
     departures: int = 0
 
 
+class _Problem(msgspec.Struct):
+    who: str = ""
+    trouble: str = ""
+
+
 class _Memory(msgspec.Struct):
     waiting: _Run | None = None
     error: str = ""
     troubles: tuple[str, ...] = ()
+    hidden: tuple[_Problem, ...] = ()
     begun_ms: int = 0
     pause_s: int | None = None
     own_user: str = ""
@@ -156,6 +162,12 @@ def _of_directories(state: State) -> Iterator[SiteProblem]:
             text = f"{directory} can't be synchronized: {memory.error}"
             level = critical if ACCOUNT_REFUSED in memory.error else warning
             yield level("run_failed", text, subject=name, since_ms=memory.begun_ms, cause=memory.error)
+        if having := [f'"{each.who}"' for each in memory.hidden if each.trouble == "well_known"]:
+            text = (
+                f"{directory} selects users by a group with a member such as Authenticated Users, which counts as "
+                f"nobody: add Domain Users to {', '.join(having)} instead"
+            )
+            yield warning("directory_well_known", text, subject=name)
         for trouble in sorted(_TROUBLES.keys() & memory.troubles):
             text = f"{directory} {_TROUBLES[trouble]}; `watchword directory status` has details"
             yield warning(f"directory_{trouble}", text, subject=name)

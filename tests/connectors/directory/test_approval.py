@@ -84,7 +84,8 @@ def test_problems_stay_until_the_next_full_comparison() -> None:
 def test_troubles_that_release_0_3_0_cannot_show_are_stored_apart() -> None:
     memory = Memory().with_problems(tuple(Problem("anna", each, "") for each in Trouble), anew=True)
     seen_by_release = {each["trouble"] for each in msgpack.decode(packed(memory))["told"]}
-    assert set(memory.troubles) - seen_by_release == {"hidden_state", "hidden_members", "missing_group", "unwatched"}
+    later = {"hidden_state", "hidden_members", "missing_group", "unwatched", "well_known"}
+    assert set(memory.troubles) - seen_by_release == later
     assert set(unpacked(packed(memory)).told) == set(memory.told)
 
 

@@ -391,7 +391,8 @@ async def test_check_sync_and_status_name_foreign_members_and_failed_servers(
         text = active_directory(domain, failing).replace(VPN, local)
         synchronized = await site.sync(site.configured(text))
         assert [(each.who, each.trouble, each.where) for each in synchronized.problems] == [
-            (sid, Trouble.OTHER_DOMAIN, local)
+            (sid, Trouble.OTHER_DOMAIN, local),
+            (local, Trouble.WELL_KNOWN, ""),
         ]
         for command in (
             ["check", "--config", str(site.written(text))],
