@@ -116,6 +116,17 @@ def read_private(spec: str, base: Path, option: str, bytes_max: int) -> bytes:
         raise ConfigurationError(f"{option}: {error}", advice=error.advice) from error
 
 
+def client_context(certificates: str | None = None) -> ssl.SSLContext:
+    """Create a TLS context that verifies servers against these CA certificates, or else the system's.
+
+    It decides alike under every Python. From 3.13 on, the default refuses CAs without the extension keyUsage, which
+    OpenSSL and many companies leave out. As with OpenLDAP's tools, the issuing CA is enough without its root.
+    """
+    context = ssl.create_default_context(cadata=certificates)
+    context.verify_flags = (context.verify_flags | ssl.VERIFY_X509_PARTIAL_CHAIN) & ~ssl.VERIFY_X509_STRICT
+    return context
+
+
 def trusting(ca_file: str, base: Path, option: str) -> ssl.SSLContext:
     """Create a TLS context that verifies servers against the file's CA certificates, or else the system's.
 
@@ -140,7 +151,7 @@ def _trusting(ca_file: str, base: Path, option: str) -> ssl.SSLContext:
     try:
         # With the line break, an empty file is an error. Without it, the system's certificates would be trusted.
         certificates = f"{pem_of((base / ca_file).read_bytes()).decode()}\n" if ca_file else None
-        return ssl.create_default_context(cadata=certificates)
+        return client_context(certificates)
     except UnusableFile as error:
         raise ConfigurationError(f"{option}: {base / ca_file} can't be used: {error}", advice=error.advice) from error
     except (OSError, ValueError) as error:  # ssl.SSLError is an OSError

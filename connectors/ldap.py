@@ -224,10 +224,7 @@ def _tls(ca_file: Path | None) -> ssl.SSLContext:
 
 @lru_cache(maxsize=32)
 def _loaded(ca_file: Path | None, _modified_ns: int) -> ssl.SSLContext:
-    context = trusting(str(ca_file or ""), Path(), "ca_file")
-    # As with OpenLDAP's tools, the issuing CA is enough without its root.
-    context.verify_flags = (context.verify_flags | ssl.VERIFY_X509_PARTIAL_CHAIN) & ~ssl.VERIFY_X509_STRICT
-    return context
+    return trusting(str(ca_file or ""), Path(), "ca_file")
 
 
 async def _start_tls(plain: socket.socket) -> None:

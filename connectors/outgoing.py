@@ -21,7 +21,7 @@ from weakref import WeakSet
 import httpx
 from msgspec import Meta
 
-from connectors.configuration import trusting
+from connectors.configuration import client_context, trusting
 from connectors.errors import ConfigurationError
 
 ADDRESS_S_MIN: Final = 1.0  # the least time for each IP address of a server's name
@@ -55,7 +55,7 @@ class HttpAccess:
     """The checked options of an HTTP client. `proxy` is the option's value."""
 
     proxy: str = ""
-    tls: ssl.SSLContext = field(default_factory=ssl.create_default_context)
+    tls: ssl.SSLContext = field(default_factory=client_context)
     timeout_s: float = 10.0
 
 
@@ -100,6 +100,7 @@ def _proxy_of(option: str, name: str = "proxy") -> httpx.Proxy | None:
     try:
         proxy = httpx.Proxy(url if "://" in url else f"http://{url}")
         if proxy.url.scheme in {"http", "https"} and proxy.url.host and (proxy.url.port or 0) < 65536:
+            proxy.ssl_context = client_context() if proxy.url.scheme == "https" else None
             return proxy
     except (ValueError, httpx.InvalidURL):
         pass

@@ -56,6 +56,8 @@ id watchword >/dev/null 2>&1 ||
     useradd --system ${uid:+--uid "$uid"} --home-dir /var/lib/watchword --shell /usr/sbin/nologin watchword
 install -d -m 0700 -o watchword -g watchword /var/lib/watchword
 install -d -m 0711 /etc/watchword
+install -d -m 0755 /etc/needrestart/conf.d
+[ -e /etc/needrestart/conf.d/watchword.conf ] || cp packaging/watchword.needrestart /etc/needrestart/conf.d/watchword.conf
 renews=no
 [ -e /etc/systemd/system/watchword-renew.timer ] || renews=yes
 for unit in packaging/*.service packaging/*.timer; do

@@ -33,6 +33,7 @@ COMPLETIONS: Final = {
     "fish": "usr/share/fish/vendor_completions.d/watchword.fish",
 }
 MANUAL: Final = "usr/share/doc/watchword/manual"
+NEEDRESTART: Final = "etc/needrestart/conf.d/watchword.conf"
 LICENSE_FILE: Final = re.compile(r"LICEN[CS]E|COPYING|NOTICE", re.IGNORECASE)
 NOTICE: Final = re.compile(r"^\W*Copyright (?:\(c\) |© )?(\d{4}\b.*\w.*)", re.IGNORECASE | re.MULTILINE)
 
@@ -68,6 +69,8 @@ def add_system_files(root: Path, source: Path) -> None:
         write(root / "usr/lib/systemd/system" / unit.name, unit.read_text())
     for kind in ("sysusers", "tmpfiles"):
         write(root / f"usr/lib/{kind}.d/watchword.conf", (source / f"packaging/watchword.{kind}").read_text())
+    write(root / NEEDRESTART, (source / "packaging/watchword.needrestart").read_text())
+    write(root / "DEBIAN/conffiles", f"/{NEEDRESTART}\n")
     for script in ("postinst", "prerm", "postrm"):
         write(root / "DEBIAN" / script, (HERE / script).read_text())
     shutil.copytree(source / "manual", root / MANUAL)

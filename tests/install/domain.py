@@ -26,7 +26,8 @@ SAMBA = "samba samba-ad-dc samba-ad-provision samba-dsdb-modules samba-vfs-modul
 PROVISION = f"""
 mkdir /etc/company && cd /etc/company
 new="openssl req -x509 -newkey rsa:2048 -nodes -days 3650"
-$new -subj "/CN=Example CA" -addext keyUsage=critical,keyCertSign -keyout ca.key -out ca.pem
+# With OpenSSL's defaults, it lacks the extension keyUsage, which Python's own checks want from 3.13 on.
+$new -subj "/CN=Example CA" -keyout ca.key -out ca.pem
 issue() {{
     $new -CA ca.pem -CAkey ca.key -subj "/CN=$2" -addext "subjectAltName=DNS:$2,DNS:$3" \\
         -addext basicConstraints=CA:FALSE -keyout "$1.key" -out "$1.pem"

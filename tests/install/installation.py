@@ -68,8 +68,10 @@ class Site:
         (self.lab.folder / f"{machine.name}.screen").write_text(screen)  # to see what the last command has shown
         return screen
 
-    def install_new_machines(self, release: int, package: Path | None = None, count: int = 3) -> None:
-        base, package = bases.server(release), package or packages.built(release)
+    def install_new_machines(
+        self, release: int, package: Path | None = None, count: int = 3, base: bases.Base | None = None
+    ) -> None:
+        base, package = base or bases.server(release), package or packages.built(release)
         self.machines = [domain.member(self.lab, f"vpn-{number}", number, base) for number in range(1, count + 1)]
         for machine in self.machines:
             self.install_on(machine, package)
@@ -138,11 +140,11 @@ class Site:
         return all(self.dc.attempt(fetch + each.address).returncode == 0 for each in self.machines)
 
 
-def new_site(lab: Lab, other_answers: dict[str, str], in_domain: str = "true") -> Site:
+def new_site(lab: Lab, other_answers: dict[str, str], in_domain: str = "true", base: bases.Base | None = None) -> Site:
     """`in_domain` runs on the domain controller before the installation."""
     site = Site(lab, domain.start(lab))
     site.dc.run(in_domain)
-    site.install_new_machines(12)
+    site.install_new_machines(12, base=base)
     answers = {QUESTIONS[key]: answer for key, answer in (ANSWERS | other_answers).items()} | {CONFIRM: ""}
     screen = site.follow(site.machines[0], from_manual("install.md", "setup"), answers)
     assert "warning" not in screen, screen

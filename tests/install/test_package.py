@@ -42,6 +42,7 @@ def test_a_node_serves(machine: Machine) -> None:
     wait_for(lambda: serves(machine), "the node")
     assert machine.attempt("command -v gcc pip pip3 /opt/watchword/.venv/bin/pip").stdout == ""
     assert machine.run("dpkg --verify watchword") == ""
+    assert "override_rc" in machine.run("cat /etc/needrestart/conf.d/watchword.conf")
     assert machine.run("systemctl is-enabled watchword-renew.timer; systemctl is-active $_").split() == [
         "enabled",
         "active",

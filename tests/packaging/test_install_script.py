@@ -35,6 +35,7 @@ class Machine:
         self._script.write_text(re.sub(r"(?<![\w.$}])/(?=(opt|usr|var|etc|run)/)", f"{self.root}/", text))
         self.unit = release / "watchword.service"
         self.unit.write_text("[Service]\n")
+        (release / "watchword.needrestart").write_text("# no restarts\n")
         (release / "watchword-drill.timer").write_text("[Timer]\n")
 
     @property
@@ -73,6 +74,7 @@ def test_an_upgrade_keeps_what_the_operator_changed(machine: Machine) -> None:
     assert "watchword.service differs from" in machine.install()
     assert "mine" in machine.installed_unit.read_text()
     assert (machine.root / "usr" / "local" / "bin" / "watchword").is_symlink()
+    assert (machine.root / "etc/needrestart/conf.d/watchword.conf").read_text() == "# no restarts\n"
 
 
 def test_the_option_for_connectors_is_still_accepted(machine: Machine) -> None:

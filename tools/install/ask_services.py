@@ -5,7 +5,6 @@ import contextlib
 import os
 import re
 import socket
-import ssl
 from pathlib import Path
 from typing import Any, Final
 
@@ -16,7 +15,8 @@ from agent.machine.host import Host
 from cluster.node.backup.mounts import mounts_for
 from cluster.state.members.records import MEMBERS_MAX
 from cluster.state.site.records import FLOATING_ADDRESSES_MAX
-from connectors.outgoing import problem_of
+from connectors.configuration import client_context
+from connectors.outgoing import HttpAccess, http_client, problem_of
 from datastore.backup_files import BackupFiles
 from frontends.addresses import parse_network
 from frontends.errors import ConfigurationError
@@ -178,9 +178,9 @@ async def _ask_acme(dialog: Dialog, draft: Draft, name: str) -> dict[str, Any]:
 
 async def _acme_directory(url: str, authority: bytes | None) -> bytes | Exception:
     """The CA's directory document, or why there is none."""
-    trust = ssl.create_default_context(cadata=authority.decode() if authority else None)
+    access = HttpAccess(tls=client_context(authority.decode() if authority else None), timeout_s=TIMEOUT_S)
     try:
-        async with httpx.AsyncClient(verify=trust, timeout=TIMEOUT_S) as client:
+        async with http_client(access) as client:
             document = (await client.get(url)).content
             return document if b'"newOrder"' in document else ValueError(url)
     except (OSError, httpx.HTTPError, httpx.InvalidURL) as error:

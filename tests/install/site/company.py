@@ -18,7 +18,7 @@ from playwright.sync_api import Error
 from signxml import XMLVerifier
 
 from tests.install import domain
-from tests.install.bases import call
+from tests.install.bases import call, layer, server
 from tests.install.browser import App, Browser, browser_at
 from tests.install.gateway import ACCEPTED, Token
 from tests.install.installation import Site, new_site
@@ -40,6 +40,8 @@ TO_FLOATING = (
     f"for each in 1 2 3; do samba-tool dns delete {RECORD} {NETWORK}.$each || exit; done"
     f" && samba-tool dns add {RECORD} {FLOATING}"
 )
+# As on Ubuntu: after each run of apt, it restarts every service that uses a replaced file, without asking.
+NEEDRESTART = """packages needrestart; echo '$nrconf{restart} = "a";' >/etc/needrestart/conf.d/automatic.conf"""
 # The pauses between two attempts. An authenticator app has a new code every 30 seconds.
 GATEWAY_S, BROWSER_S, CHECK_S, CAROL_S = 3, 30, 10, 2
 
@@ -182,6 +184,7 @@ class Company:
 
 
 def new_company(lab: Lab) -> Company:
-    company = Company(new_site(lab, ANSWERS | {"web.floating_address": FLOATING}, f"{IN_DOMAIN} && {TO_FLOATING}"))
+    answers, base = ANSWERS | {"web.floating_address": FLOATING}, layer("needrestart", server(), NEEDRESTART)
+    company = Company(new_site(lab, answers, f"{IN_DOMAIN} && {TO_FLOATING}", base))
     company.until_healthy()
     return company

@@ -40,6 +40,34 @@ def drained_and_back(machine: Machine) -> tuple[float, float]:
     return drained_s, back_s
 
 
+def update_programs(machine: Machine) -> str:
+    """Replaces the programs of all services, as an update does. Then apt installs a package, and runs its hooks."""
+    package = "Package: update\\nVersion: 1\\nArchitecture: all\\nMaintainer: none\\nDescription: none\\n"
+    return machine.run(
+        'for each in $(realpath /usr/bin/python3 /usr/sbin/{haproxy,keepalived}); do cp -p "$each" "$each.new"; '
+        'mv "$each.new" "$each"; done; cd /var/tmp; mkdir -p update/DEBIAN; '
+        f'printf "{package}" >update/DEBIAN/control; '
+        "dpkg-deb --build update; apt-get install --reinstall -y ./update.deb 2>&1"
+    )
+
+
+def test_an_update_on_all_machines_at_once_restarts_no_service(company: Company) -> None:
+    machines, processes = company.site.machines, "systemctl show -p Id,MainPID 'watchword*.service' --state running"
+    before = [sorted(each.run(processes).split("\n\n")) for each in machines]
+    with ThreadPoolExecutor(len(machines)) as threads:
+        for screen in threads.map(update_programs, machines):
+            assert "systemctl restart watchword.service" in screen.partition("being deferred")[2], screen
+    assert [sorted(each.run(processes).split("\n\n")) for each in machines] == before
+    assert company.site.signs_in_everywhere()
+
+    last, settings = machines[-1], "/etc/needrestart/conf.d/watchword.conf"
+    node = last.run("systemctl show -p MainPID watchword")
+    last.run(f"mv {settings} {settings}.off; needrestart; mv {settings}.off {settings}")
+    assert last.run("systemctl show -p MainPID watchword") != node, "the test would not notice a restart"
+    company.site.settle(3)
+    company.until_healthy()
+
+
 def test_all_machines_ask_at_once_and_reboot_in_turn(company: Company) -> None:
     machines = company.site.machines
     boots = {each: each.boot() for each in machines}
