@@ -1,4 +1,4 @@
-"""The HTTP API of `watchword up --web`: the manual's curl script, and schemathesis with our own document."""
+"""The HTTP API of `watchword up --web`: the manual's scripts, and schemathesis with our own document."""
 
 import json
 import os
@@ -12,7 +12,7 @@ import pytest
 from tests.support.debian_packages import program
 from tests.support.end_to_end.fixtures import start
 from tests.support.end_to_end.json_output import watchword
-from tests.support.end_to_end.running import WAIT_S
+from tests.support.end_to_end.running import SECRET, WAIT_S, code
 
 __all__ = ["start"]
 
@@ -59,6 +59,22 @@ def test_the_manuals_curl_script_works_until_its_key_is_revoked(start):
     assert done.returncode != 0
     assert "401" in done.stderr
     assert "is revoked" in done.stderr
+
+
+@pytest.mark.long
+def test_the_manuals_sign_in_script_works_over_https(start):
+    cluster = start("--nodes", "1", "--web")
+    environment = environment_of(cluster)
+    watchword(cluster, "user", "add", "erin")
+    watchword(cluster, "token", "add", "erin", "--type", "hotp", "--secret", SECRET)
+    added = watchword(cluster, "application", "add", "shop", "--program", "--password-checked", "--api-key")
+    environment |= {"WATCHWORD_KEY": added["secret"], "SSL_CERT_FILE": environment["CURL_CA_BUNDLE"]}
+    command = (sys.executable, "-I", "-c", example("python"), "erin", "192.0.2.7")
+    for status in (0, 1):  # a code works once
+        done = subprocess.run(
+            command, env=environment, input=code(0), capture_output=True, text=True, check=False, start_new_session=True
+        )
+        assert (done.returncode, "Traceback" in done.stderr) == (status, False), done.stderr
 
 
 @pytest.mark.long
