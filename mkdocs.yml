@@ -27,6 +27,8 @@ extra:
   polyfills: [assets/iframe-worker.js]
   # Files outside docs/ that are in the navigation.
   project_pages: [CHANGELOG.md, CONTRIBUTING.md, SECURITY.md]
+  # Pages without sidebars, so that their long lines of code fit.
+  wide_pages: [program-examples.md]
   # The weight in search results of the pages whose path begins like this. The first match counts; 0 hides a page.
   search_weights:
     project/SECURITY.md: 0.5

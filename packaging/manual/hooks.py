@@ -81,6 +81,7 @@ def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, **_: objec
     weights = (weight for prefix, weight in config.extra["search_weights"].items() if name.startswith(prefix))
     weight = next(weights, 1)
     page.meta["search"] = {"boost": weight} if weight else {"exclude": True}
+    page.meta["hide"] = ["navigation", "toc"] if name in config.extra["wide_pages"] else []
 
     def relinked(link: re.Match[str]) -> str:
         return posixpath.relpath(address(target(source, link[0])), posixpath.dirname(name) or ".")
