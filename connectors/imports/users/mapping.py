@@ -264,6 +264,9 @@ def _find_language(found: ColumnMap) -> None:
 
 
 def _find_display_name(found: ColumnMap) -> None:
+    """Entra ID's template has the attribute's name in brackets. "Name" alone may be the last name."""
     for place in found.unused():
-        if _FALLBACKS.name(found.headings[place]) == "display_name" and not found.places("display_name"):
+        heading = found.headings[place]
+        is_marked = "[displayname]" in heading.casefold() and not names_other_party(heading)
+        if (is_marked or _FALLBACKS.name(heading) == "display_name") and not found.places("display_name"):
             found.use("display_name", place)

@@ -46,7 +46,8 @@ class Review:
         self.plan = Plan()
         self._users = users
         self._leavers = rows.leavers
-        self._unused = UnusedColumns(users.table, rows.phones.also_used)
+        self._unused = UnusedColumns(users.table, [*rows.phones.also_used, *rows.names.also_used])
+        self._names = rows.names
         self._lines = LineList()
         self._contacts = DuplicateFinder(key)
         self._new_contacts: dict[str, int] = {}
@@ -119,7 +120,8 @@ class Review:
         plan.mapping = mapping_as_options(table)
         if self._users.mail_is_user:
             plan.mapping += f" --column mail={quoted(table.heading_of('user'))}"
-        plan.notes += [*table.notes(), *self._unused.notes(), *([self._leavers.note] if self._leavers else [])]
+        plan.notes += [*table.notes(), *self._names.notes(), *self._unused.notes()]
+        plan.notes += [self._leavers.note] if self._leavers else []
         plan.notes += self._lines.texts()
         if table.source.is_unfinished:
             plan.warn(self._last_line, worded("%(what)s; check this row", what=UNFINISHED))

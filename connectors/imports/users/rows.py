@@ -20,6 +20,7 @@ from connectors.imports.users.fields import (
     advice_on_words,
     username,
 )
+from connectors.imports.users.full_names import NameColumns
 from connectors.imports.users.leavers import Leavers, check_title, says_left
 from connectors.imports.users.mapping import COLUMNS, UserTable
 from connectors.imports.users.phones import PhoneColumns, is_no_phone
@@ -55,6 +56,7 @@ class UserRows:
         self._users = users
         self._headings = mapping.headings
         self.phones = PhoneColumns(table, mapping.country, ignore_columns=mapping.ignore_columns)
+        self.names = NameColumns(table, ignore_columns=mapping.ignore_columns)
         self.leavers = Leavers(table) if mapping.disable_leavers else None
         self._names = _Usernames(users)
         named = [(name, heading) for name, heading in zip(table.columns, table.headings, strict=True) if name]
@@ -122,6 +124,8 @@ class UserRows:
             return Problem(row.line, str(error))
         if disabled_by:
             values["enabled"] = False
+        if full_name := self.names.full_name(row):
+            values["display_name"] = full_name
         change = PersonChange(user_id=values.pop("user"), person=Person(**values), welcome=self._users.mapping.welcome)
         return UserRow(row.line, change, disabled_by, row)
 

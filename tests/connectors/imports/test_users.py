@@ -30,6 +30,24 @@ from watchword.v1 import people_pb2 as people
 GIVEN = ("phone", "mail", "group", "method", "pin_mode")
 
 
+@pytest.mark.parametrize(
+    ("headings", "cells", "name"),
+    [
+        ("Name [displayName] Required,First name [givenName],Last name [surname]", "Dr. Berg,Anna,Berg", "Dr. Berg"),
+        ("Last Name [Required],First Name [Required]", "van  Berg, Anna ", "Anna van Berg"),
+        ("givenName,sn", "-,Berg", "Berg"),
+        ("Vorname,Nachname", "#NV,", None),
+        ("First name,Name", "Anna,Berg", None),
+        ("Manager [displayName],First name (manager),Last name (manager)", "Otto Tal,Otto,Tal", None),
+        ("First name,Last name,Surname", "Anna,Berg,Tal", None),
+    ],
+)
+def test_full_names_as_entra_id_and_google_write_them(headings: str, cells: str, name: str | None) -> None:
+    text = f"user,{headings}\nanna,{cells}\n"
+    assert only(text).person == people.Person(display_name=name)
+    assert only(text, UserMapping(ignore_columns=True)).person == people.Person()
+
+
 def test_headings_in_other_languages_and_of_other_things() -> None:
     change = only(
         "Nom d'utilisateur;Téléphone (fax);Cellulare;Mail (manager);Activé\nanna;1;+393381234567;b@x.test;FAUX\n"
