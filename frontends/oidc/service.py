@@ -28,6 +28,7 @@ from frontends.web.forms import FormError, form_of
 from frontends.web.history import History
 from frontends.web.languages import said
 from frontends.web.returning import back_to
+from frontends.web_applications import has_own_scheme
 from frontends.web.second_factor import expired
 from frontends.web.sign_in_flow import NAME_BYTES_MAX, SignInFlow
 from frontends.web.signing import SigningKeys
@@ -314,7 +315,9 @@ class OidcPages:
     def _back(self, request: Asked | Refused, **answer: str) -> Response:
         """Send the browser to the application, with the response, its state and the issuer (RFC 9207)."""
         fields = answer | ({"state": request.state} if request.state else {}) | {"iss": self._issuer}
-        return back_to(self._site.pages, request.redirect_uri, fields, is_posted=request.form_post)
+        # A request that is refused at once may have forbidden any page, with `prompt=none`.
+        has_link = has_own_scheme(request.redirect_uri) and isinstance(request, Asked)
+        return back_to(self._site.pages, request.redirect_uri, fields, is_posted=request.form_post, has_link=has_link)
 
 
 def _origin_of(uri: str) -> str:

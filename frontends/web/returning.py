@@ -12,11 +12,15 @@ from frontends.web.pages import Pages, leading_to
 SENT_CHARACTERS_MAX: Final = 512
 
 
-def back_to(pages: Pages, url: str, fields: Mapping[str, str], *, is_posted: bool) -> Response:
-    """Send the browser to a registered return URL. The application may redirect it anywhere from there."""
+def back_to(pages: Pages, url: str, fields: Mapping[str, str], *, is_posted: bool, has_link: bool = False) -> Response:
+    """Send the browser to a registered return URL. The application may redirect it anywhere from there.
+
+    `has_link`: a page with a link replaces the redirect. A phone's browser may open an app only after a tap.
+    """
     if is_posted:
         return pages.answer("web/pages/onward.html", form_action=leading_to(url), action=url, fields=fields)
-    return RedirectResponse(f"{url}{'&' if '?' in url else '?'}{urlencode(fields)}", 303)
+    target = f"{url}{'&' if '?' in url else '?'}{urlencode(fields)}"
+    return pages.answer("web/pages/onward.html", action=target) if has_link else RedirectResponse(target, 303)
 
 
 def quoted(sent: str) -> str:

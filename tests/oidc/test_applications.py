@@ -36,6 +36,7 @@ with warnings.catch_warnings():
     from authlib.integrations.starlette_client import OAuth
 
 USER = "alice"
+APP = "com.example.notes:/callback"
 
 
 class Site:
@@ -50,7 +51,7 @@ class Site:
         subprocess.run([*command, *names], check=True, capture_output=True, timeout=60)
         self.cluster = FakeCluster()
         oidc_files(directory)
-        tables = TABLES.replace("http://127.0.0.1:7777/", f"{self.application}/private/back")
+        tables = TABLES.replace("http://127.0.0.1:7777/", f'{self.application}/private/back", "{APP}')
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(in_process, "BASE", self.base)
             self.web = in_process.web(directory, tables, self.cluster)
@@ -217,6 +218,22 @@ class Callback(BaseHTTPRequestHandler):
         self.send_header("Location", f"http://127.0.0.1:{self.server.server_port}/desktop?{query}")
         self.send_header("Content-Type", "text/plain")
         self.end_headers()
+
+
+def test_a_mobile_app_is_opened_by_a_script_or_else_by_a_link(site: Site) -> None:
+    site.cluster.codes.add(CODE)
+    asked = {"client_id": "phone", "redirect_uri": APP, "response_type": "code", "scope": "openid", "login_hint": USER}
+    asked |= {"code_challenge": challenge(), "code_challenge_method": "S256"}
+    with chromium() as browser:
+        page = browser.new_page(ignore_https_errors=True, java_script_enabled=True)
+        page.goto(f"{site.issuer}/authorize?{urlencode(asked)}")
+        page.get_by_label("Code", exact=True).fill(CODE)
+        with page.expect_request(lambda request: request.url.startswith(f"{APP}?code=")) as opened:
+            page.get_by_role("button", name="Continue").click(no_wait_after=True)
+        assert page.get_by_role("link", name="Continue").get_attribute("href") == opened.value.url  # no app has opened
+        if pictures := os.environ.get("WATCHWORD_PICTURES"):
+            page.set_viewport_size({"width": 390, "height": 500})
+            page.screenshot(path=Path(pictures) / "oidc-app.png")
 
 
 def test_a_browser_finds_its_way_back(site: Site) -> None:

@@ -1,6 +1,9 @@
 """Desktop and mobile apps, and what is refused before it is stored."""
 
+import html
 import json
+import re
+from urllib.parse import parse_qsl
 
 import pytest
 
@@ -33,8 +36,12 @@ def test_an_apps_own_scheme_needs_pkce_even_with_a_secret(tmp_path):
     assert flow.authorize(("code_challenge", "code_challenge_method")).status_code == 303, "it was accepted"
     assert answer_in(flow.authorize(response_mode="form_post"))["error"] == "invalid_request"
     answer = flow.answer(flow.authorize(), code=CODE)
-    assert answer.headers["location"].startswith(f"{APP}?code=")
-    assert "id_token" in flow.token(answer_in(answer)["code"], redirect_uri=APP).json()
+    link = re.search(f'<a [^>]*href="{APP}\\?([^"]+)"', answer.text)
+    assert link, "a phone's browser may ignore a redirect"
+    fields = dict(parse_qsl(html.unescape(link[1])))
+    assert (fields["state"], "no-store" in answer.headers["cache-control"]) == (flow.question["state"], True)
+    assert "id_token" in flow.token(fields["code"], redirect_uri=APP).json()
+    assert answer_in(flow.authorize(prompt="none"))["error"]
     assert any(new_options({"applications": {"a": {"kind": "oidc", "redirect_uris": [APP]}}}, "0.4"))
 
 
