@@ -93,7 +93,8 @@ def provider_in(metadata: bytes) -> ServiceProvider:
     if len(providers) != 1:
         raise Unreadable(f"it describes {len(providers)} service providers instead of one")
     services = providers[0].findall("md:SPSSODescriptor/md:AssertionConsumerService", _PREFIXES)
-    services.sort(key=lambda each: not _is_true(each, "isDefault"))
+    # The default is the first one that says so, or else the first that doesn't deny it.
+    services.sort(key=lambda each: (not _is_true(each, "isDefault"), "isDefault" in each.attrib))
     if not (posted := [each for each in services if each.get("Binding") == POST]):
         raise Unreadable("it has no assertion consumer service with the HTTP-POST binding")
     formats = providers[0].findall("md:SPSSODescriptor/md:NameIDFormat", _PREFIXES)

@@ -6,7 +6,7 @@ from cluster.state.site.kept_options import ATTRIBUTES, SamlChoices
 from frontends.saml import importing
 from frontends.saml.names import METADATA, NAME_ID_FORMATS, POST
 from frontends.saml.options import AttributeNames
-from frontends.saml.reading import ServiceProvider
+from frontends.saml.reading import ServiceProvider, provider_in
 from frontends.site import editable, services
 from tests.support.console.desk import desk, text_of
 from tests.support.saml.documents import ACS, ENTITY, GATEWAY, OTHER_ACS
@@ -32,6 +32,12 @@ FOLLOWED = {
     "name_id": "email",
     "attributes": {"given_name": "urn:oid:2.5.4.42"},
 }
+
+
+def test_a_reply_url_that_is_marked_as_not_the_default_comes_last():
+    metadata = DEMANDING.replace('index="0"', 'index="0" isDefault="false"')
+    assert provider_in(metadata.encode()).acs_urls == (ACS, PLAIN, OTHER_ACS)
+    assert provider_in(metadata.replace('isDefault="true"', "").encode()).acs_urls == (PLAIN, ACS, OTHER_ACS)
 
 
 def test_the_command_takes_metadata_or_its_values(tmp_path):
