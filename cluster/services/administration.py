@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
+from datetime import UTC, datetime
 from typing import Any, Final, TypeAlias
 
 from grpc import aio
@@ -23,8 +24,10 @@ from cluster.services.users.accounts import AccountAdministration
 from cluster.services.users.deleted_users import DeletedUserAdministration
 from cluster.services.users.identities import IdentityAdministration
 from cluster.services.views import attempt_message, token_message, user_message, with_block
+from cluster.state.settings.records import Rules
 from cluster.state.sign_in import reads as sign_in_reads
 from cluster.state.tokens import reads as token_reads
+from cluster.state.tokens.code_search import used_up_until_ms
 from cluster.state.tokens.commands import (
     ConfirmToken,
     DeleteToken,
@@ -33,6 +36,7 @@ from cluster.state.tokens.commands import (
     ResyncToken,
     add_token_random_bytes,
 )
+from cluster.state.tokens.records import TOKENS
 from cluster.state.users import reads as user_reads
 from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, EnableUser, UnlockUser
 from cluster.state.users.reads import UserFilter
@@ -163,7 +167,17 @@ class AdministrationService(
             fields.passcode("first_code", request.first_code),
             fields.passcode("second_code", request.second_code),
         )
-        await self._gateway.change(command, request.request_id, context)
+        try:
+            await self._gateway.change(command, request.request_id, context)
+        except CallError as error:
+            state = self._gateway.state
+            token = (
+                state.read(TOKENS, command.token_id.encode()) if error.reason == ErrorKind.FIRST_CODE.reason else None
+            )
+            if token and (until_ms := used_up_until_ms(token, state.position.stamp_ms, Rules.of(state.settings))):
+                until = datetime.fromtimestamp(until_ms // 1000, UTC)
+                raise CallError(ErrorKind.USED_UP_CODES, f"{until:%Y-%m-%d %H:%M:%S} UTC") from None
+            raise
         return messages.ResyncTokenResponse()
 
     async def EnableToken(self, request: messages.EnableTokenRequest, context: Context) -> messages.EnableTokenResponse:

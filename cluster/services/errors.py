@@ -29,6 +29,7 @@ from cluster.state.sessions import records as session_records
 from cluster.state.site import records as site_records
 from cluster.state.staff import records as staff_records
 from cluster.state.tokens import records as token_records
+from watchword.problems import CLOCK_WAS_AHEAD
 
 DOMAIN: Final = "watchword"
 DETAILS_KEY: Final = "grpc-status-details-bin"
@@ -284,6 +285,12 @@ class ErrorKind(Enum):
     CODE = _precondition("the code is not one that the token shows now", _NEXT_CODE, "code", "CODE_NOT_ACCEPTED")
     FIRST_CODE = _precondition(
         "the two codes are not consecutive codes of this token", _NEXT_CODE, "first_code", "CODE_NOT_ACCEPTED"
+    )
+    USED_UP_CODES = _precondition(
+        f"the codes were not accepted: this token's {CLOCK_WAS_AHEAD}, so its codes until {{time}} are used up",
+        "if its clock has been corrected, wait until then, or use another method",
+        "first_code",
+        "CODE_NOT_ACCEPTED",
     )
     TOKEN_STATUS = _precondition(
         "the state of token {id} does not allow this",

@@ -85,6 +85,9 @@ WRONG: Final[Mapping[str, str]] = {
     "codes_differ": said(
         "These are not two consecutive codes from this device. If it has a serial number, check that too."
     ),
+    "clock_was_ahead": said(
+        "The device’s clock was ahead, and its codes up to that time are used up. A resync can’t bring them back."
+    ),
     "code_wrong": said("This code is not from this device."),
     "no_token": said("There is no token with this serial number."),
     "token_taken": said("This token is assigned to another user. Search for its serial number to see who."),

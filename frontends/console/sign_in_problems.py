@@ -287,6 +287,13 @@ WITH_DETAIL: Final[Mapping[str, Plain]] = {
         said("The token is out of sync."),
         said("Its button was pressed too often, or it belongs to someone else. This user’s token is “%(device)s”."),
     ),
+    "TOKEN_OUT_OF_STEP ahead": Plain(
+        said("The device’s clock was ahead."),
+        said(
+            "If the clock has been corrected, its codes work again after %(until)s. A resync doesn’t help. Until then, "
+            "the user needs another method or a bypass code."
+        ),
+    ),
     "NO_CONNECTOR voice": Plain(
         said("Phone calls are currently unavailable."), said("This affects all users. Codes and passkeys still work.")
     ),
@@ -339,6 +346,18 @@ WITH_DETAIL: Final[Mapping[str, Plain]] = {
     "REFUSED ACCOUNT_NOT_MATCHED": Plain(
         said("No directory account matches this user."),
         said("Ask the user to enter the name with its domain. An operator can check that the account is synchronized."),
+    ),
+    "REFUSED ACCOUNT_NOT_MATCHED (ambiguous_name)": Plain(
+        said("Several directory accounts match this name."),
+        said("Ask the user to sign in with another of their names, or have the duplicate corrected in the directory."),
+    ),
+    "REFUSED ACCOUNT_NOT_MATCHED (ambiguous_domain)": Plain(
+        said("The name’s domain is ambiguous."),
+        said("Several domains are mapped to the same one. Contact an operator."),
+    ),
+    "REFUSED UPSTREAM_UNAVAILABLE (no_previous_server)": Plain(
+        said("The previous RADIUS server did not answer."),
+        said("It may have been waiting for the user’s approval. Ask the user to try again, with the phone at hand."),
     ),
     "REFUSED DIRECTORY_UNAVAILABLE": Plain(
         said("The directory did not answer."), said("Ask the user to try again. If that fails, contact an operator.")
@@ -436,7 +455,7 @@ def _plain(problem: Hindrance) -> Plain:
         return NOT_SET_UP
     first = problem.detail.partition(" (")[0].partition(", then")[0]  # the first outcome of a phone call
     exact = WITH_DETAIL.get(f"{name} {first}") or (WITH_DETAIL.get(name) if problem.detail else None)
-    return exact or KINDS.get(name, OTHER)
+    return WITH_DETAIL.get(f"{name} {problem.detail}") or exact or KINDS.get(name, OTHER)
 
 
 def _said(sentence: str, problem: Hindrance, clock: Clock, device: str) -> Markup:

@@ -18,6 +18,7 @@ from frontends.web.forms import form_of
 from frontends.web.languages import said
 from watchword import errors
 from watchword.names import normalised_name
+from watchword.problems import CLOCK_WAS_AHEAD
 
 # The durations offered for a bypass and for a block. These are enough for a helpdesk call.
 BYPASS_S: Final = {300: said("5 minutes"), 3_600: said("1 hour"), 28_800: said("8 hours"), 86_400: said("1 day")}
@@ -185,6 +186,8 @@ class UserForms:
         except (errors.InvalidArgument, errors.FailedPrecondition) as error:
             if error.reason not in {"INVALID_FIELD", "INVALID_ARGUMENT", "CODE_NOT_ACCEPTED"}:
                 raise
+            if CLOCK_WAS_AHEAD in error.message:
+                return self.to_user(staff, user, "clock_was_ahead")
             return self.console.back(staff.visit, WRONG.get(name, "not_saved"))
         return self.to_user(staff, user, FORMS[name].done)
 

@@ -59,7 +59,7 @@ REASONS: Final[Mapping[int, str]] = {
     authentication.REASON_ACCOUNT_DISABLED: said("directory account disabled"),
     authentication.REASON_ACCOUNT_LOCKED: said("directory account locked"),
     authentication.REASON_ACCOUNT_RESTRICTED: said("directory account restricted"),
-    authentication.REASON_ACCOUNT_NOT_MATCHED: said("no matching directory account"),
+    authentication.REASON_ACCOUNT_NOT_MATCHED: said("no directory account matches, or several do"),
     authentication.REASON_DIRECTORY_UNAVAILABLE: said("directory unavailable"),
     authentication.REASON_UPSTREAM_UNAVAILABLE: said("RADIUS server unavailable"),
     authentication.REASON_PASSWORD_NEEDED: said("password required"),

@@ -61,6 +61,14 @@ def _closed_positions(token: Token, now_ms: int, rules: Rules) -> set[int]:
     return {step for step in near if token.last_step - token.closed < step <= token.last_step}
 
 
+def used_up_until_ms(token: Token, now_ms: int, rules: Rules) -> int:
+    """When a corrected clock will show usable codes again, if codes of the future have been accepted; or else 0."""
+    if token.type is not TokenType.TOTP:
+        return 0
+    is_ahead = token.last_step - token.closed > step_at(now_ms, token.period_s) + rules.totp_window.around
+    return (token.last_step + 1) * token.period_s * 1000 if is_ahead else 0
+
+
 def codes_around(token: Token, now_ms: int, rules: Rules) -> list[str]:
     """Return all codes that `search` or `is_closed` recognizes now or one step later, and those of `token.hidden`."""
     if token.type is TokenType.HOTP:
