@@ -28,11 +28,11 @@ from frontends.web.forms import FormError, form_of
 from frontends.web.history import History
 from frontends.web.languages import said
 from frontends.web.returning import back_to
-from frontends.web_applications import has_own_scheme
 from frontends.web.second_factor import expired
 from frontends.web.sign_in_flow import NAME_BYTES_MAX, SignInFlow
 from frontends.web.signing import SigningKeys
 from frontends.web.site import Service, Site
+from frontends.web_applications import has_own_scheme
 from watchword.errors import InvalidArgument
 from watchword.methods import CODE, FALLBACKS, methods_of
 from watchword.names import is_visible, normalised_name

@@ -171,7 +171,9 @@ class _HindranceKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Hindran
     HINDRANCE_KIND_CODE_REPEATED: _HindranceKind.ValueType  # 41
     """The code was accepted before. The next one works."""
     HINDRANCE_KIND_TOKEN_OUT_OF_STEP: _HindranceKind.ValueType  # 42
-    """The device's clock seems to be out of sync, or its counter if `detail` is "counter"."""
+    """The device's clock seems to be out of sync, or its counter if `detail` is "counter". With "ahead", its clock was
+    ahead, and its codes until `until_ms` are used up.
+    """
     HINDRANCE_KIND_CODE_RESTORED: _HindranceKind.ValueType  # 43
     """The code may have been used before a restore. The next one works."""
     HINDRANCE_KIND_CALL_DENIED: _HindranceKind.ValueType  # 44
@@ -295,7 +297,9 @@ The code was wrong. `detail` is one of:
 HINDRANCE_KIND_CODE_REPEATED: HindranceKind.ValueType  # 41
 """The code was accepted before. The next one works."""
 HINDRANCE_KIND_TOKEN_OUT_OF_STEP: HindranceKind.ValueType  # 42
-"""The device's clock seems to be out of sync, or its counter if `detail` is "counter"."""
+"""The device's clock seems to be out of sync, or its counter if `detail` is "counter". With "ahead", its clock was
+ahead, and its codes until `until_ms` are used up.
+"""
 HINDRANCE_KIND_CODE_RESTORED: HindranceKind.ValueType  # 43
 """The code may have been used before a restore. The next one works."""
 HINDRANCE_KIND_CALL_DENIED: HindranceKind.ValueType  # 44

@@ -15,7 +15,7 @@ _PARTS: Final = Headings(USER_HEADINGS["name_parts"])
 
 
 class NameColumns:
-    """`also_used` has the positions of both columns, or is empty. They decide nothing, so no cell of theirs is an error."""
+    """`also_used` has the positions of both columns, or none. They decide nothing, so no cell is an error."""
 
     def __init__(self, table: Table, *, ignore_columns: bool) -> None:
         visible = [place for place in table.unused if place not in table.source.hidden_columns]
