@@ -18,7 +18,7 @@ _RECORDED, _TRUSTED = "another application was recorded", "apply has trusted it"
 # fmt: off
 MUTANTS = (
     *_of(OWN, f"{_TEST}no_request_passes_a_deny_rule_or_the_permitted_groups",
-         ("program-names-itself", requests.confine, "request.client.CopyFrom(confined)", "pass", _RECORDED),
+         ("program-names-itself", requests.confine, "request.client.CopyFrom(confined)", "pass", "has escaped"),
          ("program-on-stream", AuthenticationService._begin, "confine(self._gateway.state, identity, request)", "pass",
           _RECORDED)),
     *_of(OWN, f"{_TEST}apply_does_not_rely_on_the_node_that_got_the_request",
