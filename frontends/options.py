@@ -30,13 +30,20 @@ class PinPrompts(Struct, frozen=True, forbid_unknown_fields=True):
     """
 
     code: Text = "Code from your authenticator:"
+    code_or_phone: Text = "Code, or type phone:"
+    code_or_text: Text = "Code, or type text:"
+    code_or_either: Text = "Code, or type phone or text:"
+    code_or_app: Text = "Code, or type app:"
+    code_or_phone_or_app: Text = "Code, or type phone or app:"
+    code_or_text_or_app: Text = "Code, or type text or app:"
+    code_or_any: Text = "Code, or type phone, text or app:"
     pin: Text = "Your PIN:"
     new_pin: Text = "You need to change your PIN. New PIN:"
     new_pin_again: Text = "Confirm your new PIN:"
     next_code: Text = "Wait for the next code from your authenticator, and enter it:"
     pins_differ: Text = "The PINs don't match. New PIN:"
     pin_refused: Text = "This PIN is not allowed, or you have used it before. New PIN:"
-    choose: Text = "Type {methods}:"  # instead of a prompt for a code, if an access rule allows no codes
+    choose: Text = "Type {methods}:"  # instead of a prompt for a code, if the user has none that is allowed
     denied: Text = "You don't have access to this application. Contact your helpdesk."
     locked: Text = "Your account is locked until {time} after too many wrong codes."
     no_factor: Text = "You have no sign-in method that works here. Contact your helpdesk."
@@ -49,11 +56,24 @@ class PinPrompts(Struct, frozen=True, forbid_unknown_fields=True):
         """Map the words that users type to their methods."""
         return {self.phone.casefold(): CALL, self.text.casefold(): TEXT, self.app.casefold(): APP}
 
+    def for_code(self, methods: Collection[str]) -> str:
+        """The prompt for a code, which also offers these methods."""
+        return {
+            (True, False, False): self.code_or_phone,
+            (False, True, False): self.code_or_text,
+            (True, True, False): self.code_or_either,
+            (False, False, True): self.code_or_app,
+            (True, False, True): self.code_or_phone_or_app,
+            (False, True, True): self.code_or_text_or_app,
+            (True, True, True): self.code_or_any,
+        }.get((CALL in methods, TEXT in methods, APP in methods), self.code)
+
     def for_choice(self, methods: Collection[str]) -> str:
         """The prompt that offers only these methods."""
-        return self.choose.replace(
-            "{methods}", " / ".join(word for word, each in self.words.items() if each in methods)
-        )
+        return self.choose.replace("{methods}", self.words_for(methods))
+
+    def words_for(self, methods: Collection[str]) -> str:
+        return " / ".join(word for word, each in self.words.items() if each in methods)
 
     def for_obstacle(self, step: Tell) -> str:
         """Why the user can't sign in. It is only for a user whose password was correct."""

@@ -10,6 +10,8 @@ from watchword.v1 import first_factor_pb2 as messages
 from watchword.v1.authentication_pb2 import (
     BeginPasskeyRequest,
     BeginPasswordChangeRequest,
+    CheckOfflineKeyRequest,
+    CheckOfflineKeyResponse,
     IdentifyByCodeRequest,
     IdentifyByPasskeyRequest,
     Proof,
@@ -132,6 +134,20 @@ class FirstFactorCalls(Calls):
         request = BeginPasskeyRequest(user_id=text("user_id", sign_in.user_id))
         describe_client(request.client, sign_in.application, sign_in.address, sign_in.access)
         return (await self._call(lambda stubs: stubs.authentication.BeginPasskey, request)).options
+
+    async def check_offline_key(
+        self, sign_in: SignIn, token_id: str, refill_token: bytes, *, offered: bool
+    ) -> CheckOfflineKeyResponse:
+        """Internal: Ask whether a PC may keep a passkey's public key. `sign_in.user_id` is ignored."""
+        request = CheckOfflineKeyRequest(
+            request_id=self._request_id(None),
+            token_id=text("token_id", token_id),
+            refill_token=refill_token,
+            offered=offered,
+        )
+        describe_client(request.client, sign_in.application, sign_in.address, sign_in.access)
+        with newer_call():
+            return await self._call(lambda stubs: stubs.authentication.CheckOfflineKey, request)
 
     async def identify_by_passkey(
         self, sign_in: SignIn, passkey: str, *, request_id: str | None = None

@@ -156,6 +156,7 @@ from cluster.state.staff.commands import (
 from cluster.state.tokens.commands import (
     AddToken,
     AssignToken,
+    CheckOfflineKey,
     ConfirmToken,
     DeleteToken,
     DisableToken,
@@ -202,6 +203,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "Verify": Verify.ACCESS,
         "VerifyMsChap": VerifyHidden.ACCESS,
         "BeginPasskey": allow(Role.CONSOLE, Role.FRONTEND, Role.PORTAL),
+        "CheckOfflineKey": CheckOfflineKey.ACCESS,
         "VerifyStream": Verify.ACCESS,
         "ChangePin": ChangePin.ACCESS,
         "PutContinuation": PutContinuation.ACCESS,

@@ -61,6 +61,10 @@ KINDS: Final = {
     "methods": {
         "token_added": said("Device added"),
         "token_confirmed": said("Device confirmed"),
+        "offline_key_stored": said("Security key stored on a PC for offline logon"),
+        "offline_key_renewed": said("Offline logon renewed"),
+        "offline_key_refused": said("Offline logon not renewed"),
+        "offline_key_deleted": said("Offline logon removed from a PC"),
         "passkey_linked": said("Passkey linked to the directory account"),
         "token_approved": said("Device approved"),
         "token_renamed": said("Device renamed"),

@@ -23,6 +23,7 @@ CAUSES: Final = {
     "require_user_match": said("The application admits unknown users"),
     "on_unavailable": said("The password is enough during an outage"),
     "remember_s": said("An earlier second factor counts again"),
+    "offline": said("A PC accepts a security key without asking Watchword"),
     "service_accounts": said("Service accounts"),
     "code_only": said("A code is the only factor"),
     "any_application": said("A front end can choose its own application"),
@@ -36,6 +37,10 @@ CONDITIONS: Final = {
     "API key": said("API key"),
     "duration": said("Duration"),
     "some memberships are unknown": said("Some memberships are unknown"),
+    "also for disabled users until the copy on the PC expires": said(
+        "Also for disabled users until the copy on the PC expires"
+    ),
+    "at any time and from any network": said("At any time and from any network"),
     "no longer in effect": said("No longer in effect"),
 }
 _CONDITION: Final = re.compile(f"(?:^|(?<=; ))(?:{'|'.join(CONDITIONS)})(?=:|$)")

@@ -6,6 +6,7 @@ Most directories answer with one code (invalidCredentials) for several reasons, 
 import re
 from typing import Final
 
+from frontends.password.results import OTHER_COMPUTER
 from watchword.password_change import PasswordChange
 
 INVALID_NAME, INVALID_CREDENTIALS, INSUFFICIENT_ACCESS = 34, 49, 50
@@ -20,7 +21,7 @@ _BY_WINDOWS_CODE: Final = {
     "52e": "wrong_password",
     "52f": "account_restricted",
     "530": "outside_logon_hours",
-    "531": "not_from_this_computer",
+    "531": OTHER_COMPUTER,
     "532": "password_expired",
     "533": "account_disabled",
     "568": "too_many_groups",

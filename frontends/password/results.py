@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
 PASSWORD_MAX = 1024  # characters, on web pages
+OTHER_COMPUTER = "not_from_this_computer"  # a reason: the account's "Log On To" list lacks the domain controller
 
 
 @dataclass(frozen=True, slots=True)

@@ -100,25 +100,30 @@ class Calls:
     async def _answer(
         self, client: PluginClient, request: Request, fields: dict[str, str], address: str
     ) -> JSONResponse:
+        trusted = address_of_user(fields, "") if client.options.trust_address else ""
+        origin = Address(address_of_user(fields, address), trusted)
         match request.method, request.path_params["call"].strip("/"):
             case "POST", "validate/check" | "validate/triggerchallenge" as call:
                 user = user_of(fields, self._domains)
-                trusted = address_of_user(fields, "") if client.options.trust_address else ""
                 attempt = Attempt(
                     client,
                     user,
                     fields.get("pass", ""),
-                    Address(address_of_user(fields, address), trusted),
+                    origin,
                     fields.get("transaction_id") or fields.get("state", ""),
                     tuple(sorted(spellings(user, self._domains.table))),
                     request.is_disconnected,
                     passkey_of(fields) if client.options.has_passkeys else "",
+                    fields.get("user", ""),
                 )
                 if not attempt.user:
                     return answers.failed(400, "the field `user` is missing")
                 return await self._sign_in.answer(attempt, triggers=call != "validate/check")
             case _, "validate/polltransaction":
                 return await self._sign_in.poll(client, fields.get("transaction_id", ""))
+            case "POST", "validate/offlinerefill":
+                serial, refill_token = fields.get("serial", ""), fields.get("refilltoken", "")
+                return await self._sign_in.refill(client, origin, serial, refill_token)
             case "POST", "auth":
                 return answers.service_token(_token())
             case _, "token" | "token/init":

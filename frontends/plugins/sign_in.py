@@ -1,7 +1,8 @@
 """Translates between a dialog and the calls of plug-ins. The transaction ID holds the progress between them."""
 
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import assert_never
 
@@ -11,21 +12,20 @@ from starlette.responses import JSONResponse
 from frontends.errors import NoDecision
 from frontends.password.results import RightPassword
 from frontends.pins import may_be_passcode, without_separators
-from frontends.plugins.answers import PasskeyOffer, accepted, challenged, polled, rejected, start_over
+from frontends.plugins.answers import PasskeyOffer, accepted, challenged, polled, refilled, rejected, start_over
 from frontends.plugins.clients import PluginClient
 from frontends.plugins.options import PluginsOptions
 from frontends.plugins.transactions import VALID_S, Progress, Transactions
 from frontends.sign_in import steps
 from frontends.sign_in.admission import WAIT_S, Arrival, within
 from frontends.sign_in.dialog import Dialog, Phones
-from frontends.sign_in.logons import Logons
+from frontends.sign_in.logons import Logons, NoOfflineKey, OfflineKey
 from frontends.sign_in.sign_in import Address, Application, Outcome, Proved, Screen, SignIn, Turn
 from frontends.sign_in.steps import Stage
 from frontends.web.site import Site
 from watchword import errors
-from watchword.challenge import Challenge
 from watchword.challenge_calls import SESSION_BYTES
-from watchword.methods import ALL, APP, FALLBACKS, PASSKEY, TEXT
+from watchword.methods import ALL, BY_PHONE, FALLBACKS, PASSKEY
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -40,6 +40,7 @@ class Attempt:
     other_names: tuple[str, ...]
     has_left: Callable[[], Awaitable[bool]]
     passkey: str
+    sent_name: str  # without the realm
 
 
 class PluginRequests:
@@ -65,7 +66,7 @@ class PluginRequests:
             return await self._render(attempt, dialog, outcome, Progress(Stage.CODE))
         progress = self._transactions.open(attempt.transaction_id, options.name, attempt.user)
         if options.first_factor and not await self._resume(dialog, progress):
-            return start_over(self.prompts.expired)
+            return start_over(self.prompts.again if progress and not progress.logon else self.prompts.expired)
         if progress is None:
             return rejected(self.prompts.expired)
         return await self._go_on(attempt, dialog, progress, method)
@@ -112,10 +113,12 @@ class PluginRequests:
         if attempt.passkey:
             step = steps.Verify("", passkey=attempt.passkey)
         elif isinstance(step, steps.Verify) and not may_be_passcode(typed):  # this must not count as a failed attempt
-            return rejected(self.prompts.rejected)
+            return await self._reject(attempt, dialog, progress)
         outcome, is_poll = await dialog.go_on(step, progress.challenge_id, 0), isinstance(step, steps.Poll)
-        if is_poll and outcome.challenge.is_open:
-            return rejected(self.prompts.rejected)
+        if isinstance(outcome.step, steps.Reject):
+            if is_poll and progress.logon:  # nothing that the user could type would help
+                return start_over(self.prompts.again)
+            return await self._reject(attempt, dialog, progress)
         if isinstance(outcome.step, steps.Accept):
             if attempt.passkey:
                 await dialog.sign_in.cancel(progress.challenge_id)
@@ -123,6 +126,17 @@ class PluginRequests:
                 if not await self._transactions.finish(used, attempt.user):
                     return rejected(self.prompts.expired)
         return await self._render(attempt, dialog, outcome, progress)
+
+    async def _reject(self, attempt: Attempt, dialog: Dialog, progress: Progress) -> JSONResponse:
+        """The credential provider stops polling at a rejection, so it gets an open challenge again instead."""
+        if progress.logon and progress.challenge_id:
+            outcome = await dialog.sign_in.poll(progress.challenge_id, 0)
+            if outcome.challenge.is_open:
+                return await self._render(attempt, dialog, outcome, progress, self._why_rejected(attempt))
+        return rejected(self._why_rejected(attempt))
+
+    def _why_rejected(self, attempt: Attempt) -> str:
+        return self.prompts.passkey_rejected if attempt.passkey else self.prompts.rejected
 
     async def poll(self, client: PluginClient, transaction_id: str) -> JSONResponse:
         """Report whether the user has answered the phone or the app. Waits for about two seconds.
@@ -139,6 +153,25 @@ class PluginRequests:
                 return polled("pending")
         return polled("declined")
 
+    async def refill(self, client: PluginClient, address: Address, token_id: str, refill_token: str) -> JSONResponse:
+        """Tell a PC to renew, keep or delete its copy of a passkey's public key."""
+        with suppress(ValueError, errors.InvalidArgument):
+            if proof := bytes.fromhex(refill_token):
+                sign_in, offered = self._dialog(client, "", address).sign_in, client.options.offline
+                return refilled(await self._logons.offline_key(sign_in, token_id, proof, offered=offered))
+        return refilled(NoOfflineKey(is_lasting=False))
+
+    async def _offline_key(self, attempt: Attempt, dialog: Dialog, token_id: str) -> OfflineKey | None:
+        """The user is accepted already, so a failure here only leaves the PC without a new copy."""
+        if not (attempt.passkey and attempt.client.options.offline):
+            return None
+        try:
+            found = await self._logons.offline_key(dialog.sign_in, token_id, offered=True)
+        except errors.WatchwordError as error:
+            self._shared.log.warning("no_decision", why=error.reason)
+            return None
+        return found if isinstance(found, OfflineKey) else None
+
     def _dialog(self, client: PluginClient, user: str, address: Address) -> Dialog:
         options = client.options
         name, proved = options.name, Proved.PASSWORD if options.password_checked else Proved.NOTHING
@@ -147,13 +180,16 @@ class PluginRequests:
         turn = Turn(session=os.urandom(SESSION_BYTES))
         return Dialog(SignIn(self._shared, user, application, address, proved, turn), Phones.START, options.change_pin)
 
-    async def _render(self, attempt: Attempt, dialog: Dialog, outcome: Outcome, before: Progress) -> JSONResponse:
+    async def _render(
+        self, attempt: Attempt, dialog: Dialog, outcome: Outcome, before: Progress, problem: str = ""
+    ) -> JSONResponse:
         match step := outcome.step:
             case steps.Accept():
                 self._shared.admission.note_accepted(dialog.sign_in.user, attempt.user)
-                return accepted("accepted", step.result.token_id)
+                offline = await self._offline_key(attempt, dialog, step.result.token_id)
+                return accepted("accepted", step.result.token_id, offline, attempt.sent_name)
             case steps.Reject():
-                return rejected(self.prompts.passkey_rejected if attempt.passkey else self.prompts.rejected)
+                return rejected(self._why_rejected(attempt))
             case steps.Tell():
                 return rejected(self.prompts.for_obstacle(step))
             case steps.Ask():
@@ -163,9 +199,8 @@ class PluginRequests:
                 progress = replace(progress, logon=before.logon, logon_s=before.logon_s)
                 passkey = await self._passkey_offer(dialog, step)
                 transaction_id = self._transactions.begin(attempt.client.options.name, attempt.user, progress)
-                return challenged(
-                    self._prompt(step), transaction_id, rings=step.stage is Stage.RINGING, passkey=passkey
-                )
+                prompt = f"{problem} {await self._prompt(dialog, step)}".strip()
+                return challenged(prompt, transaction_id, rings=step.stage is Stage.RINGING, passkey=passkey)
             case _:
                 assert_never(step)
 
@@ -175,15 +210,17 @@ class PluginRequests:
         is_only_method = dialog.choice is not None and dialog.choice.methods - FALLBACKS == {PASSKEY}
         return PasskeyOffer(self.prompts.passkey, options, is_only_method or step.method == PASSKEY)
 
-    def _prompt(self, step: steps.Ask) -> str:
-        prompts = self.prompts
-        match step:
-            case steps.Ask(challenge=Challenge(decision="PENDING", number=number)) if step.method == APP:
-                return (prompts.asking_number if number else prompts.asking).replace("{number}", number)
-            case steps.Ask(challenge=Challenge(decision="PENDING", number=number, where=where)):
-                return f"{prompts.calling} {where}" + (f". {prompts.number} {number}" if number else "")
-            case steps.Ask(challenge=Challenge(where=where)) if step.method == TEXT:
-                return f"{prompts.texted} {where}:"
-            case steps.Ask(Stage.CODE):
-                return f"{prompts.not_reached} {prompts.code}" if step.problem else prompts.code
-        return prompts.pin if step.stage is Stage.PIN else prompts.for_pin_change(step)
+    async def _prompt(self, dialog: Dialog, step: steps.Ask) -> str:
+        prompts, challenge = self.prompts, step.challenge
+        if challenge is not None and challenge.method in BY_PHONE:
+            return prompts.for_challenge(challenge)
+        if step.stage is not Stage.CODE:
+            return prompts.pin if step.stage is Stage.PIN else prompts.for_pin_change(step)
+        others: Collection[str] = ()
+        if dialog.sign_in.proved is Proved.PASSWORD:
+            with suppress(errors.WatchwordError):  # a code may still work
+                others = BY_PHONE.intersection(challenge.others if challenge else await dialog.offers())
+        prompt = prompts.for_code(others)
+        if dialog.choice and dialog.choice.is_without_codes and (others or PASSKEY in dialog.choice.methods):
+            prompt = prompts.for_choice(others) if others else prompts.passkey
+        return f"{prompts.not_reached} {prompt}" if step.problem else prompt

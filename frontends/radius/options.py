@@ -10,7 +10,7 @@ from frontends.options import Domain, DomainAliases, Name, PinPrompts, Seconds, 
 from frontends.password.options import LdapTables
 from frontends.radius.typed import DEFAULT_ENCODING, CodePlace
 from watchword.challenge import Challenge
-from watchword.methods import APP, CALL, TEXT
+from watchword.methods import APP, TEXT
 
 RequestSeconds = Annotated[float, Meta(gt=0, le=120)]  # more than 30 only while a phone rings
 AttributeText = Annotated[str, Meta(min_length=1, max_length=253)]
@@ -83,13 +83,6 @@ class Prompts(PinPrompts, frozen=True, forbid_unknown_fields=True):
     """[prompts] The prompts that users see during a sign-in, in their language."""
 
     password: Text = "Password:"  # noqa: S105  # only EAP-GTC shows it
-    code_or_phone: Text = "Code, or type phone:"
-    code_or_text: Text = "Code, or type text:"
-    code_or_either: Text = "Code, or type phone or text:"
-    code_or_app: Text = "Code, or type app:"
-    code_or_phone_or_app: Text = "Code, or type phone or app:"
-    code_or_text_or_app: Text = "Code, or type text or app:"
-    code_or_any: Text = "Code, or type phone, text or app:"
     calling: Text = "We are calling {where}. Press # there, then Enter here."
     calling_number: Text = "We are calling {where}. Type {number} and # there, then press Enter here."
     asking: Text = "Approve the sign-in in the Watchword app, then press Enter here."
@@ -104,18 +97,6 @@ class Prompts(PinPrompts, frozen=True, forbid_unknown_fields=True):
     change_refused: Text = "This password doesn't meet your organization's requirements. New password:"
     change_failed: Text = "Your password was not changed. Sign in again, or contact your helpdesk."
     change_unconfirmed: Text = "We couldn't sign you in. Try your new password first, or contact your helpdesk."
-
-    def for_code(self, methods: Collection[str]) -> str:
-        """The prompt for a code, which also offers these methods."""
-        return {
-            (True, False, False): self.code_or_phone,
-            (False, True, False): self.code_or_text,
-            (True, True, False): self.code_or_either,
-            (False, False, True): self.code_or_app,
-            (True, False, True): self.code_or_phone_or_app,
-            (False, True, True): self.code_or_text_or_app,
-            (True, True, True): self.code_or_any,
-        }.get((CALL in methods, TEXT in methods, APP in methods), self.code)
 
     def for_challenge(self, challenge: Challenge, *, again: bool) -> str:
         """The prompt while a challenge is open. `again`: the user has already answered this prompt, too early."""

@@ -54,7 +54,7 @@ class Progress(msgspec.Struct, frozen=True, array_like=True):
     - `challenge`: the id of the open challenge in the cluster.
     - `method`: the method of the challenge, at the stages RINGING and PIN.
     - `choices`: how many challenges the user has requested.
-    - `without_codes`: an access rule allows no codes, so prompts don't ask for one.
+    - `without_codes`: the user has no code that is allowed here, so prompts don't ask for one.
     - `expired`: the second factor leads to a password change, and not to an acceptance.
     """
 

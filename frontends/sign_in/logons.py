@@ -1,4 +1,4 @@
-"""What a plug-in adds to a dialog: the password of a Windows logon, and the passkeys of a named user."""
+"""What a plug-in adds to a dialog: the password of a Windows logon, a named user's passkeys, and offline keys."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -24,6 +24,21 @@ class Logon(NamedTuple):
     user: str
     directory_id: str
     permanent_id: str
+
+
+class OfflineKey(NamedTuple):
+    """What a PC stores for logon without a network. `public_key` is in COSE format; `domain` is the relying party."""
+
+    refill_token: bytes
+    credential_id: bytes
+    public_key: bytes
+    domain: str
+
+
+class NoOfflineKey(NamedTuple):
+    """`is_lasting`: the PC must delete its copy."""
+
+    is_lasting: bool
 
 
 class Logons:
@@ -76,3 +91,12 @@ class Logons:
         if PASSKEY not in sign_in.application.methods:
             return ""
         return await self._cluster.begin_users_passkey(sign_in.described)
+
+    async def offline_key(
+        self, sign_in: SignIn, token_id: str, refill_token: bytes = b"", *, offered: bool
+    ) -> OfflineKey | NoOfflineKey:
+        """Without a refill token, the passkey must have just been accepted in this sign-in. Raises WatchwordError."""
+        found = await self._cluster.check_offline_key(sign_in.described, token_id, refill_token, offered=offered)
+        if not found.refill_token:
+            return NoOfflineKey(found.delete)
+        return OfflineKey(found.refill_token, found.credential_id, found.public_key, found.domain)

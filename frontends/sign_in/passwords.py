@@ -59,7 +59,7 @@ class PagePasswords:
         began_s = asyncio.get_running_loop().time()
         own = _Allowance(self._shared.cluster, sign_in, name, familiar=familiar, logon=logon)
         try:
-            found = await try_password(self.directories, own, name, password, typed)
+            found = await try_password(self.directories, own, name, password, typed, logon=logon)
         except BindUnanswered as error:
             if sign_in.user:
                 raise

@@ -15,7 +15,7 @@ from msgspec import Struct
 from frontends.pins import PIN_LENGTH_MAX, may_be_passcode, old_pin_of, without_separators
 from watchword.access import Requirement
 from watchword.challenge import Challenge
-from watchword.methods import ALL, BY_PHONE, TEXT
+from watchword.methods import ALL, BY_PHONE, PASSKEY, TEXT
 from watchword.verification import Verification
 
 Answer = Verification | Challenge | Requirement  # of the cluster
@@ -84,8 +84,8 @@ class Choose(_Value, frozen=True):
 
     @property
     def is_without_codes(self) -> bool:
-        """Whether a rule matches and leaves the user nothing to type but the name of a method."""
-        return bool(self.requirement.rule) and self.methods <= BY_PHONE
+        """Whether the user has nothing to type but the name of a method."""
+        return self.methods - {PASSKEY} <= BY_PHONE
 
 
 class Tell(_Value, frozen=True):

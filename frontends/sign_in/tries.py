@@ -22,7 +22,7 @@ from uuid import uuid4
 
 from frontends.errors import AmbiguousName, NoDecision
 from frontends.password.directories import Directories
-from frontends.password.results import NO_ACCOUNT, PASSWORD_MAX, RefusedPassword, RightPassword
+from frontends.password.results import NO_ACCOUNT, OTHER_COMPUTER, PASSWORD_MAX, RefusedPassword, RightPassword
 from frontends.sign_in.admission import Admission
 from frontends.sign_in.sign_in import outage_of
 from watchword import errors
@@ -52,9 +52,13 @@ class Allowance(Protocol):
 
 
 async def try_password(
-    directories: Directories, allowance: Allowance, name: str, password: str, typed: str = ""
+    directories: Directories, allowance: Allowance, name: str, password: str, typed: str = "", *, logon: bool = False
 ) -> RightPassword | RefusedPassword:
-    """Check a password within the allowance. Raises NoDecision, which includes BindUnanswered, and WatchwordError."""
+    """Check a password within the allowance. Raises NoDecision, which includes BindUnanswered, and WatchwordError.
+
+    `logon`: Windows checks the account's list of computers itself. A bind fails that list, after a correct password,
+    because it counts as a logon at the domain controller.
+    """
     request_id = uuid4().hex  # a form that arrives twice causes two binds, and so needs two tries
     obstacle: str | None = None
     tried, give_back = NO_ACCOUNT, partial(allowance.release, request_id, None)
@@ -75,6 +79,8 @@ async def try_password(
     except NoDecision as error:
         allowance.refuse(outage_of(error), tried)
         raise
+    if logon and isinstance(found, RefusedPassword) and found.because == OTHER_COMPUTER and found.account.directory_id:
+        found = found.account
     if isinstance(found, RefusedPassword):
         allowance.refuse(found.because, found.account)
     if obstacle is None:

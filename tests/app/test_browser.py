@@ -185,7 +185,7 @@ def test_a_sign_in_at_a_vpn_through_freeradius(place: Place, tmp_path: Path) -> 
             return radclient(freeradius.proxy, "auth", "User-Name = paul", f'User-Password = "{text}"', *state)
 
         said = types("password")
-        assert "Code, or type app:" in said
+        assert "Type app:" in said
         said = types("app", f"State = {state_in(said)}")
         (number,) = re.findall("Type ([0-9]{2}) in your app", said)
         approve(app, number)

@@ -153,5 +153,5 @@ def test_days_are_those_of_the_reader(zone: str, hours: set[int]) -> None:
 
 
 def test_each_kind_of_change_has_a_label() -> None:
-    assert change_labels.ACTIVITIES.keys() == history.CHANGES
+    assert change_labels.ACTIVITIES.keys() == history.OF_ONE_USER
     assert change_labels.KINDS.keys() == change_labels.CATEGORIES.keys()

@@ -168,7 +168,7 @@ def test_a_call(tmp_path: Path) -> None:
     transaction = asked["transaction_id"]
     assert len(transaction) <= 253
     assert not poll(door, transaction)
-    assert outcome(door.check("", transaction_id=transaction)) == "REJECT"
+    assert door.check("", transaction_id=transaction)["detail"]["message"] == asked["message"], "Enter, too early"
     door.cluster.challenge = replace(door.cluster.challenge, accepted=True, decision="ACCEPT")
     assert poll(door, transaction)
     assert outcome(door.check("", "bob", transaction_id=transaction)) == "REJECT"
@@ -224,7 +224,7 @@ def test_a_service_account_gets_its_token(door: Door) -> None:
 
 @pytest.mark.parametrize(
     ("call", "status"),
-    [("token/init", 403), ("token/", 403), ("validate/offlinerefill", 404), ("validate/initialize", 404), ("x", 404)],
+    [("token/init", 403), ("token/", 403), ("validate/initialize", 404), ("x", 404)],
 )
 def test_other_calls_are_refused_clearly(door: Door, call: str, status: int) -> None:
     answer = door.call(call, user="alice")

@@ -50,7 +50,7 @@ async def test_somebody_signs_in_by_a_call(site: Office) -> None:
     loop = asyncio.get_running_loop()
     async with site.radius(ASKS) as server:
         said = await ask(server.port, "User-Name = anna", "User-Password = password")
-        assert "Code, or type phone or text:" in said
+        assert "Type phone / text:" in said
         while "Access-Challenge" in said:
             began = loop.time()
             typed = "" if "Not yet" in said else "phone"
@@ -150,7 +150,7 @@ async def test_a_no_in_the_app(site: Office) -> None:
     async with site.app("gil") as (phone, relay), site.radius(ASKS) as server:
         name = "User-Name = gil"
         said = await ask(server.port, name, "User-Password = password")
-        assert "Code, or type app:" in said
+        assert "Type app:" in said
         said = await ask(server.port, name, "User-Password = app", f"State = {state_in(said)}")
         assert re.search("Type [0-9]{2} in your app, then press Enter here.", said)
         (question,) = (await relay.get_questions(phone.visit)).questions

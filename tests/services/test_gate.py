@@ -160,6 +160,7 @@ def test_a_helpdesk_sees_no_secrets_and_an_auditor_changes_nothing() -> None:
         "/watchword.v1.Authentication/VerifyStream",
         "/watchword.v1.Calls/Stream",
         "/watchword.v1.Authentication/BeginPasskey",
+        "/watchword.v1.Authentication/CheckOfflineKey",
         "/watchword.v1.Authentication/ChangePin",
         "/watchword.v1.Authentication/PutContinuation",
         "/watchword.v1.Authentication/GetContinuation",

@@ -69,6 +69,36 @@ async def test_wrong_passwords_at_a_page_and_a_typo_do_not_keep_a_user_from_the_
     assert await sign_in("windows", attempt), "a page has used up the tries of Windows logon"
 
 
+async def test_only_windows_logon_admits_an_account_with_a_list_of_computers(firm):
+    attempt, provider = await at_windows(firm)
+    attempt.person.account.has_computer_list = True
+    assert PROMPTS.incorrect in await provider.send("a typo")
+    for path in ("saml", "radius-ask", "ldap", "portal"):
+        assert not await sign_in(path, Attempt(firm, attempt.person, CODE, attempt.person.user)), "it was let in"
+    assert await sign_in("windows", attempt)
+
+
+@pytest.mark.parametrize("typed", ["", "what?", "000000"])
+async def test_enter_during_an_approval_keeps_the_number_and_the_polling(firm, typed):
+    attempt, provider = await at_windows(firm, APP)
+    prompt = await provider.send(attempt.password())
+    again = await provider.send(typed)
+    assert provider.is_polling, "it is a dead end"
+    assert again.endswith(prompt)
+    await attempt.confirm("".join(filter(str.isdigit, prompt)))
+    assert await provider.poll() is True
+
+
+async def test_after_a_declined_approval_or_a_typo_enter_returns_to_the_password(firm):
+    attempt, provider = await at_windows(firm, APP)
+    for first in (attempt.password(), "a typo"):
+        if PROMPTS.incorrect not in await provider.send(first):
+            await Attempt(firm, attempt.person, APP, attempt.name, wrong="factor").confirm()
+        assert await provider.send("") is False
+        assert "transaction_id" not in provider.fields, "it is a dead end"
+        assert provider.answer["result"]["error"]["message"] == PROMPTS.again
+
+
 async def test_a_phone_is_asked_only_after_the_password(firm):
     attempt, provider = await at_windows(firm, APP)
     for typed in ("", "app", "a typo", "app"):

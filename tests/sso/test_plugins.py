@@ -6,6 +6,7 @@ import httpx
 import pytest
 from playwright.sync_api import Error
 
+from frontends.plugins.options import PluginPrompts
 from tests.support.chromium import chromium
 from tests.support.directory.samba import BASE
 from tests.support.directory.servers import modification
@@ -76,4 +77,18 @@ def test_two_typos_at_windows_logon_leave_a_threshold_of_three_alone(organizatio
         run(provider.send(typo))
         assert run(provider.send("123456")) is False
     run(provider.send(PASSWORD))
+    assert run(provider.send(organization.code())) is True
+
+
+def test_an_account_with_a_list_of_computers_and_another_upn_suffix_logs_on(organization):
+    account = f"CN={USER},CN=Users,{BASE}"
+    organization.domain.change(
+        modification(account, "userWorkstations", "PC-17")
+        + modification(account, "userPrincipalName", "first.last@contoso.example")
+    )
+    provider = provider_of(organization, "windows", realm="contoso.example")
+    provider.fields["user"] = "first.last"
+    assert PluginPrompts().incorrect in run(provider.send("A-typo-3"))
+    run(provider.send(""))
+    assert run(provider.send(PASSWORD)) == PluginPrompts().code
     assert run(provider.send(organization.code())) is True

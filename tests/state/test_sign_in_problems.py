@@ -116,7 +116,6 @@ CASES: dict[Kind, Callable[[Driver], object]] = {
     Kind.NO_PIN: lambda driver: driver.run(SetSettings((("oath_pin", 1),))),
     Kind.TOKEN_DISABLED: lambda driver: driver.run(DisableToken(driver.add_totp("anna", b"another secret, too"))),
     Kind.TOKEN_PENDING: lambda driver: driver.add_totp("anna", b"another secret, too", pending=True),
-    Kind.NO_PHONE: lambda driver: driver.run(PutUser("anna", values=(("method", "2"),))),
     Kind.NOT_SEEN: lambda driver: driver.pass_time(3600),
 }
 

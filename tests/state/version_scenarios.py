@@ -31,6 +31,7 @@ from cluster.state.site.records import (
     LaterFileFacts,
     Program,
 )
+from cluster.state.tokens.commands import DeleteToken
 from cluster.state.users.commands import DeleteUser, DisableUser, EnableUser
 from cluster.state.users.fields import POSSIBLY
 from frontends.site import editable, services
@@ -212,6 +213,13 @@ def a_site_file_has_a_program(site):
     site.run(ActivateSite(0, site.upload(b"# site"), site.upload(needs_of())), generated=facts)
 
 
+def a_user_lacks_the_default_method(site):
+    site.ok(DeleteToken(site.user("carla", phone=PHONE, method="1", allowed="2")))
+    command, access = BeginChallenge("carla", bytes(16)), AccessContext("vpn", password=True)
+    generated = site.network.facts("carla")
+    site.entry([pack(command, request_id="first", client=FRONTEND, generated=generated, access=access)])
+
+
 def a_gone_group_is_bound_anew(site):
     site.ok(ActivateSite(0, site.upload(b"# site"), site.upload(needs_of())))
     for group in (BoundGroup("vpn", "first", misses=MISSES_UNTIL_GONE), BoundGroup("vpn", "second")):
@@ -278,6 +286,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_rule_continues,
         an_api_key_asks_what_the_rules_require,
         a_gone_group_is_bound_anew,
+        a_user_lacks_the_default_method,
         a_site_file_has_a_program,
         a_member_of_a_local_group_is_deleted,
         a_user_with_a_familiar_address_is_disabled,

@@ -584,6 +584,75 @@ class BeginPasskeyResponse(_message.Message):
 Global___BeginPasskeyResponse: _TypeAlias = BeginPasskeyResponse  # noqa: Y015
 
 @_typing.final
+class CheckOfflineKeyRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    TOKEN_ID_FIELD_NUMBER: _builtins.int
+    REFILL_TOKEN_FIELD_NUMBER: _builtins.int
+    OFFERED_FIELD_NUMBER: _builtins.int
+    CLIENT_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    token_id: _builtins.str
+    refill_token: _builtins.bytes
+    """From an earlier response. Without it, this client must have just had the passkey accepted for this application."""
+    offered: _builtins.bool
+    """The application has the option `offline`."""
+    @_builtins.property
+    def client(self) -> Global___ClientInfo: ...
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        token_id: _builtins.str = ...,
+        refill_token: _builtins.bytes = ...,
+        offered: _builtins.bool = ...,
+        client: Global___ClientInfo | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["client", b"client"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "offered", b"offered", "refill_token", b"refill_token", "request_id", b"request_id", "token_id", b"token_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CheckOfflineKeyRequest: _TypeAlias = CheckOfflineKeyRequest  # noqa: Y015
+
+@_typing.final
+class CheckOfflineKeyResponse(_message.Message):
+    """With neither `refill_token` nor `delete`, the PC keeps what it has."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REFILL_TOKEN_FIELD_NUMBER: _builtins.int
+    CREDENTIAL_ID_FIELD_NUMBER: _builtins.int
+    PUBLIC_KEY_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    DELETE_FIELD_NUMBER: _builtins.int
+    refill_token: _builtins.bytes
+    credential_id: _builtins.bytes
+    """These three come with `refill_token`. The key is ES256, in COSE format."""
+    public_key: _builtins.bytes
+    domain: _builtins.str
+    delete: _builtins.bool
+    """The PC must delete its copy."""
+    def __init__(
+        self,
+        *,
+        refill_token: _builtins.bytes = ...,
+        credential_id: _builtins.bytes = ...,
+        public_key: _builtins.bytes = ...,
+        domain: _builtins.str = ...,
+        delete: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["credential_id", b"credential_id", "delete", b"delete", "domain", b"domain", "public_key", b"public_key", "refill_token", b"refill_token"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CheckOfflineKeyResponse: _TypeAlias = CheckOfflineKeyResponse  # noqa: Y015
+
+@_typing.final
 class VerifyMsChapRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

@@ -56,6 +56,11 @@ class AuthenticationStub:
                 request_serializer=watchword_dot_v1_dot_authentication__pb2.BeginPasskeyRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_authentication__pb2.BeginPasskeyResponse.FromString,
                 _registered_method=True)
+        self.CheckOfflineKey = channel.unary_unary(
+                '/watchword.v1.Authentication/CheckOfflineKey',
+                request_serializer=watchword_dot_v1_dot_authentication__pb2.CheckOfflineKeyRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_authentication__pb2.CheckOfflineKeyResponse.FromString,
+                _registered_method=True)
         self.PutContinuation = channel.unary_unary(
                 '/watchword.v1.Authentication/PutContinuation',
                 request_serializer=watchword_dot_v1_dot_authentication__pb2.PutContinuationRequest.SerializeToString,
@@ -194,6 +199,14 @@ class AuthenticationServicer:
         """Returns the options with which a browser requests a passkey. Changes nothing; any node can verify the browser's
         response, once, within five minutes. FAILED_PRECONDITION with the reason NO_PASSKEY_DOMAIN until the setting
         passkey_domain is set.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def CheckOfflineKey(self, request, context):
+        """Internal: Decides whether a PC may keep a passkey's public key, for Windows logon without a network. It is no
+        sign-in, but the audit trail records it. It needs command version 10.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -377,6 +390,11 @@ def add_AuthenticationServicer_to_server(servicer, server):
                     servicer.BeginPasskey,
                     request_deserializer=watchword_dot_v1_dot_authentication__pb2.BeginPasskeyRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_authentication__pb2.BeginPasskeyResponse.SerializeToString,
+            ),
+            'CheckOfflineKey': grpc.unary_unary_rpc_method_handler(
+                    servicer.CheckOfflineKey,
+                    request_deserializer=watchword_dot_v1_dot_authentication__pb2.CheckOfflineKeyRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_authentication__pb2.CheckOfflineKeyResponse.SerializeToString,
             ),
             'PutContinuation': grpc.unary_unary_rpc_method_handler(
                     servicer.PutContinuation,
@@ -587,6 +605,33 @@ class Authentication:
             '/watchword.v1.Authentication/BeginPasskey',
             watchword_dot_v1_dot_authentication__pb2.BeginPasskeyRequest.SerializeToString,
             watchword_dot_v1_dot_authentication__pb2.BeginPasskeyResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CheckOfflineKey(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Authentication/CheckOfflineKey',
+            watchword_dot_v1_dot_authentication__pb2.CheckOfflineKeyRequest.SerializeToString,
+            watchword_dot_v1_dot_authentication__pb2.CheckOfflineKeyResponse.FromString,
             options,
             channel_credentials,
             insecure,

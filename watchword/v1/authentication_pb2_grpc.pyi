@@ -62,6 +62,10 @@ class AuthenticationStub:
     response, once, within five minutes. FAILED_PRECONDITION with the reason NO_PASSKEY_DOMAIN until the setting
     passkey_domain is set.
     """
+    CheckOfflineKey: _grpc.UnaryUnaryMultiCallable[_authentication_pb2.CheckOfflineKeyRequest, _authentication_pb2.CheckOfflineKeyResponse]
+    """Internal: Decides whether a PC may keep a passkey's public key, for Windows logon without a network. It is no
+    sign-in, but the audit trail records it. It needs command version 10.
+    """
     PutContinuation: _grpc.UnaryUnaryMultiCallable[_authentication_pb2.PutContinuationRequest, _authentication_pb2.PutContinuationResponse]
     """Stores the state of a multi-step sign-in, so that any server of a front end can continue it. FAILED_PRECONDITION if
     the cluster already stores the maximum number of states.
@@ -150,6 +154,10 @@ class AuthenticationAsyncStub(AuthenticationStub):
     """Returns the options with which a browser requests a passkey. Changes nothing; any node can verify the browser's
     response, once, within five minutes. FAILED_PRECONDITION with the reason NO_PASSKEY_DOMAIN until the setting
     passkey_domain is set.
+    """
+    CheckOfflineKey: _aio.UnaryUnaryMultiCallable[_authentication_pb2.CheckOfflineKeyRequest, _authentication_pb2.CheckOfflineKeyResponse]  # type: ignore[assignment]
+    """Internal: Decides whether a PC may keep a passkey's public key, for Windows logon without a network. It is no
+    sign-in, but the audit trail records it. It needs command version 10.
     """
     PutContinuation: _aio.UnaryUnaryMultiCallable[_authentication_pb2.PutContinuationRequest, _authentication_pb2.PutContinuationResponse]  # type: ignore[assignment]
     """Stores the state of a multi-step sign-in, so that any server of a front end can continue it. FAILED_PRECONDITION if
@@ -260,6 +268,16 @@ class AuthenticationServicer(metaclass=_abc_1.ABCMeta):
         """Returns the options with which a browser requests a passkey. Changes nothing; any node can verify the browser's
         response, once, within five minutes. FAILED_PRECONDITION with the reason NO_PASSKEY_DOMAIN until the setting
         passkey_domain is set.
+        """
+
+    @_abc_1.abstractmethod
+    def CheckOfflineKey(
+        self,
+        request: _authentication_pb2.CheckOfflineKeyRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_authentication_pb2.CheckOfflineKeyResponse, _abc.Awaitable[_authentication_pb2.CheckOfflineKeyResponse]]:
+        """Internal: Decides whether a PC may keep a passkey's public key, for Windows logon without a network. It is no
+        sign-in, but the audit trail records it. It needs command version 10.
         """
 
     @_abc_1.abstractmethod

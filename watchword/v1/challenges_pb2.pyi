@@ -360,7 +360,9 @@ class BeginRequest(_message.Message):
     open, both are rejected, because one of the two sign-ins may be an attacker's.
     """
     method: _people_pb2.Method.ValueType
-    """Defaults to the user's preferred method. It must be a method that the user is allowed to use."""
+    """It must be a method that the user is allowed to use. Defaults to the user's preferred method. After a checked
+    password, another one takes its place if the user lacks it, or if the front end can't use it.
+    """
     shows_number: _builtins.bool
     """Whether the front end can display a number for the user to enter on the phone (number matching). If it can't, some
     calls and all app approvals are refused.

@@ -28,8 +28,9 @@ from cluster.services.sign_in.programs import confine
 from cluster.services.sign_in.sign_ins import Origin
 from cluster.services.views import user_message, with_block
 from cluster.state.challenges import reads as challenges
-from cluster.state.challenges.challenges import ID_BYTES, allowed_instead, is_portal
+from cluster.state.challenges.challenges import ID_BYTES, is_portal
 from cluster.state.challenges.commands import Asked, BeginChallenge, BeginFacts, CancelChallenge
+from cluster.state.challenges.first_method import Screen, first_method
 from cluster.state.challenges.records import PROOF_OF, RANDOM_BYTES, SESSION_BYTES, Challenge, Expected
 from cluster.state.core.records import AccessContext
 from cluster.state.core.results import Code, Decision, Reason, Result
@@ -147,16 +148,10 @@ class ChallengesService(BrowserCalls):
             return self._code_only(command.method)
         if is_portal(state.roles_of(current_caller().identity), command.application):
             return await self._begin_at_portal(command, request, context)
-        details = get_details(state, command.user_id)
-        preferred = working_factors.asked_first if request.passkeys else working_factors.preferred
-        key, rule = command.user_id.encode(), self._rule(command.user_id, place_of(command, access_of(request.client)))
-        method = (
-            command.method
-            or allowed_instead(
-                state, key, preferred(state, key, details), rule, state.position.stamp_ms, passkeys=request.passkeys
-            )
-            or Method.OATH_TOKEN
-        )
+        place = place_of(command, access_of(request.client))
+        key, rule = command.user_id.encode(), self._rule(command.user_id, place)
+        screen, now_ms = Screen(command.shows_number, request.passkeys), state.position.stamp_ms
+        method = command.method or first_method(state, key, rule, place, screen, now_ms) or Method.OATH_TOKEN
         if method in {Method.OATH_TOKEN, Method.PASSKEY}:
             return messages.Challenge(
                 decision=authentication.DECISION_CHALLENGE,

@@ -23,6 +23,7 @@ from cluster.state.users.records import USERS
 
 ACTION: Final = "action"
 SERVICE_ACCOUNTS: Final = "service_accounts"
+OFFLINE: Final = "offline"
 CODE_ONLY: Final = "code_only"
 ANY_APPLICATION: Final = "any_application"
 _FALLBACKS: Final = frozenset({Proof.RECOVERY_CODE, Proof.BYPASS})
@@ -123,6 +124,7 @@ CAUSES: Final[Mapping[str, Cause]] = {
     "require_user_match": Cause(_needs_no_user),
     "on_unavailable": Cause(lambda case: case.options.get("on_unavailable") == "accept"),
     "remember_s": Cause(lambda case: case.options.get("remember_s") and case.methods),
+    OFFLINE: Cause(lambda case: case.options.get(OFFLINE) and Proof.PASSKEY in case.methods),
     SERVICE_ACCOUNTS: Cause(lambda _: False),  # they are no users
     CODE_ONLY: Cause(_takes_a_code_alone),
     ANY_APPLICATION: Cause(lambda _: False),  # it has a row for each credential
@@ -166,6 +168,7 @@ OPTIONS: Final[Mapping[str, Mapping[str, str | None]]] = {
     "plugin": _options(
         first_factor=CODE_ONLY,
         password_checked=CODE_ONLY,
+        offline=OFFLINE,
         nobody="secret networks application trust_address change_pin decode_twice passkey_origins passkey_computers",
     ),
     "entra": _options(

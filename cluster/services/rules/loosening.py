@@ -29,6 +29,7 @@ LOOSENS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
     "checked_service_accounts": _has_more,
     "password": lambda before, after: before in _CHECKED_HERE and after not in _CHECKED_HERE,
     "first_factor": lambda before, after: before == "directory" != after,
+    "offline": lambda before, after: not before and after is True,
     "passwordless": lambda before, after: not before and after is True,
 }
 

@@ -19,6 +19,7 @@ from cluster.services.sign_in.ms_chap import no_code
 from cluster.services.sign_in.programs import confine
 from cluster.services.sign_in.sign_ins import Origin, PinChange, SignIns, without_pin
 from cluster.services.sign_in.streams import VerifyStreams
+from cluster.services.tokens import offline_keys
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.services.users.identities import IdentityAuthentication
 from cluster.state.core import expiring
@@ -159,6 +160,12 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
             raise invalid("user_id", "must be empty unless the certificate has the role frontend")
         options = self._passkeys.plugin_options(fields.user_id(request.user_id), access_of(request.client))
         return messages.BeginPasskeyResponse(options=options)
+
+    async def CheckOfflineKey(
+        self, request: messages.CheckOfflineKeyRequest, context: Context
+    ) -> messages.CheckOfflineKeyResponse:
+        client, access = client_info(request.client), access_of(request.client)
+        return await offline_keys.checked(self._gateway, request, client, access, context)
 
     async def PutContinuation(
         self, request: messages.PutContinuationRequest, context: Context

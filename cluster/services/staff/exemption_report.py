@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from cluster.services.audit.event_source import EventPage, EventRecord, PagedEvents, Wanted
 from cluster.services.rules.applications import Options
-from cluster.services.rules.exemption_causes import ANY_APPLICATION, CAUSES
+from cluster.services.rules.exemption_causes import ANY_APPLICATION, CAUSES, OFFLINE
 from cluster.services.rules.exemptions import Reach, Way
 from cluster.services.rules.population import Side
 from cluster.services.rules.rule_file import schedule_text
@@ -122,6 +122,9 @@ def _conditions(way: Way, reach: Reach | None, rule: Rule | None, options: Optio
     if reach is None:
         yield "no longer in effect"
         return
+    if way.cause == OFFLINE:
+        yield "also for disabled users until the copy on the PC expires"
+        yield "at any time and from any network"
     networks = texts_of(options, way.cause) if way.cause == "exempt_networks" else ()
     seconds = options.get(way.cause) if way.cause.endswith("_s") else 0
     if rule is not None:

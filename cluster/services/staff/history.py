@@ -23,6 +23,7 @@ from watchword.v1.events_pb2 import AuditEvent
 
 SIGN_INS: Final = tallies.KINDS | {refusals.KIND}
 CHANGES: Final = frozenset(name for name, kind in EVENT_KINDS.items() if not kind.routine) - SIGN_INS
+OF_ONE_USER: Final = CHANGES | {"offline_key_renewed", "offline_key_refused"}  # too frequent for the list of all users
 APPLICATIONS_MAX: Final = 16
 KINDS_MAX: Final = 200
 # The enum values of the names in the audit trail. Names that only newer nodes know are missing.
@@ -51,7 +52,7 @@ def changes_wanted(state: State, request: messages.ListChangesRequest) -> Wanted
     callers = {fields.bounded("by", request.by, limits.USER_ID_BYTES_MAX)} - {""}
     with suppress(CallError):  # it may be empty, or no valid user name
         callers.add(state.pseudonyms.of(fields.user_id(request.by)))
-    kinds = _texts("kinds", request.kinds, KINDS_MAX) or CHANGES
+    kinds = _texts("kinds", request.kinds, KINDS_MAX) or (OF_ONE_USER if request.user_id else CHANGES)
     return replace(_wanted(state, request), kinds=kinds, callers=frozenset(callers), rule=_text("rule", request.rule))
 
 

@@ -38,6 +38,7 @@ from cluster.state.challenges.commands import (
     TryPhone,
     VerifyCaller,
 )
+from cluster.state.challenges.first_method import Screen, first_method
 from cluster.state.challenges.records import (
     ACCEPTANCE_TOLD_MS,
     CHALLENGES,
@@ -68,7 +69,6 @@ from cluster.state.core.vocabulary import handles
 from cluster.state.mail.lockouts import locked_out
 from cluster.state.rules import devices, enforcement
 from cluster.state.rules.deciding import Verdict
-from cluster.state.rules.records import Rule
 from cluster.state.sessions import links, sessions
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import PhoneRules, Rules
@@ -224,9 +224,8 @@ def _begun(
     if reason := barred(transaction, key, context) or enforcement.refusal(verdict.rule):
         raise Rejected(reason)
     details = transaction.read(USER_DETAILS, key) or NOBODY
-    method = command.method or working_factors.preferred(transaction, key, details)
-    if not command.method:
-        method = allowed_instead(transaction, key, method, verdict.rule, context.now_ms)
+    screen = Screen(command.shows_number)
+    method = command.method or first_method(transaction, key, verdict.rule, context.access, screen, context.now_ms)
     pin_on_phone = _check_pin(transaction, command, details, method, facts, context)
     # After the PIN, because the advice to use another method reveals that the user exists.
     if method in LEASE_OF and (reason := enforcement.refusal(verdict.rule, PROOF_OF[method])):
@@ -277,19 +276,6 @@ def _place_of(command: BeginChallenge, context: Context) -> AccessContext:
     if context.command_version < features.ACCESS_RULES:
         return NO_ACCESS
     return enforcement.place_of(command, context.access, at_portal=_is_of_portal(command, context))
-
-
-def allowed_instead(
-    reads: Reads, key: bytes, preferred: Method, rule: Rule | None, now_ms: int, *, passkeys: bool = False
-) -> Method:
-    """The preferred method, or if the access rule does not allow it, another that the user has and the rule allows."""
-    if rule is None:
-        return preferred
-    allowed = set(filter(rule.allows, Proof)) - devices.refused_methods(reads, rule, key)
-    if PROOF_OF[preferred or Method.OATH_TOKEN] in allowed:
-        return preferred
-    others = (working_factors.choices if passkeys else working_factors.methods)(reads, key, now_ms)
-    return next((each for each in others if PROOF_OF[each] in allowed), preferred)
 
 
 def objection(reads: Reads, challenge: Challenge, context: Context) -> Reason:

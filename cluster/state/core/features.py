@@ -93,6 +93,7 @@ ASSESSING_KEYS: Final = 10  # an API key can ask what the access rules require
 CONTINUING_RULES: Final = 10  # an access rule can add to the later ones, with `continue = true`
 RETURNING_BINDINGS: Final = 10  # each revision of the site file keeps the bindings of its group names
 ERASED_ADDRESSES: Final = 10  # a revocation also forgets the user's familiar IP addresses
+OWN_METHOD_FIRST: Final = 10  # after a checked password, a sign-in begins with a method that the user has
 PROGRAMS: Final = 10  # an application can be a program with credentials of its own
 FORMER_TIES: Final = 10  # a returning user is still restricted by former groups, rules, overrides and a lockout
 SITE_OPTIONS_AFTER_0_5: Final = 10  # the site file may have options that release 0.5.0 doesn't know

@@ -11,8 +11,10 @@ from typing import Final, NamedTuple
 
 from cluster.state.apply import State
 from cluster.state.challenges import rate_limits
+from cluster.state.challenges.first_method import Screen, first_method
 from cluster.state.challenges.records import COUNTRIES, LEASE_OF, USER_CHALLENGES, UserChallenges
 from cluster.state.clients.records import LEASES, ROLES
+from cluster.state.core.records import AccessContext
 from cluster.state.core.results import ACCEPTANCES, BYPASS, RECOVERY_CODE, Reason
 from cluster.state.first_factor import allowance
 from cluster.state.first_factor.records import PASSWORD_CHANGES, PasswordChanges, Source
@@ -336,7 +338,7 @@ def _has_passkey(case: _Case) -> bool:
 
 
 def _of_methods(case: _Case, works: tuple[Method, ...]) -> Iterator[Problem]:
-    """Yield the problems of the user's devices and preferred method, or of all methods if none works."""
+    """Yield the problems of the user's devices and first method, or of all methods if none works."""
     # Merely opening the portal's QR code leaves an unconfirmed app. That matters only if the user may be relying on it.
     is_fine = works and all(each.reason != Reason.WRONG for each in case.failed)
     abandoned = sessions.access_of(case.state, case.key.decode()).pending if is_fine else ""
@@ -348,8 +350,9 @@ def _of_methods(case: _Case, works: tuple[Method, ...]) -> Iterator[Problem]:
                 Kind.TOKEN_PENDING, (Remedy.CONFIRM_TOKEN, Remedy.SEND_LINK), token.created_ms, token_id=token_id
             )
     allowed = methods_of(case.state, case.person)
+    first = first_method(case.state, case.key, None, AccessContext(password=True), Screen(True), case.now_ms)
     for method in (Method.PHONE_CALL, Method.TEXT_MESSAGE, Method.APP):
-        if method is case.person.method or (not works and method in allowed):
+        if method is first or (not works and method in {case.person.method, *allowed}):
             yield from _of_method(case, method)
     if any(map(case.person.is_barred, case.person.phones)):
         yield Problem(Kind.PHONE_BARRED, (Remedy.SEND_LINK, Remedy.RELEASE_PHONES))

@@ -1,7 +1,9 @@
 """The commands of tokens, with the roles that may propose them."""
 
+from enum import IntEnum
 from typing import Final
 
+from cluster.state.core import answers
 from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Role
 from cluster.state.tokens.records import TokenType
@@ -153,3 +155,26 @@ class LinkPasskey(Command, frozen=True):
     SINCE = 9
     ACCESS = allow(Role.OPERATOR, effect=Effect.FACTORS)
     token_id: str
+
+
+class OfflineKey(IntEnum):
+    """What a PC does with its copy of a passkey's public key. A higher value is stricter."""
+
+    STORE = 1  # also renews it
+    KEEP = 2  # without renewing it
+    DELETE = 3
+
+
+class CheckOfflineKey(Command, frozen=True):
+    """Decides a PC's refill, or without `refill` its first copy. `is_offered`: the application has `offline`."""
+
+    KIND = 1164
+    SINCE = 10
+    ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
+    ANSWER = answers.numbered(OfflineKey)
+    COST = 3
+    token_id: str
+    refill: bytes = b""
+    is_offered: bool = False
+    application: str = ""
+    address: str = ""

@@ -5,6 +5,7 @@ heartbeat and `watchword status --check`.
 """
 
 import json
+import shlex
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -32,9 +33,28 @@ LOCKOUT_THRESHOLD = 5
 FLOATING = f"{NETWORK}.10"
 ANSWERS = {"mail.alerts": f"{ADMINISTRATOR}@{DOMAIN}"}
 RECORD = f"-U administrator%{domain.PASSWORD} dc1 {DOMAIN} mfa A"
+# He has a second UPN suffix, and may log on only to his own PC.
+ERIK, OTHER_SUFFIX = "erik.berg", "contoso.example"
+UNTIDY = f"""
+from samba.auth import system_session
+from samba.param import LoadParm
+from samba.samdb import SamDB
+
+(options := LoadParm()).load_default()
+database = SamDB(session_info=system_session(), lp=options)
+database.newuser("erik", "{domain.PASSWORD}")
+for name, attribute, value in (
+    ("CN=Partitions,CN=Configuration", "uPNSuffixes", "{OTHER_SUFFIX}"),
+    ("CN=erik,CN=Users", "userPrincipalName", "{ERIK}@{OTHER_SUFFIX}"),
+    ("CN=erik,CN=Users", "userWorkstations", "PC-17"),
+    ("CN=erik,CN=Users", "mail", "erik@{DOMAIN}"),
+):
+    change = f"changetype: modify\\nreplace: {{attribute}}\\n{{attribute}}: {{value}}"
+    database.modify_ldif(f"dn: {{name}},{{database.domain_dn()}}\\n{{change}}\\n")
+"""
 IN_DOMAIN = (
     f"samba-tool domain passwordsettings set --account-lockout-threshold={LOCKOUT_THRESHOLD}"
-    f" && samba-tool group addmembers '{domain.GROUP}' carol"
+    f" && /usr/bin/python3 -c {shlex.quote(UNTIDY)} && samba-tool group addmembers '{domain.GROUP}' carol,erik"
 )
 TO_FLOATING = (
     f"for each in 1 2 3; do samba-tool dns delete {RECORD} {NETWORK}.$each || exit; done"

@@ -1,15 +1,20 @@
 """Neither typos nor strangers keep a user out, in a domain that locks accounts after five wrong passwords."""
 
+import json
 import re
 import subprocess
 import time
+import tomllib
+from typing import Any
 
 from playwright.sync_api import Page, expect
 
+from frontends.plugins.options import PluginPrompts
 from tests.install import domain
 from tests.install.browser import browser_at, enter
-from tests.install.machines import DOMAIN, NETWORK, Machine
-from tests.install.site.company import LOCKOUT_THRESHOLD, WIKI, Company
+from tests.install.gateway import REJECTED
+from tests.install.machines import DOMAIN, NETWORK, Machine, wait_for
+from tests.install.site.company import ERIK, LOCKOUT_THRESHOLD, OTHER_SUFFIX, WIKI, Company
 from tests.support.web.browsing import press
 
 GUESSES, STRANGERS = 200, 2
@@ -30,6 +35,22 @@ def go_on_with_a_code(page: Page, code: str) -> None:
 
 def wrong_passwords(dc: Machine, user: str) -> int:
     return int(re.search(r"badPwdCount: (\d+)", dc.run(f"samba-tool user show {user}"))[1])
+
+
+def test_an_account_with_another_suffix_and_a_list_of_computers_logs_on_to_windows(company: Company) -> None:
+    site, user = company.site, f"{ERIK}@{OTHER_SUFFIX}"
+    first, app = site.machines[0], site.enroll(site.link_for("erik"))
+    url = json.loads(first.run(f"watchword application add windows --plugin {domain.ADDRESS} --json"))["url"]
+    applications = tomllib.loads(first.run("watchword site show"))["applications"]
+    site.add_options(applications={"windows": applications["windows"] | {"first_factor": "directory"}})
+
+    def send(typed: str, transaction: str = "") -> dict[str, Any]:
+        fields = f"-d user={ERIK} -d realm={OTHER_SUFFIX} -d pass={typed} -d transaction_id={transaction}"
+        return json.loads(site.dc.attempt(f"curl -sS {fields} {url}/validate/check").stdout or "{}").get("detail", {})
+
+    wait_for(lambda: send(domain.PASSWORD).get("message") == PluginPrompts().code, "the prompt for a code", pause_s=2)
+    assert send(app.code(), send(domain.PASSWORD)["transaction_id"])["message"] == "accepted"
+    assert site.gateway.sign_in(user, app.code) == REJECTED, "his list lacks the domain controller"
 
 
 def test_two_typos_at_a_hotel_cost_less_than_a_minute(company: Company) -> None:

@@ -122,9 +122,10 @@ class Organization(Site):
         link = self_service.Link(secret=(await self.operator.show_link(user_id)).secret, browser=bytes(16))
         return (await self.role("portal").open_session(link=link)).session
 
-    async def add_passkey(self, session: bytes) -> tuple[Browser, str]:
+    async def add_passkey(self, session: bytes, *, is_synced: bool = True) -> tuple[Browser, str]:
         """Returns the browser that has the passkey, and the token id."""
         portal, browser = self.role("portal"), Browser(ORIGIN, secrets.token_bytes(16))
+        browser.backup_flags *= is_synced
         options = (await portal.add_device(session, self_service.DEVICE_TYPE_PASSKEY)).passkey_options
         return browser, (await portal.confirm_device(session, passkey=browser.create(options))).token_id
 

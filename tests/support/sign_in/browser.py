@@ -1,5 +1,6 @@
 """A browser behind a load balancer. It keeps cookies, follows our redirects, and sends only what a page offers."""
 
+from collections.abc import Collection
 from typing import Any
 
 import httpx
@@ -12,6 +13,7 @@ from tests.support.web.browsers import ACCEPT
 from tests.support.web.in_process import BASE, OWN
 
 _SERVICE_AT = {path.lstrip("/"): service for service, path in ROUTES.items()}
+EXPECTED_ERRORS: Collection[int] = ()  # any other server error fails the test
 
 
 class _Balancer(httpx.AsyncBaseTransport):
@@ -27,7 +29,7 @@ class _Balancer(httpx.AsyncBaseTransport):
             )
             answer = await self._company.http.handle_async_request(sent)
             await answer.aread()
-            assert answer.status_code < 500, f"{request.url.path}: {answer.text}"
+            assert answer.status_code in {*range(500), *EXPECTED_ERRORS}, f"{request.url.path}: {answer.text}"
             return answer
 
         body, service = await request.aread(), _SERVICE_AT.get(request.url.path.split("/")[1], "portal")

@@ -8,7 +8,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from itertools import count
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import httpx
 import tomli_w
@@ -38,6 +38,7 @@ from watchword.v1 import people_pb2 as people
 from watchword.v1 import settings_pb2
 
 PIN = "739184"
+SYNCED = "synced passkey"  # in place of a method
 APP_URL = "https://app.mfa.example.org"
 # Nobody has a PIN; the setting `oath_pin` requires one; or the user's `pin_mode` asks for it with the phone's methods.
 NO_PIN, PIN_REQUIRED, PIN_MODE = PINS = ("no-pin", "pin-required", "pin-mode")
@@ -116,33 +117,37 @@ class Company:
         machines = await self.route()
         return [await request(await each.port(service)) for each in machines[0 if may_repeat else -1 :]][-1]
 
-    async def hire(self, method: str) -> Person:
+    async def hire(self, method: str, /, *others: str, **details: Any) -> Person:
         """A new synchronized user who has this method, or a token that it replaces, and may read the console."""
         org, number = self.org, next(self._numbers)
         account = Account(f"user{number}")
         self.directory.accounts.append(account)
         self.directory.publish()
         person = Person(account.name, account, "" if self._pins == NO_PIN else PIN)
-        details = people.Person(mail=account.mail, pin_mode=self._pins == PIN_MODE)
         if method in {CALL, TEXT}:
-            details.phone, details.method = f"+49302312{number:04}", API_VALUES[method]
-        connector = org.role("connector")
+            details = {"phone": f"+49302312{number:04}", "method": API_VALUES[method]} | details
         if "directory" not in self.leases:
-            epoch = (await connector.acquire_lease("directory", 3600)).epoch
+            epoch = (await org.role("connector").acquire_lease("directory", 3600)).epoch
             self.leases["directory"] = people.HeldLease(name="directory", epoch=epoch)
-        change = people.PersonChange(user_id=person.user, source_id=account.id, person=details)
-        assert await connector.put_people([change], lease=self.leases["directory"]) == [None]
-        await self.enroll(person, method)
+        await self.synchronize(person, people.Person(mail=account.mail, pin_mode=self._pins == PIN_MODE, **details))
+        for each in (method, *others):
+            await self.enroll(person, each)
         if person.pin:
             await org.operator.set_pin(person.user, person.pin)
         await org.operator.set_user_role(person.user, administration.ROLE_AUDITOR)
         return person
 
+    async def synchronize(self, person: Person, details: people.Person) -> None:
+        change = people.PersonChange(user_id=person.user, source_id=person.account.id, person=details)
+        assert await self.org.role("connector").put_people([change], lease=self.leases["directory"]) == [None]
+
     async def enroll(self, person: Person, method: str) -> None:
-        """An operator hands out the device, or the link or code for it."""
+        """An operator hands out the device, or the link or code for it. PASSKEY is a security key."""
         org = self.org
-        if method == PASSKEY:
-            person.passkey, _ = await org.add_passkey(await org.session_by_link(person.user))
+        if method in {PASSKEY, SYNCED}:
+            person.passkey, _ = await org.add_passkey(
+                await org.session_by_link(person.user), is_synced=method == SYNCED
+            )
         elif method == APP:
             person.app = Phone(APP_URL)
             await person.app.activate(org.role("relay"), (await org.operator.issue_activation(person.user)).code)

@@ -29,6 +29,7 @@ class Account:
     wrong_passwords: int = 0
     chosen: str = ""  # the password, once it has been changed
     is_expired: bool = False
+    has_computer_list: bool = False  # "Log On To", without the domain controller
     changes: int = 0  # the requests to change it
 
     def __repr__(self) -> str:
@@ -131,6 +132,8 @@ class Directory(LdapServer):
             return super()._bind(body)
         is_right = password == account.password.encode()
         account.wrong_passwords += not is_right
+        if is_right and account.has_computer_list:
+            raise Refusal(Code.INVALID_CREDENTIALS, "80090308: LdapErr: AcceptSecurityContext error, data 531")
         if is_right and account.enabled and account.is_expired:
             raise Refusal(Code.INVALID_CREDENTIALS, "80090308: LdapErr: AcceptSecurityContext error, data 773")
         return (Code.SUCCESS, True) if is_right and account.enabled else (Code.INVALID_CREDENTIALS, False)

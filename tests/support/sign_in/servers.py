@@ -41,7 +41,7 @@ APPLICATIONS: dict[str, dict[str, dict[str, Any]]] = {
     "plugins": {
         "plugin": {"password_checked": True},
         "adfs": {"password_checked": True, "passkey_origins": [ORIGINS["adfs"]]},
-        "windows": _COMPLETE | {"passkey_computers": ["ts-*"]},
+        "windows": _COMPLETE | {"passkey_computers": ["ts-*"], "offline": True},
     },
     "saml": {"saml": _COMPLETE, "saml-passwordless": _COMPLETE | {"passwordless": True}},
     "oidc": {
