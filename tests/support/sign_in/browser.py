@@ -47,7 +47,7 @@ def http_client(company: Company, address: str = "") -> httpx.AsyncClient:
 
 
 class Tab:
-    """`url` is the page's, or the application's if a redirect has left our site."""
+    """`url` is the page's, or the application's if a redirect or a link has left our site."""
 
     def __init__(self, company: Company, address: str) -> None:
         self._client = http_client(company, address)
@@ -59,6 +59,8 @@ class Tab:
             self.url = answer.url.join(answer.headers["location"])
             if self.url.host == answer.url.host:
                 await self.open(self.url, headers=headers)
+        elif link := self.text("//a[@data-follow]/@href"):  # it opens a desktop or mobile app
+            self.url = httpx.URL(link)
 
     def has(self, path: str) -> bool:
         return bool(self._page.xpath(path))
