@@ -11,8 +11,20 @@ class BindUnanswered(NoDecision):
     """A user's password was sent to a directory server, which may have counted it, but gave no usable answer."""
 
 
+class BindNotChecked(BindUnanswered):
+    """A directory server has said that it could not check the password, so it has not counted it."""
+
+
 class AmbiguousName(Exception):
     """Several users have the name that was typed. Trying another domain could match yet another user."""
+
+    because = "ambiguous_name"  # for the log and the user's history
+
+
+class NameOutsideDomains(AmbiguousName):
+    """A directory has given an account a name that belongs to another directory, and so may be another user's."""
+
+    because = "name_outside_domains"
 
 
 class AmbiguousDomain(Exception):

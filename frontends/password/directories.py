@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from structlog.typing import FilteringBoundLogger
 
-from frontends.errors import AmbiguousName, NoDecision
+from frontends.errors import AmbiguousName, NameOutsideDomains, NoDecision
 from frontends.password.access import LdapAccess
 from frontends.password.directory import Directory
 from frontends.password.domains import responsible
@@ -65,7 +65,7 @@ class Directories:
             return RightPassword()
         found = await self._directories[index].look_up(user, typed)
         if not self._owns(index, found.name):
-            raise AmbiguousName
+            raise NameOutsideDomains
         return found
 
     async def has_account(self, user: str) -> bool:

@@ -29,14 +29,14 @@ from connectors.ldap import (
 from connectors.ldap_entries import LdapEntry, domain_of, escaped, escaped_in_name
 from connectors.outgoing import Failover, NoServerAnswered, ServerFailed, problem_of
 from connectors.reporting import DIRECTORY
-from frontends.errors import AmbiguousName, BindUnanswered, NoDecision
+from frontends.errors import AmbiguousName, BindNotChecked, BindUnanswered, NoDecision
 from frontends.names import spelt
 from frontends.password.access import LdapAccess
 from frontends.password.connections import AccountRefused, Connections
 from frontends.password.domains import split_domain
 from frontends.password.options import BIND_ATTRIBUTES, BIND_S, LdapOptions
 from frontends.password.own_accounts import OWN_ACCOUNT, OwnAccounts
-from frontends.password.refusals import is_barred, refusal_of, refusal_of_change
+from frontends.password.refusals import is_barred, is_unchecked, refusal_of, refusal_of_change
 from frontends.password.results import BeforeBind, RefusedPassword, RightPassword
 from watchword.names import normalised_name
 from watchword.password_change import PasswordChange
@@ -96,7 +96,7 @@ class Directory:
         Raises:
             BindUnanswered: the password was sent, and the result is unknown.
             NoDecision: the password was not sent, because no server answers.
-            AmbiguousName: several accounts have `typed`.
+            AmbiguousName: several accounts have the name.
         """
         # A directory treats an empty password as an anonymous bind, which succeeds (RFC 4513, section 5.1.2). Some
         # directories truncate a password at a NUL.
@@ -343,7 +343,8 @@ class Directory:
         except (ServerFailed, OSError) as error:
             if (refusal := _refusal(error)) is None:
                 self._note_unanswered(server, problem_of(error))
-                raise BindUnanswered(
+                is_uncounted = isinstance(error, LdapError) and is_unchecked(error.diagnosis)
+                raise (BindNotChecked if is_uncounted else BindUnanswered)(
                     f"the directory did not check a password ({server}: {problem_of(error)})"
                 ) from None
             result = refusal
@@ -367,12 +368,16 @@ class Directory:
 
     async def _find(self, session: Session, names: Sequence[str]) -> LdapEntry | None:
         """Return the entry for the first name that matches exactly one user, or None. Raises AmbiguousName."""
+        has_matches = False
         for name in names:
             entries = self._preferred(*await self._matches(session, name))
             if len(entries) == 1:
                 return entries[0]
-            if entries and "@" in name and name != names[-1]:  # a name without a domain may be resolved by adding one
-                raise AmbiguousName
+            has_matches = has_matches or bool(entries)
+            if entries and "@" in name:  # only a name without a domain may be resolved by adding one
+                break
+        if has_matches:
+            raise AmbiguousName
         return None
 
     async def _matches(self, session: Session, user: str) -> tuple[list[LdapEntry], list[str]]:

@@ -25,10 +25,12 @@ _BY_WINDOWS_CODE: Final = {
     "532": "password_expired",
     "533": "account_disabled",
     "568": "too_many_groups",
+    "569": "account_restricted",  # the account may not log on over the network
     "701": "account_expired",
     "773": "password_must_be_changed",
     "775": "account_locked",
 }
+_NO_LOGON_SERVER: Final = "51f"  # such as a read-only domain controller that reaches no other one
 # Patterns in the messages of other directories, such as 389 Directory Server and OpenLDAP. The first match wins.
 _BY_MESSAGE: Final = (
     (re.compile(r"password.{0,20}expired", re.IGNORECASE), "password_expired"),
@@ -56,13 +58,19 @@ def is_barred(message: str) -> bool:
     return found is not None and _BY_WINDOWS_CODE.get(found[1]) in {"account_disabled", "account_expired"}
 
 
+def is_unchecked(message: str) -> bool:
+    """Whether Active Directory says that no domain controller has checked the password."""
+    found = _WINDOWS.search(message)
+    return found is not None and found[1].lower() == _NO_LOGON_SERVER
+
+
 def refusal_of(code: int, message: str, policy: int | None = None) -> str:
     """Return the reason for an LDAP result `code` (RFC 4511), or an empty string if it is not about the user."""
     if policy is not None:
         return _BY_POLICY.get(policy, "account_restricted")
     if code == INVALID_NAME:
         return "wrong_password"
-    if code not in {INVALID_CREDENTIALS, INSUFFICIENT_ACCESS, *ACCOUNT_REFUSED}:
+    if code not in {INVALID_CREDENTIALS, INSUFFICIENT_ACCESS, *ACCOUNT_REFUSED} or is_unchecked(message):
         return ""
     if (found := _WINDOWS.search(message)) and code == INVALID_CREDENTIALS:
         return _BY_WINDOWS_CODE.get(found[1].lower(), "wrong_password")

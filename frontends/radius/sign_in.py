@@ -91,7 +91,7 @@ class AccessRequests:
             attempt = replace(attempt, user=progress.user or attempt.user, expired=progress.expired)
             return await self._held(attempt, await self._go_on(attempt, progress))
         except (AmbiguousDomain, AmbiguousName) as error:
-            why = "ambiguous_domain" if isinstance(error, AmbiguousDomain) else "not_in_directory"
+            why = "ambiguous_domain" if isinstance(error, AmbiguousDomain) else error.because
             return Rejected(self.dialog(attempt).sign_in.refuse(why).because)
         except errors.InvalidArgument as error:
             written = written_address(attempt.request, attempt.client.address_attribute)

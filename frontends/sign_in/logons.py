@@ -58,8 +58,8 @@ class Logons:
         sign_in = dialog.sign_in
         try:
             account = await sign_in.from_directory(self._passwords.directories.look_up(sign_in.user))
-        except AmbiguousName:
-            sign_in.refuse("ambiguous_name")
+        except AmbiguousName as error:
+            sign_in.refuse(error.because)
             return None
         if account.is_own and not await self._cluster.is_user_active(account.name):  # its tries may have no limit
             sign_in.refuse(OWN_ACCOUNT, account)

@@ -8,6 +8,7 @@ Each bind needs a try from the account's allowance, which the cluster keeps. Thi
 | accepted | is given back |
 | refused as wrong | stays used |
 | refused for another reason, such as a lockout or logon hours | is given back, since directories don't count it |
+| answered as not checked, since no domain controller is available | is given back |
 | sent, but not answered | stays used, since the directory may have counted it |
 
 If the cluster doesn't answer in time, a try that should not stay used is given back in the background.
@@ -20,7 +21,7 @@ from functools import partial
 from typing import Final, Protocol
 from uuid import uuid4
 
-from frontends.errors import AmbiguousName, NoDecision
+from frontends.errors import AmbiguousName, BindNotChecked, NoDecision
 from frontends.password.directories import Directories
 from frontends.password.results import NO_ACCOUNT, OTHER_COMPUTER, PASSWORD_MAX, RefusedPassword, RightPassword
 from frontends.sign_in.admission import Admission
@@ -78,6 +79,9 @@ async def try_password(
         found = RefusedPassword("ambiguous_name")
     except NoDecision as error:
         allowance.refuse(outage_of(error), tried)
+        if isinstance(error, BindNotChecked):
+            with giving_back_if_unanswered(give_back):
+                await give_back()
         raise
     if logon and isinstance(found, RefusedPassword) and found.because == OTHER_COMPUTER and found.account.directory_id:
         found = found.account

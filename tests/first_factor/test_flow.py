@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from cluster.state.restored_state import Options, Successor, reincarnate
-from connectors.ldap import Session
+from connectors.ldap import LdapError, Session
 from frontends.password import directory
 from frontends.password.access import LdapAccess
 from frontends.password.directories import Directories
@@ -159,6 +159,21 @@ async def test_while_binds_keep_failing_every_name_is_told_and_no_try_is_used(wi
     clock.monotonic = lambda: directory.PAUSE_S
     assert not says(await wiki.password("alice", PASSWORD), pages.WRONG)
     assert len(binds) == 4
+
+
+@pytest.mark.parametrize("code", ["51f", "569"])
+async def test_a_password_that_no_domain_controller_has_checked_uses_no_try(wiki, monkeypatch, code):
+    async def bind(session, name, password, **options):
+        if password == PASSWORD:
+            raise LdapError(49, f"80090308: LdapErr: DSID-0C09044E, comment: AcceptSecurityContext error, data {code}")
+        await real_bind(session, name, password, **options)
+
+    real_bind = Session.bind
+    with monkeypatch.context() as failing:
+        failing.setattr(Session, "bind", bind)
+        for _ in range(2):  # the whole allowance
+            assert says(await wiki.password("alice", PASSWORD), pages.WRONG), LET_IN
+    assert not says(await wiki.password("alice", PASSWORD), pages.WRONG), "it has used a try"
 
 
 async def test_a_locked_account_loses_no_tries(wiki, binds):

@@ -129,7 +129,10 @@ async def test_names_and_refusals_of_active_directory(directory: Directory) -> N
     assert (await directory.look_up("jmueller@example.test")).name == JMUELLER, "a contact is no second account"
 
 
-@pytest.mark.parametrize(("data", "because"), [("532", "password_expired"), ("775", "account_locked")])
+@pytest.mark.parametrize(
+    ("data", "because"),
+    [("532", "password_expired"), ("775", "account_locked"), ("569", "account_restricted"), ("51f", "")],
+)
 def test_refusals_as_windows_writes_them(data: str, because: str) -> None:
     message = f"80090308: LdapErr: DSID-0C09044E, comment: AcceptSecurityContext error, data {data}, v4563"
     assert refusal_of(INVALID_CREDENTIALS, message) == because

@@ -108,7 +108,7 @@ async def test_an_address_of_two_users_is_not_that_of_a_third(tmp_path: Path, ld
         text = client(f'password = "{check}"') + finding(tmp_path, ldap, '"twins.test" = ""\n')
         async with serving(tmp_path, text, FakeCluster(codes={CODE})) as running:
             assert await signed_in(running.port, "jmueller@twins.test", typed) == [REJECT], check
-        assert "not_in_directory" in running.log.getvalue()
+        assert "ambiguous_name" in running.log.getvalue()
 
 
 async def test_someone_whom_the_directory_does_not_know(tmp_path: Path, ldap: OpenLdap) -> None:

@@ -60,7 +60,7 @@ async def test_a_directory_cannot_speak_for_a_user_of_another_one(
     written(tmp_path / "ldap-password", SERVICE_PASSWORD)
     tables = table(servers[0], f'{FINDING}domains = ["example.test"]\n')
     tables += table(servers[1], f'{FINDING}{LAB}name_attribute = "displayName"\n')
-    for check, reason in (("ldap", "name_outside_domains"), ("ignored", "not_in_directory")):
+    for check, reason in (("ldap", "name_outside_domains"), ("ignored", "name_outside_domains")):
         async with serving(tmp_path, client(f'password = "{check}"') + tables) as running:
             with Gateway() as gateway:
                 answer = await gateway.sign_in(running.port, "jmueller@lab.test", UMLAUTS)

@@ -26,6 +26,7 @@ from cluster.state.sign_in import attempts, one_time_codes, refusals, working_fa
 from cluster.state.sign_in.authentication import is_due
 from cluster.state.sign_in.records import ATTEMPTS, BYPASSES, PINS, Attempt
 from cluster.state.staff.records import WAITING_CHANGES
+from cluster.state.tokens.code_search import used_up_until_ms
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users import blocks, deleted_users, restoring, watched_accounts
 from cluster.state.users.fields import BY_PHONE_NUMBER
@@ -464,7 +465,10 @@ def _recent(case: _Case) -> Iterator[Problem]:
     pin = case.state.read(PINS, case.key)
     if case.rules.pin_required and pin is not None and is_due(pin, case.now_ms, case.rules.pin_max_age_ms):
         yield Problem(Kind.PIN_DUE, (Remedy.SEND_LINK, Remedy.SET_PIN), pin.changed_ms)
-    if case.failed and not is_locked(attempts.lockout_of(case.state, case.key), case.now_ms):
+    ahead = tuple(_of_clocks_ahead(case))
+    yield from ahead
+    is_explained = ahead and case.failed[0].reason in {Reason.WRONG, Reason.TOO_OLD}
+    if case.failed and not is_explained and not is_locked(attempts.lockout_of(case.state, case.key), case.now_ms):
         yield from _of_latest(case, case.failed)
     reported = [each for each in case.tries if each.note == REPORTED]
     if reported:
@@ -472,6 +476,17 @@ def _recent(case: _Case) -> Iterator[Problem]:
         yield Problem(Kind.REPORTED, remedies, reported[0].at_ms, times=len(reported), at=reported[0])
     if case.tries and (ended := _ended_client(case, case.tries[0].client)):
         yield ended
+
+
+def _of_clocks_ahead(case: _Case) -> Iterator[Problem]:
+    """Yield the devices that have used up the codes of the present, if a code has failed since the last acceptance."""
+    guesses = [each for each in case.failed if each.reason in _GUESSES]
+    for token_id, token in _with_codes(case) if guesses else ():
+        if until_ms := used_up_until_ms(token, case.now_ms, case.rules):
+            remedies, latest = (Remedy.BYPASS, Remedy.TRY_AGAIN), guesses[0]
+            yield Problem(
+                Kind.TOKEN_OUT_OF_STEP, remedies, latest.at_ms, until_ms, len(guesses), latest, token_id, "ahead"
+            )
 
 
 def _of_latest(case: _Case, failed: tuple[Attempt, ...]) -> Iterator[Problem]:

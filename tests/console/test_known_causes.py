@@ -1,0 +1,76 @@
+"""A cause that Watchword knows reaches the helpdesk as that cause, and not as something that was not found."""
+
+import asyncio
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from factors.otp import Algorithm, Otp, code_at
+from frontends.console.notices import WRONG
+from tests.support.console.desk import Desk, desk, text_of
+from tests.support.portal.visitor import alert
+from tests.support.radius.asking import CHALLENGE, REJECT
+from tests.support.radius.in_process import client, written
+from tests.support.radius.openldap import PASSWORD, PEOPLE, SERVICE_PASSWORD, OpenLdap
+from tests.support.rules.front_ends import asked, radius
+from watchword.errors import FailedPrecondition
+from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP
+
+__all__ = ["desk"]  # fixtures
+SECRET = b"the secret of a phone"
+AHEAD = "clock was ahead"
+NAMESAKES = "".join(
+    f"\ndn: cn={name},dc=example\nobjectClass: inetOrgPerson\ncn: {name}\nsn: s\nuid: anna\nmail: {name}@example.org\n"
+    f"userPassword: {PASSWORD}\n"
+    for name in ("berg", "tal")
+)
+
+
+async def test_a_name_of_two_accounts_is_called_ambiguous(desk: Desk, tmp_path: Path) -> None:
+    await desk.operator.add_token("anna", TOKEN_TYPE_TOTP, secret=SECRET)
+    written(tmp_path / "reader", SERVICE_PASSWORD)
+    with closing(OpenLdap(tmp_path, PEOPLE + NAMESAKES)) as ldap:
+        options = client('password = "ldap"') + (
+            f'[ldap]\nservers = ["{ldap.tls}"]\nca_file = "{ldap.ca_file}"\nbase = "dc=example"\ntimeout_s = 30\n'
+            'bind_name = "cn=service,dc=example"\npassword = "file:reader"\n'
+        )
+        async with radius(desk.cluster.frontend, tmp_path, options) as port, asyncio.timeout(20):
+            assert (await asked(port, "anna", PASSWORD)).code == REJECT
+            while "directory account" not in (page := text_of(await desk.get("/person?user=anna"))):  # noqa: ASYNC110
+                await asyncio.sleep(0.05)  # refusals are recorded in the background
+            assert "Several directory accounts match this name." in page, "the cause is lost"
+            assert (await asked(port, "berg@example.org", PASSWORD)).code == CHALLENGE, "the advice doesn't help"
+
+
+async def test_a_clock_that_was_ahead_is_named_with_the_time_at_which_codes_work_again(desk: Desk) -> None:
+    def code(steps_ahead: int = 0) -> str:
+        return code_at(Otp(SECRET, Algorithm.SHA1, 6), node.now_ms // 30_000 + steps_ahead)
+
+    async def problems() -> list[str]:
+        return [each.detail for each in (await desk.operator.explain_person("anna")).hindrances]
+
+    node, frontend = desk.cluster.node, desk.cluster.frontend
+    token = (await desk.operator.add_token("anna", TOKEN_TYPE_TOTP, secret=SECRET)).token_id
+    with pytest.raises(FailedPrecondition, match="not consecutive"):
+        await desk.operator.resync_token(token, code(), code(5))
+    await desk.operator.resync_token(token, code(120), code(121))
+    assert "ahead" not in await problems(), "a device that works is blamed"
+
+    for _ in range(2):  # the user has corrected the clock
+        node.now_ms += 30_000
+        assert not (await frontend.verify("anna", code())).accepted
+    assert await problems() == ["ahead"], "the cause is lost"
+    assert f"The device’s {AHEAD}." in text_of(await desk.get("/person?user=anna"))
+    with pytest.raises(FailedPrecondition) as refusal:
+        await desk.operator.resync_token(token, code(), code(1))
+    assert (refusal.value.reason, AHEAD in str(refusal.value)) == ("CODE_NOT_ACCEPTED", True), "the cause is lost"
+    form = await desk.get(f"/person/resync?user=anna&token={token}")
+    assert alert(await desk.send(form, "/person/resync", first=code(), second=code(1))) == WRONG["clock_was_ahead"]
+
+    (until_ms,) = (each.until_ms for each in (await desk.operator.explain_person("anna")).hindrances)
+    node.now_ms = until_ms - 1_000
+    assert not (await frontend.verify("anna", code())).accepted
+    node.now_ms = until_ms
+    assert (await frontend.verify("anna", code())).accepted
+    assert await problems() == []
