@@ -115,6 +115,7 @@ nav:
           - plugins/windows.md
       - Migration:
           - moving/azure-mfa-server.md
+          - moving/nps-extension.md
           - moving/privacyidea.md
           - moving/radius.md
       - Operation:

@@ -17,6 +17,7 @@ from cluster.state.site.declarations import IN_TRIAL, ROUTES, SERVICES
 from connectors.ldap import endpoint_of
 from frontends.addresses import parse_address
 from frontends.errors import ConfigurationError
+from frontends.radius.options import SHORT_REQUEST_S_MAX
 from frontends.site.reading import Tables
 from frontends.site.services import HAPROXY
 from watchword.v1.site_pb2 import Delivery
@@ -58,6 +59,9 @@ def confined(plan: Plan, networks: Sequence[str]) -> Plan:
     options = {
         name: each for name, each in msgspec.json.decode(plan.files[OPTIONS_FILE]).items() if name not in LEFT_OUT
     }
+    for each in options["clients"] if plan.command == "radius" else ():
+        if each.get("phones") != "hold" and "timeout_s" in each:  # `forward` may have allowed a longer one
+            each["timeout_s"] = min(each["timeout_s"], SHORT_REQUEST_S_MAX)
     directories = [
         each for table in (options, *(options.get(name, {}) for name in ROUTES)) for each in table.get("ldap", ())
     ]

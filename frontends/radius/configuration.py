@@ -20,7 +20,14 @@ from frontends.password.access import LdapAccess, ldap_accesses
 from frontends.password.options import tables_of
 from frontends.radius import dictionary
 from frontends.radius.attribute_encryption import Encryption
-from frontends.radius.options import AccountingOptions, ClientOptions, Options, UpstreamOptions, can_share_address
+from frontends.radius.options import (
+    SHORT_REQUEST_S_MAX,
+    AccountingOptions,
+    ClientOptions,
+    Options,
+    UpstreamOptions,
+    can_share_address,
+)
 from frontends.radius.packets import VALUE_BYTES_MAX, Attribute
 from frontends.radius.typed import is_encoding
 
@@ -159,8 +166,11 @@ def _check_password_option(client: ClientOptions, options: Options) -> None:
     option = "require_user_match" if not client.require_user_match else "require_token"
     exempt = not (client.require_user_match and client.require_token)
     checked = 'it needs password = "ldap" or "radius"'
+    waits = client.phones == "hold" or (options.forward is not None and options.forward.wait_for_user)
     refused = {
-        'timeout_s: at most 30, or 120 with phones = "hold"': client.timeout_s > 30 and client.phones != "hold",
+        'timeout_s: at most 30, or 120 with phones = "hold" or forward.wait_for_user': (
+            client.timeout_s > SHORT_REQUEST_S_MAX and not waits
+        ),
         'password = "ldap" needs a table [ldap]': ldap and options.ldap is None,
         f'password = "{client.password}" needs a table [upstream]': upstream and options.upstream is None,
         'password = "relay" needs phones = "hold"': client.password == "relay" and client.phones != "hold",  # noqa: S105

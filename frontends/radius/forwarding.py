@@ -2,27 +2,37 @@
 
 The cluster decides before any password or code is checked, and again for each later packet of the exchange. So a user
 who has enrolled is never forwarded, not even after a wrong code, and no one is forwarded while the cluster is down.
+
+With `wait_for_user`, the previous server may call the user. Its silence is then answered with a rejection, which all
+servers share. Without an answer, the gateway would repeat the request, and the phone would ring again.
 """
 
+import asyncio
 import hmac
 from dataclasses import replace
 from functools import partial
 
+from frontends.errors import NoDecision
 from frontends.radius.answers import Answer, Rejected, accept, groups_of, pass_on, state_refused
 from frontends.radius.attempt import Attempt
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.eap import BEFORE_IDENTITY, EapSignIn, with_failure
-from frontends.radius.first_factor import Authenticated, FirstFactor, Refused, UpstreamChallenge
+from frontends.radius.first_factor import Authenticated, Refused, UpstreamChallenge
 from frontends.radius.large_state import LargeStateSealer
-from frontends.radius.options import Options
+from frontends.radius.options import REQUEST_S_MAX, Options
 from frontends.radius.packets import Request, Type, attribute_bytes, attributes_of
+from frontends.radius.relay import Relay
 from frontends.radius.shared_answers import SharedAnswers
 from frontends.radius.sign_in import AccessRequests
 from frontends.radius.state import Progress, StateSealer, Unusable
 from frontends.sign_in.admission import Admission
 from frontends.sign_in.cluster import Storage, await_until
+from frontends.sign_in.gateways import UPSTREAM_S
 from frontends.sign_in.sign_in import Purpose
 from frontends.sign_in.steps import Accept, Stage
+
+TIMER_S = 0.01  # an event loop may end a wait this much early
+ANSWER_S = 1.0  # the end of a request's time, in which the answer must reach a gateway that has the same timeout
 
 
 class Forwarding:
@@ -32,7 +42,7 @@ class Forwarding:
         self,
         handler: EapSignIn,
         sign_in: AccessRequests,
-        previous: FirstFactor,
+        previous: Relay,
         cluster: Storage,
         key: bytes,
         options: Options,
@@ -41,17 +51,19 @@ class Forwarding:
         self._sign_in = sign_in
         self._previous = previous
         self._unknown_names = options.forward is not None and options.forward.unknown_names
+        self._waits = options.forward is not None and options.forward.wait_for_user
+        self._held = 0
         # With a key of its own, the State of a forwarded exchange is worth nothing in another sign-in, and vice versa.
         own_key = hmac.digest(key, b"watchword radius forwarding 1", "sha256")
         self._states = LargeStateSealer(cluster, StateSealer(own_key, options.challenge_s), options.challenge_s)
-        self._shared_answers = SharedAnswers(cluster, own_key)
+        self._shared_answers = SharedAnswers(cluster, own_key, REQUEST_S_MAX if self._waits else 0)
 
     async def serves(self) -> bool:
         return await self._handler.serves()
 
     @property
     def held(self) -> int:
-        return self._handler.held
+        return self._handler.held + self._held
 
     @property
     def admission(self) -> Admission:
@@ -74,10 +86,7 @@ class Forwarding:
                 return with_failure(state_refused(opened), request)
             progress = opened
         if granted := await self._forwarded(attempt, attempt.name, "forward"):
-            relay = partial(self._relay, attempt, granted, progress)
-            return await self._shared_answers.answer(
-                attempt.id_for("relay"), relay, attempt.deadline, alone_after_s=None
-            )
+            return await self._relay_once(attempt, granted, progress)
         if progress is not None:
             return Rejected("no_longer_forwarded")
         return await self._handler.answer(request, client, request_id)
@@ -85,14 +94,33 @@ class Forwarding:
     async def _forwarded(self, attempt: Attempt, name: str, purpose: Purpose) -> Accept | None:
         return await self._sign_in.dialog(attempt).forwarded(name, purpose, unknown_names=self._unknown_names)
 
+    async def _relay_once(self, attempt: Attempt, granted: Accept, progress: Progress | None) -> Answer:
+        """Relay the request, or wait for the answer of another server that has received it too."""
+        relay = partial(self._relay, attempt, granted, progress)
+        self._held += self._waits
+        try:
+            with self.admission.stepping_aside(UPSTREAM_S):
+                return await self._shared_answers.answer(
+                    attempt.id_for("relay"), relay, attempt.deadline, alone_after_s=None
+                )
+        finally:
+            self._held -= self._waits
+
     async def _relay(self, attempt: Attempt, granted: Accept, progress: Progress | None) -> Answer:
         if why := await self._sign_in.dialog(attempt).refuse_own_account(attempt.name):
             return Rejected(why)
         request = attempt.request
         typed = replace(attempt.typed, raw=(request.password() or b"") if request.value(Type.USER_PASSWORD) else b"")
         challenge = UpstreamChallenge(progress.server, tuple(attributes_of(progress.attributes))) if progress else None
-        exchange = partial(self._previous.check, attempt.user, typed, request, challenge)
-        match await self._sign_in.dialog(attempt).ask_upstream(exchange, is_forwarded=True):
+        until = attempt.deadline - min(ANSWER_S, attempt.client.options.timeout_s / 4) if self._waits else None
+        exchange = partial(self._previous.check, attempt.user, typed, request, challenge, until)
+        try:
+            found = await self._sign_in.dialog(attempt).ask_upstream(exchange, is_forwarded=True)
+        except NoDecision as why:
+            if until is None or asyncio.get_running_loop().time() < until - TIMER_S:
+                raise
+            return Rejected("forwarded_without_answer", why=str(why))
+        match found:
             case Refused() as refused:
                 return Rejected("forwarded", refused.attributes)
             case UpstreamChallenge() as further:

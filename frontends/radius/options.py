@@ -12,7 +12,8 @@ from frontends.radius.typed import DEFAULT_ENCODING, CodePlace
 from watchword.challenge import Challenge
 from watchword.methods import APP, TEXT
 
-RequestSeconds = Annotated[float, Meta(gt=0, le=120)]  # more than 30 only while a phone rings
+SHORT_REQUEST_S_MAX, REQUEST_S_MAX = 30, 120  # the longer time is allowed only where a phone may ring
+RequestSeconds = Annotated[float, Meta(gt=0, le=REQUEST_S_MAX)]
 AttributeText = Annotated[str, Meta(min_length=1, max_length=253)]
 Values = str | int | tuple[str | int, ...]
 Attributes = Annotated[dict[str, Values], Meta(max_length=64)]
@@ -69,6 +70,7 @@ class ForwardOptions(UpstreamOptions, frozen=True, forbid_unknown_fields=True):
     """[forward] The previous RADIUS servers, which decide for the users whom an access rule forwards."""
 
     unknown_names: bool = False
+    wait_for_user: bool = False
 
 
 class AccountingOptions(Struct, frozen=True, forbid_unknown_fields=True):

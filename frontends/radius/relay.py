@@ -25,14 +25,19 @@ class Relay(Upstream):
     as_it_is = True
 
     async def check(
-        self, user: str, password: Typed, request: Request, challenge: UpstreamChallenge | None = None
+        self,
+        user: str,
+        password: Typed,
+        request: Request,
+        challenge: UpstreamChallenge | None = None,
+        until: float | None = None,
     ) -> Authenticated | UpstreamChallenge | Refused:
         message = message_of(request)
         if message is not None and message.kind == MS_CHAP and message.data[:1] == bytes([ANSWER]):
             name = request.value(Type.USER_NAME) or b""
             if message.data[RESPONSE_BYTES:].lower() != name.lower():
                 return Refused("eap_other_name")
-        found = await super().check(user, password, request, challenge)
+        found = await super().check(user, password, request, challenge, until)
         if (
             isinstance(found, Authenticated)
             and not found.name

@@ -8,7 +8,7 @@ An upstream server may accept a password only once, or call the user. Therefore:
 4. If the first server stops before it stores anything, the packet gets no answer, and the user signs in again.
 
 Answers are encrypted, so the cluster can't read them. It stores them as long as it remembers request ids, which is
-longer than gateways repeat a packet.
+longer than gateways repeat a packet. A turn that waits for a person can outlast that memory, so it is also looked up.
 """
 
 from __future__ import annotations
@@ -71,9 +71,13 @@ class Turn:
 
 
 class SharedAnswers:
-    """Shares answers between all servers with the same certificate and `state_key`."""
+    """Shares answers between all servers with the same certificate and `state_key`.
 
-    def __init__(self, cluster: Storage, state_key: bytes) -> None:
+    `long_turn_s`: how long a turn may take, if that is longer than the cluster remembers request ids.
+    """
+
+    def __init__(self, cluster: Storage, state_key: bytes, long_turn_s: int = 0) -> None:
+        self._long_turn_s = long_turn_s
         self._cluster = cluster
         self._state_key = state_key
         self._name = os.urandom(16)  # distinguishes this server from the others
@@ -128,7 +132,12 @@ class SharedAnswers:
         if len(self._taken) > TAKEN_MAX:
             self._taken.popitem(last=False)
         try:
-            await self._cluster.put_continuation(turn.packet_id, self._name, seconds=1, request_id=turn.beginning)
+            if self._long_turn_s:
+                holder = await self._cluster.find_continuation(turn.packet_id, turn.beginning)
+                if holder is not None:
+                    return holder == self._name
+            seconds = self._long_turn_s + KEPT_S if self._long_turn_s else 1
+            await self._cluster.put_continuation(turn.packet_id, self._name, seconds=seconds, request_id=turn.beginning)
         except errors.InvalidArgument as error:
             if error.field != "request_id":
                 raise

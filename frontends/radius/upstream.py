@@ -56,18 +56,24 @@ class Upstream:
         self._encryptions = upstream.encryptions
 
     async def check(
-        self, _user: str, password: Typed, request: Request, challenge: UpstreamChallenge | None = None
+        self,
+        user: str,
+        password: Typed,
+        request: Request,
+        challenge: UpstreamChallenge | None = None,
+        until: float | None = None,
     ) -> Authenticated | UpstreamChallenge | Refused:
         """See `FirstFactor`. The user's name is the User-Name of the Access-Accept, which few servers send.
 
         The response to a challenge goes to the server that sent the challenge: the others may not know its State.
+        With `until`, one server is asked, which has until then to reach the user.
         """
         if is_trial() and (challenge is not None or _may_change_password(request)):
             return Refused("not_in_trial")
-        state = challenge.attributes if challenge else ()
-        server, code, attributes = await self._servers.ask(
-            lambda each: self._ask(each, request, password.raw, state), challenge.server if challenge else ""
-        )
+        state, only = (challenge.attributes, challenge.server) if challenge else ((), "")
+        question = partial(self._ask, request, password.raw, state, until)
+        asking = self._servers.ask(question, only) if until is None else self._servers.ask_once(question, user, only)
+        server, code, attributes = await asking
         if code == Code.ACCESS_CHALLENGE:
             others = tuple(each for each in attributes if each[0] not in NOT_IN_CHALLENGE)
             return UpstreamChallenge(str(server), others)
@@ -84,7 +90,7 @@ class Upstream:
         )
 
     async def _ask(
-        self, server: Address, request: Request, password: bytes, state: tuple[Attribute, ...]
+        self, request: Request, password: bytes, state: tuple[Attribute, ...], until: float | None, server: Address
     ) -> tuple[Address, int, tuple[Attribute, ...]]:
         """The server, and the code and decrypted attributes of its answer. Raises the errors of `exchange`."""
         asked = AuthPacket(id=secrets.randbelow(256), secret=self._secret, message_authenticator=True)
@@ -97,6 +103,6 @@ class Upstream:
             asked[int(Type.CHAP_CHALLENGE)] = [request.hop.authenticator]  # RFC 2865, section 2.2
 
         is_authentic = partial(is_reply_to, asked, needs_signature=self._options.require_message_authenticator)
-        data = await exchange(server, asked.RequestPacket(), is_authentic, self._options.timeout_s)
+        data = await exchange(server, asked.RequestPacket(), is_authentic, self._options.timeout_s, until)
         attributes = packets.attributes_of(data[packets.HEADER_BYTES :])
         return server, data[0], tuple(decrypted(attributes, self._encryptions, Hop(self._secret, asked.authenticator)))

@@ -30,6 +30,10 @@ _ROWS = (
     ),
     (("forwards", launching.confined, "name not in LEFT_OUT", "True"), (*_UNCHANGED, "diff: ForwardOptions")),
     (
+        ("keeps_long_timeout", launching.confined, "SHORT_REQUEST_S_MAX)", "120)"),
+        (*_UNCHANGED, "timeout_s: at most 30"),
+    ),
+    (
         ("offers_changes", launching.confined, '["change_passwords"] = False', ".copy()"),
         (*_UNCHANGED, "extra item: .radius"),
     ),

@@ -13,7 +13,7 @@ from tools.site.applications import _new_options
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 PAGES = [
     *("api", "app", "calls", "directory", "mail", "oidc", "portal", "push", "radius-reference", "sms"),
-    *("store-app", "web", "moving/radius", "plugins/README"),
+    *("store-app", "web", "moving/radius", "moving/nps-extension", "plugins/README"),
     *(f"gateways/{page.stem}" for page in sorted(DOCS.glob("gateways/*.md")) if "```toml" in page.read_text()),
 ]
 # An excerpt, or a command that adds an application.

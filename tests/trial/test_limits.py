@@ -34,7 +34,8 @@ MACHINE = MachineOptions(haproxy=True)
 SITE = changed(
     {
         "directory.change_passwords": True,
-        "radius.forward": {"servers": ["192.0.2.1:1812"], "secret": "secret:upstream"},
+        "radius.forward": {"servers": ["192.0.2.1:1812"], "secret": "secret:upstream", "wait_for_user": True},
+        "applications.vpn.timeout_s": 60,  # only valid with that table
         "web": {"address": "https://mfa.example.org", "floating_addresses": ["192.0.2.50"], "acme": {}},
     }
 )
