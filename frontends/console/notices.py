@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from typing import Final
 
+from frontends.web.first_factor import PASSWORD_EXPIRED
 from frontends.web.languages import said
-from frontends.web.sign_in_flow import PASSWORD_EXPIRED
 
 DONE: Final[Mapping[str, str]] = {
     "signed_out": said("You are signed out."),

@@ -28,7 +28,7 @@ from frontends.console.reports import Reports
 from frontends.console.rules import RulePages
 from frontends.console.servers import ServerPages
 from frontends.console.settings import SettingsPages
-from frontends.console.sign_in import SignIn
+from frontends.console.sign_in import ConsoleSignIn
 from frontends.console.sign_ins import SignInPages
 from frontends.console.staff_list import StaffList
 from frontends.console.token_import import TOKEN_IMPORT, TokenImportPages
@@ -44,7 +44,7 @@ from frontends.web.site import Service, Site
 from frontends.web.visits import Visits
 
 PARTS: Final = (
-    SignIn,
+    ConsoleSignIn,
     Overview,
     UserPage,
     UserChange,

@@ -21,7 +21,7 @@ from watchword.v1.console_pb2 import StaffSignInResponse
 
 
 @dataclass(frozen=True, slots=True)
-class SignIn:
+class ConsoleSignIn:
     console: Console
 
     def routes(self) -> tuple[Route, ...]:

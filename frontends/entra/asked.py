@@ -27,7 +27,7 @@ HINT_AGE_S_MAX = BACKDATED_S + 300 + CLOCKS_DIFFER_S
 STATE_MAX = 16_384
 NONCE_MAX = 1_024
 NAME_MAX = 256
-# The `acr` values that every method of `SecondFactor` satisfies, since each proves possession.
+# The `acr` values that every second factor satisfies, since each proves possession.
 SATISFIED: Final = frozenset(
     {"possession", "possessionorinherence", "knowledgeorpossession", "knowledgeorpossessionorinherence"}
 )
@@ -46,7 +46,7 @@ class NotAsked(Exception):
         super().__init__(reason)
 
 
-class Asked(msgspec.Struct, frozen=True, array_like=True):
+class EntraRequest(msgspec.Struct, frozen=True, array_like=True):
     """The request values that the response to Microsoft must echo. `subject` is set once the hint is verified.
 
     `all_ways` is unused, and only keeps its position for pages that release 0.2.0 has sealed. `unbound` is the account
@@ -81,7 +81,7 @@ class EntraUser:
         return f"entra:{self.tenant_id}/{self.object_id}"
 
 
-def asked(form: Mapping[str, str], options: EntraOptions, cloud: Cloud) -> tuple[Asked, frozenset[str]]:
+def asked(form: Mapping[str, str], options: EntraOptions, cloud: Cloud) -> tuple[EntraRequest, frozenset[str]]:
     """Validate the request, except for the hint, and return it with the allowed methods. Raises NotAsked."""
     if form.get("client_id") != options.client_id:
         raise NotAsked("other_client", said("This request is for a different application."), ASK_HELPDESK)
@@ -101,7 +101,7 @@ def asked(form: Mapping[str, str], options: EntraOptions, cloud: Cloud) -> tuple
     if not 0 < len(nonce) <= NONCE_MAX or len(state or "") > STATE_MAX:
         raise NotAsked("no_nonce" if not nonce else "too_long", said("The request is incomplete."), BEGIN_AGAIN)
     acr, wanted = _wanted(form.get("claims", ""))
-    return Asked(nonce=nonce, acr=acr, state=state), wanted & methods.methods_of(options.methods)
+    return EntraRequest(nonce=nonce, acr=acr, state=state), wanted & methods.methods_of(options.methods)
 
 
 def other_factor() -> NotAsked:

@@ -10,18 +10,17 @@ from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 
 from connectors.outgoing import http_access
-from frontends.entra.asked import AMR, Asked, NotAsked, asked, claims_of, key_id, other_factor, user_of
+from frontends.entra.asked import AMR, EntraRequest, NotAsked, asked, claims_of, key_id, other_factor, user_of
 from frontends.entra.clouds import Cloud, cloud_of
 from frontends.entra.hint_keys import FileKeys, HintKeys, MicrosoftKeys
 from frontends.entra.options import EntraOptions
 from frontends.entra.users import UsersFile, bound_otherwise
 from frontends.sign_in import finishing
-from frontends.sign_in.questions import VALID_S, Answered, Question
-from frontends.web.claims import Unmet, outcome_of
+from frontends.sign_in.questions import VALID_S, SignInQuestion, SignInResult
+from frontends.web.claims import Unmet
 from frontends.web.forms import form_of
-from frontends.web.history import History
 from frontends.web.languages import said
-from frontends.web.sign_in_page import SignInPage
+from frontends.web.sign_in_flow import NewSignIn, PageExchange, SignInFlow
 from frontends.web.signing import SigningKeys
 from frontends.web.site import Service, Site, sign_in_address
 from watchword.errors import Unavailable
@@ -73,12 +72,8 @@ class EntraPages:
     people: UsersFile
 
     @cached_property
-    def page(self) -> SignInPage:
-        return SignInPage(self.site, "entra", ANSWER, self._finish)
-
-    @cached_property
-    def history(self) -> History:
-        return History(self.site, "entra", ANSWER)
+    def flow(self) -> SignInFlow:
+        return SignInFlow(self.site, "entra", ANSWER)
 
     @property
     def issuer(self) -> str:
@@ -119,14 +114,14 @@ class EntraPages:
             question = await self._question(form)
         except NotAsked as why:
             return self._refuse(why, _uuid(form.get("client-request-id")))
-        return await self.history.start(question, request, self.page.ask)
+        return await self._sign_in(request, NewSignIn(question))
 
     def _refuse(self, why: NotAsked, correlation_id: str = "") -> Response:
         self.site.log.warning("sign_in_refused", why=why.reason, application=self._name, correlation_id=correlation_id)
         title = said("We couldn’t sign you in")
         return self.site.pages.problem(400, title, *why.sentences, reference=correlation_id)
 
-    async def _question(self, form: dict[str, str]) -> Question:
+    async def _question(self, form: dict[str, str]) -> SignInQuestion:
         """Validate the request and identify the user. Raises NotAsked or WatchwordError."""
         wanted, methods = asked(form, self.options, self.cloud)
         hint = form.get("id_token_hint", "")
@@ -136,7 +131,7 @@ class EntraPages:
         person = user_of(claims_of(hint, key), self.options, self.cloud, self.site.now_s())
         user, is_bound = await self.people.people().match(person, self.options, self.site.sign_ins)
         wanted = msgspec.structs.replace(wanted, subject=person.subject, unbound="" if is_bound else person.account)
-        question = Question(
+        question = SignInQuestion(
             user,
             person.shown or user,
             self.options.application,
@@ -148,31 +143,35 @@ class EntraPages:
             needs_factor=True,
             max_age_s=None if is_bound else 0,  # only a fresh second factor binds an account
         )
-        if not await self.page.is_answerable(question):
+        if not await self.flow.is_answerable(question):
             raise other_factor()
         return question
 
     async def entra_answer(self, request: Request) -> Response:
         """Handle the user's input, and respond to Microsoft once the sign-in is complete."""
-        return await self.history.answer(request, self.page.answer)
+        return await self._sign_in(request)
 
-    async def _finish(self, request: Request, answered: Answered) -> Response:
-        wanted = msgspec.msgpack.decode(answered.question.context, type=Asked)
+    async def _sign_in(self, request: Request, new: NewSignIn | None = None) -> Response:
+        async with self.flow.exchange(request, new) as exchange:
+            if answered := await exchange.run():
+                exchange.response = await self._finish(request, exchange, answered)
+        return exchange.response
+
+    async def _finish(self, request: Request, exchange: PageExchange, answered: SignInResult) -> Response:
+        wanted = msgspec.msgpack.decode(answered.question.context, type=EntraRequest)
         if not answered.accepted or not answered.method:  # Microsoft takes any token for a second factor
             return self._back("web/pages/onward.html", wanted, error="access_denied")
-        site, question, address = self.site, answered.question, sign_in_address(request)
-        is_bound = not wanted.unbound or await finishing.bind(site.sign_ins, address, answered, wanted.unbound)
-        terms = finishing.Terms(frozenset(question.methods), unsuitable=not is_bound)
-        found = outcome_of(
-            site, question, await finishing.finish(site.sign_ins, address, answered, terms, None, site.now_s())
-        )
+        sign_ins, address = self.site.sign_ins, sign_in_address(request)
+        is_bound = not wanted.unbound or await finishing.bind(sign_ins, address, answered, wanted.unbound)
+        terms = finishing.ApplicationTerms(frozenset(answered.question.methods), unsuitable=not is_bound)
+        found = await exchange.conclude(answered, terms)
         if isinstance(found, Response):
             return found
         if isinstance(found, Unmet):
             return self._refuse(bound_otherwise())
         return self._back("entra/pages/accepted.html", wanted, id_token=self._token(wanted, answered))
 
-    def _token(self, wanted: Asked, answered: Answered) -> str:
+    def _token(self, wanted: EntraRequest, answered: SignInResult) -> str:
         """Sign the ID token. A form that is submitted twice gets the same token."""
         return self.signing_keys.sign(
             {
@@ -188,7 +187,7 @@ class EntraPages:
             }
         )
 
-    def _back(self, template: str, wanted: Asked, **fields: str) -> Response:
+    def _back(self, template: str, wanted: EntraRequest, **fields: str) -> Response:
         """Render a page that posts the response to Microsoft, automatically or with a button."""
         if wanted.state is not None:
             fields["state"] = wanted.state

@@ -20,7 +20,7 @@ RESPONSE_MODES = ("query", "form_post")
 _CHALLENGE = re.compile(r"[A-Za-z0-9_-]{43}")
 
 
-class Asked(Struct, frozen=True, array_like=True):
+class OidcRequest(Struct, frozen=True, array_like=True):
     """A validated authorization request. `user` is the `login_hint`, or empty if there is none.
 
     `password_checked` means that the application has verified this user's password. `acrs` holds the acceptable `acr`
@@ -56,7 +56,7 @@ class Unanswerable(Exception):
         super().__init__(reason)
 
 
-class Refused(Exception):
+class OidcRefusal(Exception):
     """An error that is returned to the application. `error` is the OpenID Connect code, and `text` its description."""
 
     def __init__(
@@ -67,8 +67,8 @@ class Refused(Exception):
         super().__init__(error)
 
 
-def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_values: Sequence[str]) -> Asked:
-    """Validate a request, ignoring unknown parameters. Raises Unanswerable or Refused."""
+def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_values: Sequence[str]) -> OidcRequest:
+    """Validate a request, ignoring unknown parameters. Raises Unanswerable or OidcRefusal."""
     client = clients.get(fields.get("client_id", ""))
     redirect_uri, state = fields.get("redirect_uri", ""), fields.get("state", "")
     mode = fields.get("response_mode") or "query"
@@ -85,7 +85,7 @@ def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_valu
 
     def refuse_if(wrong: bool, error: str, text: str, sent: str | None = None) -> None:
         if wrong:
-            raise Refused(error, text, client.options.id, redirect_uri, state, is_posted, sent or "")
+            raise OidcRefusal(error, text, client.options.id, redirect_uri, state, is_posted, sent or "")
 
     for name, what in (("request", "request objects are"), ("request_uri", "this request_uri is")):
         refuse_if(name in fields, f"{name}_not_supported", f"{what} not supported; send the parameters directly")
@@ -115,7 +115,7 @@ def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_valu
     refuse_if("" in subjects, "invalid_request", "id_token_hint or the claim sub names no user")
     refuse_if(len(subjects) > 1, "login_required", "id_token_hint and the claim sub name different users")
     subject, claims = subjects.pop() if subjects else "", _wanted_claims(fields, client)
-    return Asked(
+    return OidcRequest(
         client.options.id,
         redirect_uri,
         state,

@@ -17,7 +17,7 @@ PURPOSE = "watchword openid code 1"
 PROOF_BYTES = 16
 
 
-class Answered(Struct, frozen=True, array_like=True):
+class CodeContents(Struct, frozen=True, array_like=True):
     """The completed sign-in that a code stands for. It holds nothing that the cluster does not already know.
 
     For a recovery code or a bypass, `method` is CODE and `fallback` says which one was used, since web servers of
@@ -51,15 +51,15 @@ class Codes:
         self._forms = forms
         self._cluster = cluster
 
-    async def issue(self, answered: Answered, request_id: str) -> str:
+    async def issue(self, answered: CodeContents, request_id: str) -> str:
         """Issue a code. The same `request_id` gives the same code, so a resubmitted form yields only one."""
         # Without the later fields, these are the bytes that releases 0.4.0 and 0.3.0 store if they get the same form.
-        end = None if answered.scope else Answered.__struct_fields__.index("scope" if answered.claims else "claims")
+        end = None if answered.scope else CodeContents.__struct_fields__.index("scope" if answered.claims else "claims")
         contents = msgspec.msgpack.encode(msgspec.structs.astuple(answered)[:end])
         stored = await self._cluster.put_continuation(answered.user, contents, seconds=VALID_S, request_id=request_id)
         return base64.urlsafe_b64encode(stored + self._proof(stored)).decode().rstrip("=")
 
-    async def exchange(self, code: str, client: str, redirect_uri: str, verifier: str) -> Answered | None:
+    async def exchange(self, code: str, client: str, redirect_uri: str, verifier: str) -> CodeContents | None:
         """Redeem a code. Returns None if it is invalid, expired, already used, or was issued for another request."""
         try:
             data = base64.b64decode(code + "=" * (-len(code) % 4), altchars=b"-_", validate=True)
@@ -74,7 +74,7 @@ class Codes:
             return None
         if contents is None:
             return None
-        answered = msgspec.msgpack.decode(contents, type=Answered)
+        answered = msgspec.msgpack.decode(contents, type=CodeContents)
         digest = base64.urlsafe_b64encode(hashlib.sha256(verifier.encode(errors="replace")).digest()).rstrip(b"=")
         fits = (answered.client, answered.redirect_uri) == (client, redirect_uri)
         # A verifier without a challenge means that the challenge was removed on its way (RFC 9700, section 4.8).

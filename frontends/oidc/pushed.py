@@ -11,9 +11,9 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
 from frontends.oidc import asked
-from frontends.oidc.asked import Asked, Refused, Unanswerable
+from frontends.oidc.asked import OidcRefusal, OidcRequest, Unanswerable
 from frontends.oidc.clients import OidcClient, authenticated, credentials_in, why_not_authenticated
-from frontends.oidc.refusals import Refusals
+from frontends.oidc.refusals import OidcRefusalLog
 from frontends.web.forms import FormError, form_of
 from frontends.web.languages import said
 from frontends.web.site import Site
@@ -29,7 +29,7 @@ class PushedRequests:
     def __init__(self, site: Site, clients: Mapping[str, OidcClient], acr_values: Sequence[str]) -> None:
         self._site = site
         self._clients = clients
-        self._refusals = Refusals(site.log, clients)
+        self._refusals = OidcRefusalLog(site.log, clients)
         self._acr_values = acr_values
 
     async def oidc_push(self, request: Request) -> Response:
@@ -49,16 +49,16 @@ class PushedRequests:
             wanted = asked.check({**fields, "client_id": client.options.id}, self._clients, self._acr_values)
         except Unanswerable as why:
             return self._refusals.answer(claimed, "invalid_request", why.reason, sent=why.sent)
-        except Refused as why:
+        except OidcRefusal as why:
             return self._refusals.answer(claimed, why.error, why.text, sent=why.sent)
         wanted = msgspec.structs.replace(wanted, password_checked=client.options.password_checked and bool(wanted.user))
         sealed = self._site.forms.seal(PURPOSE, wanted, VALID_S)
         return JSONResponse({"request_uri": PREFIX + sealed, "expires_in": VALID_S}, 201)
 
-    def find(self, fields: Mapping[str, str]) -> Asked:
+    def find(self, fields: Mapping[str, str]) -> OidcRequest:
         """Return the pushed request that the browser refers to. Raises Unanswerable."""
         sealed = fields["request_uri"].removeprefix(PREFIX)
-        wanted = self._site.forms.open(PURPOSE, sealed, Asked)
+        wanted = self._site.forms.open(PURPOSE, sealed, OidcRequest)
         if wanted is None or wanted.client != fields.get("client_id"):
             raise Unanswerable("request_uri", said("This request has expired."))
         return wanted

@@ -9,7 +9,7 @@ from frontends.oidc.clients import OidcClient
 from frontends.web.returning import log_refusal
 
 
-class Refusals:
+class OidcRefusalLog:
     """`client` is the ID that a request claims. Only a registered one is logged: another may be a misplaced secret."""
 
     def __init__(self, log: FilteringBoundLogger, clients: Mapping[str, OidcClient]) -> None:

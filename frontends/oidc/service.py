@@ -1,6 +1,5 @@
 """The pages of the authorization code flow: the request, the user name, the second factor, and the redirect."""
 
-from functools import partial
 from urllib.parse import urlsplit
 
 import msgspec
@@ -13,25 +12,23 @@ from starlette.routing import Route
 from frontends.names import Domains
 from frontends.oidc import asked, user_claims
 from frontends.oidc.acr import AcrValues
-from frontends.oidc.asked import Asked, Refused, Unanswerable
+from frontends.oidc.asked import OidcRefusal, OidcRequest, Unanswerable
 from frontends.oidc.clients import browser_origins, load_clients
-from frontends.oidc.codes import Answered, Codes
+from frontends.oidc.codes import CodeContents, Codes
 from frontends.oidc.options import OidcOptions, is_phishing_resistant
 from frontends.oidc.pushed import PREFIX, PushedRequests
-from frontends.oidc.refusals import Refusals
+from frontends.oidc.refusals import OidcRefusalLog
 from frontends.oidc.tokens import AUTHENTICATION_METHODS, Tokens
-from frontends.sign_in.finishing import Terms
-from frontends.sign_in.questions import VALID_S, Question
-from frontends.sign_in.questions import Answered as AnsweredQuestion
+from frontends.sign_in.finishing import ApplicationTerms
+from frontends.sign_in.questions import VALID_S, SignInQuestion, SignInResult
 from frontends.web.claims import Unmet, amr_of
+from frontends.web.first_factor import NAME_BYTES_MAX
 from frontends.web.forms import FormError, form_of
-from frontends.web.history import History
 from frontends.web.languages import said
 from frontends.web.returning import back_to
-from frontends.web.second_factor import expired
-from frontends.web.sign_in_flow import NAME_BYTES_MAX, SignInFlow
+from frontends.web.sign_in_flow import NewSignIn, PageExchange, SignInFlow
 from frontends.web.signing import SigningKeys
-from frontends.web.site import Service, Site
+from frontends.web.site import Service, Site, expired
 from frontends.web_applications import has_own_scheme
 from watchword.errors import InvalidArgument
 from watchword.methods import CODE, FALLBACKS, methods_of
@@ -80,14 +77,13 @@ class OidcPages:
         self._site = site
         self._issuer = f"{site.base}{ISSUER}"
         self._clients = load_clients(options.clients, site.directory)
-        self._refusals = Refusals(site.log, self._clients)
+        self._refusals = OidcRefusalLog(site.log, self._clients)
         self._acr_values = options.acr_values
         self._domains = Domains(options.domains, options.domain_aliases)
         if self._domains.ambiguous:
             site.log.warning("ambiguous_domains", domains=", ".join(sorted(self._domains.ambiguous)))
         self._signing_keys = SigningKeys.load(options.signing_keys, site.directory, "oidc.signing_keys", site.now_s)
-        self._flow = SignInFlow(site, "oidc", ANSWER, self._finish, options.ldap, self._domains)
-        self._history = History(site, "oidc", ANSWER)
+        self._flow = SignInFlow(site, "oidc", ANSWER, options.ldap, self._domains)
         self._codes = Codes(site.forms, site.cluster)
         self._acrs = AcrValues(options, site.sign_ins)
         self.origins = browser_origins(self._clients.values())
@@ -137,7 +133,7 @@ class OidcPages:
             return self._site.pages.problem(
                 400, said("We couldn’t sign you in"), why.sentence, said("Contact your helpdesk.")
             )
-        except Refused as why:
+        except OidcRefusal as why:
             return self._refuse(why, why.error, why.text, why.sent)
         name = wanted.user or (wanted.subject if self._clients[wanted.client].options.subject == "name" else "")
         if self._has_first_factor(wanted):
@@ -147,7 +143,7 @@ class OidcPages:
     async def oidc_name(self, request: Request) -> Response:
         """Handle the user name form, which is shown if the application did not identify the user."""
         form = await form_of(request)
-        wanted = self._site.forms.open(NAME, form.get("page", ""), Asked)
+        wanted = self._site.forms.open(NAME, form.get("page", ""), OidcRequest)
         if wanted is None or self._has_first_factor(wanted):
             return expired(self._site)
         name = form.get("user", "").strip()
@@ -157,7 +153,7 @@ class OidcPages:
             else self._ask_for_name(wanted, said("Enter your user name."))
         )
 
-    def _ask_for_name(self, wanted: Asked, problem: str = "") -> Response:
+    def _ask_for_name(self, wanted: OidcRequest, problem: str = "") -> Response:
         # the application did not say whose password it checked
         wanted = msgspec.structs.replace(wanted, password_checked=False)
         return self._site.pages.answer(
@@ -168,7 +164,7 @@ class OidcPages:
             problem=problem,
         )
 
-    async def _ask(self, request: Request, wanted: Asked, typed: str) -> Response:
+    async def _ask(self, request: Request, wanted: OidcRequest, typed: str) -> Response:
         """Ask for the second factor. The name is untrusted input, so it is validated first."""
         if self._domains.is_ambiguous(typed):
             self._refusals.log(wanted.client, "ambiguous_domain", "the domain is ambiguous")
@@ -183,19 +179,19 @@ class OidcPages:
             return self._refuse(wanted, "login_required", "this is not the user that the request names as sub")
         return await self._start(request, wanted, user, typed)
 
-    def _has_first_factor(self, wanted: Asked) -> bool:
+    def _has_first_factor(self, wanted: OidcRequest) -> bool:
         """Whether Watchword asks for the first factor of this application."""
         client = self._clients.get(wanted.client)
         return client is not None and client.options.first_factor == "directory"
 
-    async def _start(self, request: Request, wanted: Asked, user: str, typed: str) -> Response:
+    async def _start(self, request: Request, wanted: OidcRequest, user: str, typed: str) -> Response:
         client, has_first_factor = self._clients[wanted.client].options, self._has_first_factor(wanted)
         methods = methods_of(client.methods)
         if wanted.essential:
             earning = await self._acrs.methods(strict=has_first_factor)
             methods &= {method for acr in wanted.acrs for method in earning.get(acr, ())}
         needs_passkey = has_first_factor and wanted.essential and all(map(is_phishing_resistant, wanted.acrs))
-        question = Question(
+        question = SignInQuestion(
             user,
             typed,
             client.name,
@@ -210,23 +206,25 @@ class OidcPages:
             max_age_s=0 if needs_passkey else wanted.max_age_s,
             permanent_id=await self._site.sign_ins.permanent_id(user) if user and wanted.claims else "",
         )
-        if not await self._flow.prompt.is_answerable(question):
+        if not await self._flow.is_answerable(question):
             return self._refuse(
                 wanted, UNMET, "none of the methods that this request allows is available", " ".join(wanted.acrs)
             )
-        if has_first_factor:
-            return await self._history.start(
-                question, request, partial(self._flow.start, passwordless=client.passwordless)
-            )
-        return await self._history.start(question, request, self._flow.prompt.ask)
+        return await self._sign_in(request, NewSignIn(question, has_first_factor, client.passwordless))
 
     async def oidc_answer(self, request: Request) -> Response:
         """Handle the user's input, and respond to the application once the sign-in is complete."""
-        return await self._history.answer(request, self._flow.answer)
+        return await self._sign_in(request)
 
-    async def _finish(self, request: Request, answered: AnsweredQuestion) -> Response:
+    async def _sign_in(self, request: Request, new: NewSignIn | None = None) -> Response:
+        async with self._flow.exchange(request, new) as exchange:
+            if answered := await exchange.run():
+                exchange.response = await self._finish(exchange, answered)
+        return exchange.response
+
+    async def _finish(self, exchange: PageExchange, answered: SignInResult) -> Response:
         question = answered.question
-        wanted = msgspec.msgpack.decode(question.context, type=Asked)
+        wanted = msgspec.msgpack.decode(question.context, type=OidcRequest)
         client = self._clients.get(wanted.client)
         if client is None or not client.may_redirect_to(wanted.redirect_uri):
             return expired(self._site)
@@ -241,13 +239,13 @@ class OidcPages:
         if question.first and answered.remembered_s:  # a cookie is no passkey
             earning = {acr: each for acr, each in earning.items() if not is_phishing_resistant(acr)}
         acr = next((each for each in wanted.acrs or (wanted.acr,) if method in earning.get(each, ())), "")
-        terms = Terms(
+        terms = ApplicationTerms(
             methods_of(client.options.methods),
             client.options.passwordless,
             WantedClaims(groups=client.options.groups) if wanted.claims else None,
             unsuitable=not is_wanted_user or (wanted.essential and not acr),
         )
-        found = await self._flow.conclude(request, answered, terms)
+        found = await exchange.conclude(answered, terms)
         if isinstance(found, Response):
             return found
         if not is_wanted_user:
@@ -257,7 +255,7 @@ class OidcPages:
         claims: user_claims.UserClaims = {"amr": tuple(amr_of(answered))} if question.first else {}
         if wanted.claims:
             claims |= user_claims.released(found, wanted.claims)
-        contents = Answered(
+        contents = CodeContents(
             wanted.client,
             wanted.redirect_uri,
             wanted.challenge,
@@ -278,7 +276,7 @@ class OidcPages:
         return self._back(wanted, code=await self._code(contents, wanted, answered, once, found.generation))
 
     async def _code(
-        self, contents: Answered, wanted: Asked, answered: AnsweredQuestion, once: str, generation: int
+        self, contents: CodeContents, wanted: OidcRequest, answered: SignInResult, once: str, generation: int
     ) -> str:
         """A server of release 0.4.0 may get the same form. Its request ID then gives a code only for its contents."""
         if self._site.sign_ins.is_upgraded:
@@ -297,26 +295,26 @@ class OidcPages:
         claims = {name: value for name, value in contents.claims.items() if name not in user_claims.NAME_PARTS}
         return await self._codes.issue(msgspec.structs.replace(contents, claims=claims), once)
 
-    async def _is_wanted_user(self, wanted: Asked, question: Question) -> bool:
+    async def _is_wanted_user(self, wanted: OidcRequest, question: SignInQuestion) -> bool:
         """Whether the permanent ID is the one that the application asked for, and still belongs to this name.
 
         It is compared only after the second factor, so that a stranger can't test which name has an ID.
         """
         if not wanted.permanent_id:
             return not wanted.subject or normalised_name(wanted.subject) == question.user
-        # After its own first factor, `SignInFlow.conclude` confirms the ID.
+        # After its own first factor, `PageExchange.conclude` confirms the ID.
         now = question.permanent_id if question.first else await self._site.sign_ins.permanent_id(question.user)
         return now == wanted.permanent_id and wanted.subject in {"", now}
 
-    def _refuse(self, request: Asked | Refused, error: str, text: str, sent: str = "") -> Response:
+    def _refuse(self, request: OidcRequest | OidcRefusal, error: str, text: str, sent: str = "") -> Response:
         self._refusals.log(request.client, error, text, sent)
         return self._back(request, error=error, error_description=text)
 
-    def _back(self, request: Asked | Refused, **answer: str) -> Response:
+    def _back(self, request: OidcRequest | OidcRefusal, **answer: str) -> Response:
         """Send the browser to the application, with the response, its state and the issuer (RFC 9207)."""
         fields = answer | ({"state": request.state} if request.state else {}) | {"iss": self._issuer}
         # A request that is refused at once may have forbidden any page, with `prompt=none`.
-        has_link = has_own_scheme(request.redirect_uri) and isinstance(request, Asked)
+        has_link = has_own_scheme(request.redirect_uri) and isinstance(request, OidcRequest)
         return back_to(self._site.pages, request.redirect_uri, fields, is_posted=request.form_post, has_link=has_link)
 
 

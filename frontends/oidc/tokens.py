@@ -8,8 +8,8 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
 from frontends.oidc.clients import OidcClient, authenticated, credentials_in, why_not_authenticated
-from frontends.oidc.codes import Answered, Codes
-from frontends.oidc.refusals import Refusals, error_answer
+from frontends.oidc.codes import CodeContents, Codes
+from frontends.oidc.refusals import OidcRefusalLog, error_answer
 from frontends.oidc.user_claims import NAMES, UserClaims, scopes_of
 from frontends.web.forms import FormError, form_of
 from frontends.web.signing import SigningKeys
@@ -28,7 +28,7 @@ class Access(Struct, frozen=True, array_like=True):
     claims: UserClaims = field(default_factory=dict)
     client: str = ""
     user: str = ""
-    holder: str = ""  # as in `Answered`
+    holder: str = ""  # as in `CodeContents`
     generation: int = 0
 
 
@@ -38,7 +38,7 @@ class Tokens:
     ) -> None:
         self._issuer = issuer
         self._clients = clients
-        self._refusals = Refusals(site.log, clients)
+        self._refusals = OidcRefusalLog(site.log, clients)
         self._codes = codes
         self._signing_keys = signing_keys
         self._site = site
@@ -90,7 +90,7 @@ class Tokens:
             }
         )
 
-    def _id_token(self, answered: Answered, lifetime_s: int) -> str:
+    def _id_token(self, answered: CodeContents, lifetime_s: int) -> str:
         now_s = int(self._site.now_s())
         claims = {
             "iss": self._issuer,

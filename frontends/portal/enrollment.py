@@ -10,7 +10,7 @@ from starlette.routing import Route
 
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal, signed_in
-from frontends.portal.sign_in import SignIn
+from frontends.portal.sign_in import PortalSignIn
 from frontends.portal.visit import Visit, browser_of, new_browser
 from frontends.web import languages
 from frontends.web.browsers import system_of
@@ -30,7 +30,7 @@ class Enrollment:
     """The enrollment pages, which signed-in users also use to add another device."""
 
     portal: Portal
-    sign_in: SignIn
+    sign_in: PortalSignIn
 
     def routes(self) -> tuple[Route, ...]:
         return (

@@ -13,7 +13,7 @@ from starlette.routing import Route
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
 from frontends.portal.phones import AWAITED_S
-from frontends.portal.sign_in import SignIn
+from frontends.portal.sign_in import PortalSignIn
 from frontends.portal.visit import Visit, browser_of
 from frontends.web import languages
 from frontends.web.forms import form_of
@@ -28,7 +28,7 @@ class FirstPin:
     """The verification step. The link's own page is `Enrollment.portal_link`."""
 
     portal: Portal
-    sign_in: SignIn
+    sign_in: PortalSignIn
 
     def routes(self) -> tuple[Route, ...]:
         return self.portal.route("/enrol/confirm", self.portal_confirm, self.portal_confirmed)

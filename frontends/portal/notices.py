@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from typing import Final
 
 from frontends.web import new_password
+from frontends.web.first_factor import PASSWORD_EXPIRED
 from frontends.web.languages import said
-from frontends.web.sign_in_flow import PASSWORD_EXPIRED
 from watchword.v1 import self_service_pb2 as self_service
 
 Pin = self_service.SetOwnPinResponse

@@ -15,15 +15,18 @@ from frontends.errors import NoDecision
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
 from frontends.portal.phones import AWAITED_S
-from frontends.portal.sign_in import SignIn
+from frontends.portal.sign_in import PortalSignIn
 from frontends.portal.visit import Visit
-from frontends.sign_in.steps import Ask, Begin, Stage, next_step
+from frontends.sign_in.sign_in import Application, Proved, Screen, SignIn, Turn
+from frontends.sign_in.steps import Ask, Begin, Stage
 from frontends.sign_in.tries import Pace
 from frontends.web.forms import form_of
 from frontends.web.site import origin_at, sign_in_address
 from watchword import errors
 from watchword.challenge_calls import SESSION_BYTES
-from watchword.methods import APP, CALL, TEXT
+from watchword.methods import APP, BY_PHONE, CALL, TEXT
+
+_APPLICATION = Application(APPLICATION, APPLICATION, BY_PHONE, Screen.PAGE, needs_factor=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +34,7 @@ class PhoneSignIn:
     """The pages that the option `[portal] phones` enables."""
 
     portal: Portal
-    sign_in: SignIn
+    sign_in: PortalSignIn
     pace: Pace = field(default_factory=Pace)  # a password is tried only for users with a phone, which must not show
 
     def routes(self) -> tuple[Route, ...]:
@@ -80,23 +83,16 @@ class PhoneSignIn:
                 if refusal is not None and not refusal.is_changeable:
                     return visit.but(call="", notice="password_expired") if refusal.is_expired else None
                 has_password, visit = True, visit.but(expired=refusal.account.directory_id if refusal else "")
-            begun = await self.portal.site.sign_ins.cluster.begin(
-                visit.user,
-                bytes.fromhex(request_id)[:SESSION_BYTES],
-                method=method,
-                shows_number=True,
-                pin=without_separators(secret) if by_pin else "",
-                **origin_at(APPLICATION, request),
-            )
+            sign_in = self._sign_in(request, visit, bytes.fromhex(request_id)[:SESSION_BYTES])
+            step = (await sign_in.take(Begin(method, without_separators(secret) if by_pin else ""))).step
         except NoDecision as error:
             self.portal.site.log.warning("no_directory", why=str(error))
             return None
         except errors.InvalidArgument:
             return None
-        step = next_step(Begin(method), begun)
         if not isinstance(step, Ask):
             return None
-        if step.challenge is None:
+        if (begun := step.challenge) is None:
             return visit.but(pin_due=True, call="") if step.stage is Stage.PIN and has_password else None
         return visit.but(
             call=begun.challenge_id,
@@ -107,6 +103,11 @@ class PhoneSignIn:
             has_password=has_password,
             pin_due=False,
         )
+
+    def _sign_in(self, request: Request, visit: Visit, session: bytes = b"") -> SignIn:
+        """Nothing counts as proved, even after a password: no rule may exempt a user at the portal."""
+        shared, address = self.portal.site.sign_ins, sign_in_address(request)
+        return SignIn(shared, visit.user, _APPLICATION, address, Proved.NOTHING, Turn(session=session))
 
     async def portal_answer(self, _: Request, visit: Visit) -> Response:
         if not visit.call:
@@ -119,7 +120,7 @@ class PhoneSignIn:
         form = await form_of(request)
         if not visit.call:
             return self.portal.go("/phone", visit)
-        if (await self.portal.site.sign_ins.cluster.await_(visit.call, timeout_s=AWAITED_S)).is_open:
+        if (await self._sign_in(request, visit).poll(visit.call, AWAITED_S)).challenge.is_open:
             return self.portal.go("/phone/answer", visit)
         opened = await self.portal.cluster.open_session(
             challenge_id=visit.call,

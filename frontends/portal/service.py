@@ -10,7 +10,7 @@ from frontends.portal.phone_app import PhoneApp
 from frontends.portal.phone_sign_in import PhoneSignIn
 from frontends.portal.phones import Phones
 from frontends.portal.second_proof import SecondProof
-from frontends.portal.sign_in import SignIn
+from frontends.portal.sign_in import PortalSignIn
 from frontends.portal.visit import VISIT_S, Visit
 from frontends.sign_in.sessions import Passwords
 from frontends.web.passkeys import PasskeyDomain
@@ -24,7 +24,7 @@ def portal_service(options: PortalOptions, site: Site) -> Service:
     passwords = None if options.ldap is None else Passwords.of(options.ldap, site.directory, site.sign_ins, APPLICATION)
     visits, passkey_domain = Visits(site.forms, Portal.service, Visit, VISIT_S), PasskeyDomain(cluster.begin_passkey)
     portal = Portal(site, visits, cluster, passkey_domain, passwords, options.phones)
-    sign_in = SignIn(portal)
+    sign_in = PortalSignIn(portal)
     enrollment = Enrollment(portal, sign_in)
     parts = (
         sign_in,

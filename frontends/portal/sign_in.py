@@ -23,7 +23,7 @@ from watchword.v1.self_service_pb2 import OpenSessionResponse
 
 
 @dataclass(frozen=True, slots=True)
-class SignIn:
+class PortalSignIn:
     """The sign-in pages. They respond identically for unknown user names."""
 
     portal: Portal

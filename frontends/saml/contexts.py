@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 from typing import Final, NamedTuple
 
 from frontends.saml.names import SAML
-from frontends.sign_in.questions import Answered
+from frontends.sign_in.questions import SignInResult
 from frontends.web.claims import amr_of
 from watchword.methods import ALL, AMR, BYPASS, PASSKEY
 
@@ -60,7 +60,7 @@ def demands_of(classes: Collection[str]) -> Demands:
     return Demands(methods if proofs else frozenset(), proofs == {PASSWORD}, needs_factor, needs_passkey)
 
 
-def proofs_of(answered: Answered) -> list[str]:
+def proofs_of(answered: SignInResult) -> list[str]:
     """The values of the attribute `amr`."""
     proofs = amr_of(answered)
     return [*proofs, "multipleauthn"] if MULTIPLE in proofs else proofs  # Microsoft's name, which Salesforce reads
@@ -70,7 +70,7 @@ def earned(classes: Sequence[str], proofs: Collection[str]) -> str | None:
     return next((each for each in classes if CLASSES[each] in {NOTHING, *proofs}), None)
 
 
-def signed_in_s(answered: Answered, classes: Sequence[str], context_class: str) -> int:
+def signed_in_s(answered: SignInResult, classes: Sequence[str], context_class: str) -> int:
     """The `AuthnInstant`. It is that of a remembered second factor only if the request has asked for two factors."""
     is_requested = tuple(classes) != tuple(CLASSES) and CLASSES[context_class] in {MULTIPLE, RESISTANT}
     return answered.at_s if answered.password_checked and not is_requested else answered.signed_in_s

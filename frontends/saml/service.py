@@ -4,7 +4,6 @@ import asyncio
 import base64
 import os
 from collections.abc import Mapping
-from functools import partial
 from typing import Final, NamedTuple
 
 import msgspec
@@ -21,17 +20,15 @@ from frontends.saml.importing import allows
 from frontends.saml.names import NAME_ID_FORMATS, POST, urls_of
 from frontends.saml.options import SamlClientOptions, SamlOptions
 from frontends.saml.reading import AuthnRequest, Unreadable, request_in
-from frontends.sign_in.finishing import Terms
-from frontends.sign_in.questions import Answered, Question
+from frontends.sign_in.finishing import ApplicationTerms
+from frontends.sign_in.questions import SignInQuestion, SignInResult
 from frontends.web.claims import Claims, Unmet
 from frontends.web.forms import fields_of, form_of
-from frontends.web.history import History
 from frontends.web.languages import said
 from frontends.web.returning import back_to, log_refusal, quoted
-from frontends.web.second_factor import expired
-from frontends.web.sign_in_flow import SignInFlow
+from frontends.web.sign_in_flow import NewSignIn, PageExchange, SignInFlow
 from frontends.web.signing import read_key_file
-from frontends.web.site import Service, Site
+from frontends.web.site import Service, Site, expired
 from frontends.web_applications import STATE_CHARACTERS_MAX
 from watchword.methods import methods_of
 from watchword.v1.browsers_pb2 import WantedClaims
@@ -42,12 +39,12 @@ UNREGISTERED: Final = said("The application’s entity ID or reply URL isn’t r
 INCOMPLETE: Final = said("Your account’s name or email address can’t be used with this application.")
 
 
-class Provider(NamedTuple):
+class SamlProvider(NamedTuple):
     options: SamlClientOptions
     signer: writing.Signer
 
 
-class Asked(msgspec.Struct, frozen=True, array_like=True):
+class SamlRequest(msgspec.Struct, frozen=True, array_like=True):
     """What the pages keep, sealed, until the response. `id` is random, so each sign-in gives one assertion ID."""
 
     id: str
@@ -85,12 +82,12 @@ def saml_service(options: SamlOptions, site: Site) -> Service:
     )
 
 
-def _provider(options: SamlClientOptions, site: Site) -> Provider:
+def _provider(options: SamlClientOptions, site: Site) -> SamlProvider:
     """An expired certificate is used all the same: the gateway decides whether it still trusts it."""
     where = f"saml.clients: {options.application_key}"
     key, certificates = read_key_file(options.signing_key, site.directory, where)
     urls = urls_of(site.base, options.application_key, options.idp_entity_id)
-    return Provider(options, writing.Signer(urls, key, certificates))
+    return SamlProvider(options, writing.Signer(urls, key, certificates))
 
 
 class SamlPages:
@@ -102,10 +99,9 @@ class SamlPages:
         if len(self._providers) < len(options.clients):
             raise ConfigurationError("saml.clients: two have the same application_key; rename one")
         domains = Domains(options.domains, options.domain_aliases)
-        self._history = History(site, "saml", ANSWER)
-        self._flow = SignInFlow(site, "saml", ANSWER, self._finish, options.ldap, domains)
+        self._flow = SignInFlow(site, "saml", ANSWER, options.ldap, domains)
 
-    def _provider_of(self, request: Request) -> Provider:
+    def _provider_of(self, request: Request) -> SamlProvider:
         if (provider := self._providers.get(request.path_params["application"])) is None:
             raise HTTPException(404)
         return provider
@@ -148,9 +144,11 @@ class SamlPages:
         return await self._begin(request, provider, AuthnRequest("", options.entity_ids[0]), options.relay_state)
 
     async def saml_answer(self, request: Request) -> Response:
-        return await self._history.answer(request, self._flow.answer)
+        return await self._sign_in(request)
 
-    async def _begin(self, request: Request, provider: Provider, wanted: AuthnRequest, relay_state: str) -> Response:
+    async def _begin(
+        self, request: Request, provider: SamlProvider, wanted: AuthnRequest, relay_state: str
+    ) -> Response:
         options, classes = provider.options, contexts.acceptable(wanted.classes, wanted.comparison)
         if wanted.issuer not in options.entity_ids:
             return self._stop(
@@ -163,7 +161,7 @@ class SamlPages:
                 return self._stop(provider, "ambiguous_reply_url", cause, UNREGISTERED, sent)
             self._note(provider, "ambiguous_reply_url", cause, sent)  # as up to release 0.4.0, which may work there
             url = options.acs_urls[0]
-        asked = Asked(os.urandom(20).hex(), wanted.id, wanted.issuer, url, relay_state, classes, wanted.subject)
+        asked = SamlRequest(os.urandom(20).hex(), wanted.id, wanted.issuer, url, relay_state, classes, wanted.subject)
         if not asked.is_registered(options):
             return self._stop(provider, "not_registered", "the reply URL is not in acs_urls", UNREGISTERED, url)
         if not allows(wanted.name_id_format, options.name_id):  # many ask for a format, and then take any
@@ -176,7 +174,7 @@ class SamlPages:
         if not (methods := methods_of(options.methods) & demands.methods):
             sent = " ".join((wanted.comparison, *(wanted.classes or ())))
             return self._refuse(provider, asked, "NoAuthnContext", "no allowed method earns a requested class", sent)
-        question = Question(
+        question = SignInQuestion(
             "",
             "" if options.name_id == "permanent_id" else wanted.subject,
             options.name,
@@ -186,11 +184,17 @@ class SamlPages:
             needs_factor=demands.second_factor,
             max_age_s=0 if wanted.force_authn or demands.fresh else None,
         )
-        start = partial(self._flow.start, passwordless=options.passwordless and not demands.password)
-        return await self._history.start(question, request, start)
+        passwordless = options.passwordless and not demands.password
+        return await self._sign_in(request, NewSignIn(question, asks_first_factor=True, passwordless=passwordless))
 
-    async def _finish(self, request: Request, answered: Answered) -> Response:
-        asked = msgspec.msgpack.decode(answered.question.context, type=Asked)
+    async def _sign_in(self, request: Request, new: NewSignIn | None = None) -> Response:
+        async with self._flow.exchange(request, new) as exchange:
+            if answered := await exchange.run():
+                exchange.response = await self._finish(exchange, answered)
+        return exchange.response
+
+    async def _finish(self, exchange: PageExchange, answered: SignInResult) -> Response:
+        asked = msgspec.msgpack.decode(answered.question.context, type=SamlRequest)
         provider = self._providers.get(answered.question.key)
         if provider is None or not asked.is_registered(provider.options):  # it has changed during the sign-in
             return expired(self._site)
@@ -198,9 +202,11 @@ class SamlPages:
             return self._site.pages.problem(200, said("Sign-in canceled"))
         if not answered.accepted:
             return self._refuse(provider, asked, "AuthnFailed", "the user has canceled the sign-in")
-        return await self._accept(request, provider, asked, answered)
+        return await self._accept(exchange, provider, asked, answered)
 
-    async def _accept(self, request: Request, provider: Provider, asked: Asked, answered: Answered) -> Response:
+    async def _accept(
+        self, exchange: PageExchange, provider: SamlProvider, asked: SamlRequest, answered: SignInResult
+    ) -> Response:
         options, proofs = provider.options, contexts.proofs_of(answered)
         question, context_class = answered.question, contexts.earned(asked.classes, proofs)
         name_id = {"name": question.user, "permanent_id": question.permanent_id}.get(options.name_id)
@@ -208,8 +214,10 @@ class SamlPages:
         if name_id is None:  # only the cluster knows the email address
             wanted.needs_email, wanted.email = True, asked.subject
         is_other = name_id is not None and asked.subject.lower() not in {"", name_id.lower()}
-        terms = Terms(methods_of(options.methods), options.passwordless, wanted, context_class is None or is_other)
-        claims = await self._flow.conclude(request, answered, terms)
+        terms = ApplicationTerms(
+            methods_of(options.methods), options.passwordless, wanted, context_class is None or is_other
+        )
+        claims = await exchange.conclude(answered, terms)
         if isinstance(claims, Response):
             return claims
         if context_class is None:
@@ -226,23 +234,23 @@ class SamlPages:
         except ValueError:
             return self._stop(provider, "invalid_character", "XML can't hold a character in a name", INCOMPLETE)
 
-    def _envelope(self, asked: Asked) -> writing.Envelope:
+    def _envelope(self, asked: SamlRequest) -> writing.Envelope:
         return writing.Envelope(asked.id, asked.request_id, asked.audience, asked.acs_url, int(self._site.now_s()))
 
-    def _stop(self, provider: Provider, why: str, cause: str, text: str, sent: str = "") -> Response:
+    def _stop(self, provider: SamlProvider, why: str, cause: str, text: str, sent: str = "") -> Response:
         """End on a page of our own, and send nothing to the application."""
         log_refusal(self._site.log, provider.options.application_key, why, cause, sent)
         return self._site.pages.problem(400, said("We couldn’t sign you in"), text, said("Contact your helpdesk."))
 
-    def _refuse(self, provider: Provider, asked: Asked, status: str, cause: str, sent: str = "") -> Response:
+    def _refuse(self, provider: SamlProvider, asked: SamlRequest, status: str, cause: str, sent: str = "") -> Response:
         log_refusal(self._site.log, provider.options.application_key, status, cause, sent)
         return self._post(asked, writing.failure(provider.signer.urls, self._envelope(asked), status))
 
-    def _note(self, provider: Provider, why: str, cause: str, sent: str) -> None:
+    def _note(self, provider: SamlProvider, why: str, cause: str, sent: str) -> None:
         key = provider.options.application_key
         self._site.log.warning("request_not_followed", why=why, application=key, cause=cause, sent=quoted(sent))
 
-    def _post(self, asked: Asked, response: bytes) -> Response:
+    def _post(self, asked: SamlRequest, response: bytes) -> Response:
         fields = {"SAMLResponse": base64.b64encode(response).decode()}
         fields |= {"RelayState": asked.relay_state} if asked.relay_state else {}
         return back_to(self._site.pages, asked.acs_url, fields, is_posted=True)

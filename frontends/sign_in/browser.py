@@ -8,7 +8,7 @@ from structlog.typing import FilteringBoundLogger
 
 from frontends.password.results import NO_ACCOUNT
 from frontends.sign_in.cluster import until_upgraded
-from frontends.sign_in.questions import Question
+from frontends.sign_in.questions import SignInQuestion
 from frontends.sign_in.sign_in import Address, Application, Proved, Screen, SignIn, SignIns, Turn
 from frontends.sign_in.steps import Accept, Choose, Obstacle, Tell, Verify
 from watchword import browser_calls, errors
@@ -27,7 +27,7 @@ class WebSignIns(SignIns):
     is_upgraded = True  # false while the cluster reports that a machine may still run release 0.4.0
 
     def of(
-        self, question: Question, address: Address, turn: Turn = _ANY_TURN, offered: frozenset[str] | None = None
+        self, question: SignInQuestion, address: Address, turn: Turn = _ANY_TURN, offered: frozenset[str] | None = None
     ) -> "BrowserSignIn":
         """The sign-in for one request, with that request's address. `offered` narrows the question's methods."""
         key, methods = question.key or question.application, frozenset(question.methods) if offered is None else offered
@@ -75,7 +75,7 @@ class WebSignIns(SignIns):
 @dataclass(frozen=True, slots=True, repr=False)
 class BrowserSignIn(SignIn):
     shared: WebSignIns
-    question: Question
+    question: SignInQuestion
 
     @property
     def access(self) -> AccessContext:

@@ -10,7 +10,7 @@ from frontends.errors import AmbiguousName, NoDecision
 from frontends.password.directories import Directories
 from frontends.sign_in.browser import BrowserSignIn, WebSignIns
 from frontends.sign_in.cluster import until_upgraded
-from frontends.sign_in.questions import Answered, FirstProof, Question
+from frontends.sign_in.questions import FirstFactorKind, SignInQuestion, SignInResult
 from frontends.sign_in.sign_in import Address
 from watchword.methods import CODE, FALLBACKS
 from watchword.v1 import browsers_pb2 as browsers
@@ -29,7 +29,7 @@ _BY_DIRECTORY: Final = {
 _SIGN_IN_ID_BYTES: Final = 8
 
 
-class Terms(NamedTuple):
+class ApplicationTerms(NamedTuple):
     """What an application demands now. The question has its options from the beginning of the sign-in.
 
     `unsuitable`: the protocol has found that the sign-in doesn't meet the request, so it ends with a refusal.
@@ -44,9 +44,9 @@ class Terms(NamedTuple):
 async def finish(
     shared: WebSignIns,
     address: Address,
-    answered: Answered,
-    terms: Terms,
-    directories: Directories | None,
+    answered: SignInResult,
+    terms: ApplicationTerms,
+    directories: Directories,
     now_s: float,
 ) -> browsers.FinishSignInResponse:
     """Have the cluster decide and record a sign-in. No acceptance may be issued without this. Raises WatchwordError.
@@ -67,7 +67,7 @@ async def finish(
     return await _as_released(sign_in, answered, terms, request.account_check)
 
 
-def _request(answered: Answered, terms: Terms) -> browsers.FinishSignInRequest:
+def _request(answered: SignInResult, terms: ApplicationTerms) -> browsers.FinishSignInRequest:
     question, first = answered.question, answered.question.first
     once = (question.key, question.context, first and first.nonce, answered.at_s, answered.method, answered.visit)
     request = browsers.FinishSignInRequest(
@@ -86,17 +86,16 @@ def _request(answered: Answered, terms: Terms) -> browsers.FinishSignInRequest:
     return request
 
 
-def _skips_password(answered: Answered) -> bool:
+def _skips_password(answered: SignInResult) -> bool:
     """Whether a synchronized user has given only a passkey."""
     first = answered.question.first
-    return first is not None and first.proof is FirstProof.PASSKEY and bool(first.directory_id)
+    return first is not None and first.proof is FirstFactorKind.PASSKEY and bool(first.directory_id)
 
 
 async def _check_account(
-    sign_in: BrowserSignIn, directory_id: str, directories: Directories | None, now_s: float
+    sign_in: BrowserSignIn, directory_id: str, directories: Directories, now_s: float
 ) -> browsers.AccountCheck.ValueType:
     """Ask whether the account with this ID is enabled, or without an ID, the one with the user's name."""
-    assert directories is not None, "a page that asks for the first factor has them"
     try:
         account = directory_id or (await directories.look_up(sign_in.user)).directory_id
         is_enabled = not account or await directories.is_enabled(sign_in.user, account, now_s)
@@ -106,10 +105,13 @@ async def _check_account(
     return browsers.ACCOUNT_CHECK_PASSED if is_enabled else browsers.ACCOUNT_CHECK_DISABLED
 
 
-async def first_factor_stands(shared: WebSignIns, question: Question) -> bool:
+async def first_factor_stands(shared: WebSignIns, question: SignInQuestion) -> bool:
     """Whether a first factor that Watchword has checked is still that of the user with this name."""
     return question.first is None or await shared.cluster.recheck_first_factor(
-        question.user, question.permanent_id, question.first.directory_id, by_pin=question.first.proof is FirstProof.PIN
+        question.user,
+        question.permanent_id,
+        question.first.directory_id,
+        by_pin=question.first.proof is FirstFactorKind.PIN,
     )
 
 
@@ -120,14 +122,14 @@ async def recheck(sign_in: BrowserSignIn, method: str, proved_ms: int) -> int | 
     return 0
 
 
-async def bind(shared: WebSignIns, address: Address, answered: Answered, account: str) -> bool:
+async def bind(shared: WebSignIns, address: Address, answered: SignInResult, account: str) -> bool:
     """Bind an Entra ID account before its first sign-in is finished. A revoked sign-in binds none."""
     stands = await recheck(shared.of(answered.question, address), answered.method, answered.proved_ms) is not None
     return stands and await shared.bind_account(account, answered.question.user)
 
 
 async def _as_released(
-    sign_in: BrowserSignIn, answered: Answered, terms: Terms, check: browsers.AccountCheck.ValueType
+    sign_in: BrowserSignIn, answered: SignInResult, terms: ApplicationTerms, check: browsers.AccountCheck.ValueType
 ) -> browsers.FinishSignInResponse:
     """Decide as release 0.4.0 did, with its calls. Nothing records the outcome."""
     question, wanted = answered.question, terms.claims
@@ -146,7 +148,7 @@ async def _as_released(
     return browsers.FinishSignInResponse(accepted=not cause, cause=cause, claims=found)
 
 
-async def _refusal_as_released(sign_in: BrowserSignIn, answered: Answered, terms: Terms) -> str:
+async def _refusal_as_released(sign_in: BrowserSignIn, answered: SignInResult, terms: ApplicationTerms) -> str:
     async def second_factor_stands() -> bool:
         is_just_decided = not answered.method or bool(answered.remembered_s)
         return is_just_decided or await recheck(sign_in, answered.method, answered.proved_ms) is not None

@@ -11,8 +11,8 @@ VALID_S = 300  # from the first page to the last answer
 ASKED_S = 20 * 60  # the whole sign-in, with an enrollment in between; a portal session lasts 15 minutes
 
 
-class FirstProof(IntEnum):
-    """What a user gives first in `SignInFlow`. Sealed pages contain these numbers."""
+class FirstFactorKind(IntEnum):
+    """What a user gives first on our own pages. Sealed pages contain these numbers."""
 
     NONE = 0
     PASSWORD = 1
@@ -21,17 +21,17 @@ class FirstProof(IntEnum):
     EXPIRED_PASSWORD = 4  # it must be changed after the second factor, and ends no sign-in
 
 
-class FirstFactor(msgspec.Struct, frozen=True, array_like=True):
-    """What `SignInFlow` knows about a sign-in. `nonce` tells it from others with the same request."""
+class FirstFactorRecord(msgspec.Struct, frozen=True, array_like=True):
+    """What our pages know about the first factor. `nonce` tells the sign-in from others with the same request."""
 
     nonce: bytes
     passwordless: bool
-    proof: FirstProof = FirstProof.NONE
+    proof: FirstFactorKind = FirstFactorKind.NONE
     directory_id: str = ""
     passkey_id: str = ""  # the token id of the passkey that was accepted in this sign-in
 
 
-class Question(msgspec.Struct, frozen=True, array_like=True):
+class SignInQuestion(msgspec.Struct, frozen=True, array_like=True):
     """A request for a user's second factor.
 
     - `user`: the name in the cluster. `shown` is the name that the user knows.
@@ -45,7 +45,7 @@ class Question(msgspec.Struct, frozen=True, array_like=True):
     - `needs_factor`: the application takes every acceptance as proof of a second factor, so no rule exempts the user.
     - `max_age_s`: a remembered browser counts only if its second factor is more recent than this.
     - `asked_s`: when the request arrived, with its proof of the password. Pages of release 0.3.0 lack it.
-    - `first`: set only by `SignInFlow`. `permanent_id` is the user's before the second factor; claims need it.
+    - `first`: set only by `web.first_factor`. `permanent_id` is the user's before the second factor; claims need it.
     - `tab`: names the sign-in's cookie; see `web.history`.
     """
 
@@ -62,11 +62,11 @@ class Question(msgspec.Struct, frozen=True, array_like=True):
     needs_factor: bool = False
     max_age_s: int | None = None
     asked_s: int = 0
-    first: FirstFactor | None = None
+    first: FirstFactorRecord | None = None
     permanent_id: str = ""
     tab: str = ""
 
-    def dated(self, now_s: float) -> "Question":
+    def dated(self, now_s: float) -> "SignInQuestion":
         """The question with the time of its arrival, which never changes once it is set."""
         return msgspec.structs.replace(self, asked_s=self.asked_s or int(now_s))
 
@@ -77,7 +77,7 @@ class Question(msgspec.Struct, frozen=True, array_like=True):
     @property
     def has_expired_password(self) -> bool:
         """Such a password earns no exemption, remembered browser or enrollment."""
-        return self.first is not None and self.first.proof is FirstProof.EXPIRED_PASSWORD
+        return self.first is not None and self.first.proof is FirstFactorKind.EXPIRED_PASSWORD
 
     @property
     def phone_methods(self) -> tuple[str, ...]:
@@ -86,37 +86,34 @@ class Question(msgspec.Struct, frozen=True, array_like=True):
 
 
 @dataclass(frozen=True, slots=True)
-class Answered:
+class SignInResult:
     """The result of a question. Call `finishing.finish` before issuing a token or an assertion.
 
-    - `accepted`: if false, the user has clicked "This wasn't me", or has `given_up`. `SignInPage` reports fraud.
+    - `accepted`: if false, the user has canceled, or has clicked "This wasn't me".
     - `at_s`: when the answered page was shown. If the form arrives twice, it is the same, and so is the token.
     - `method`: one of the question's methods, or empty if a rule has admitted the user without a second factor.
     - `remembered_s`: in a remembered browser, when the user gave that second factor; otherwise 0.
-    - `remember_s`: for how long the user may now have the browser remembered.
     - `visit`: random for each visit that needed no answer, since two of those may fall into the same second.
     - `proved_ms`: for a form that was accepted earlier, the time after which a revocation ends the sign-in.
     """
 
     accepted: bool
-    question: Question
+    question: SignInQuestion
     at_s: int
     method: str = CODE
     remembered_s: int = 0
-    remember_s: int = 0
-    given_up: bool = False
     visit: bytes = field(default=b"", repr=False)
     proved_ms: int = 0
 
     @property
     def password_checked(self) -> bool:
         """Whether Watchword itself has checked the directory password."""
-        return self.question.first is not None and self.question.first.proof is FirstProof.PASSWORD
+        return self.question.first is not None and self.question.first.proof is FirstFactorKind.PASSWORD
 
     @property
     def pin_checked(self) -> bool:
         """Whether a PIN was the first factor. It has been checked only if the user is `accepted`."""
-        return self.question.first is not None and self.question.first.proof is FirstProof.PIN
+        return self.question.first is not None and self.question.first.proof is FirstFactorKind.PIN
 
     @property
     def signed_in_s(self) -> int:

@@ -4,11 +4,10 @@ from msgspec import Struct
 from starlette.responses import Response
 
 from frontends.sign_in import finishing
-from frontends.sign_in.questions import Answered, Question
+from frontends.sign_in.questions import SignInQuestion, SignInResult
 from frontends.web.languages import said
 from frontends.web.returning import log_refusal
-from frontends.web.second_factor import expired
-from frontends.web.site import Site
+from frontends.web.site import Site, expired
 from frontends.web_applications import group_name
 from watchword.methods import AMR, APP, BYPASS, PASSKEY
 from watchword.v1.browsers_pb2 import FinishSignInResponse
@@ -33,12 +32,12 @@ class Unmet(Struct, frozen=True):
     lacks_email: bool
 
 
-def no_longer_valid(site: Site, question: Question) -> Response:
+def no_longer_valid(site: Site, question: SignInQuestion) -> Response:
     site.log.warning("sign_in_refused", why="no_longer_valid", application=question.key)
     return expired(site)
 
 
-def outcome_of(site: Site, question: Question, finished: FinishSignInResponse) -> Claims | Unmet | Response:
+def outcome_of(site: Site, question: SignInQuestion, finished: FinishSignInResponse) -> Claims | Unmet | Response:
     """The claims of an accepted sign-in, or else what the protocol must refuse, or the page that says why it ended."""
     found = finished.claims
     if finished.accepted:
@@ -64,7 +63,7 @@ def outcome_of(site: Site, question: Question, finished: FinishSignInResponse) -
     return no_longer_valid(site, question)
 
 
-def amr_of(answered: Answered) -> list[str]:
+def amr_of(answered: SignInResult) -> list[str]:
     """The proofs that Watchword itself has checked, as values of `amr` (RFC 8176).
 
     Some applications take `pop` for phishing-resistant, which an approval in the app is not. A bypass replaces the

@@ -67,7 +67,7 @@ class View(Struct, frozen=True, array_like=True):
     values: dict[str, Any]
 
 
-class Page(HTMLResponse):
+class RenderedPage(HTMLResponse):
     view: View
 
 
@@ -91,13 +91,13 @@ class Pages:
         """Render a template, such as `web/pages/code.html`. `form_action` says where its forms may lead."""
         return self.show(View(template, status, form_action, values))
 
-    def show(self, view: View) -> Page:
+    def show(self, view: View) -> RenderedPage:
         policy = POLICY.partition("; form-action")[0] if view.form_action == "anywhere" else POLICY
-        page = Page(self._text(view), view.status, {"content-security-policy": policy})
+        page = RenderedPage(self._text(view), view.status, {"content-security-policy": policy})
         page.view = view
         return page
 
-    def amend(self, page: Page, **values: Any) -> None:
+    def amend(self, page: RenderedPage, **values: Any) -> None:
         """Render a page again with further values, and keep its headers."""
         page.body = self._text(page.view, **values).encode()
         page.headers["content-length"] = str(len(page.body))

@@ -31,3 +31,10 @@ class PasskeyDomain:
                 return False
             self._until_s = self._monotonic() + KEPT_S
         return True
+
+    async def is_known_to_be_set(self) -> bool:
+        """Like `is_set`, but false if the cluster can't answer."""
+        try:
+            return await self.is_set()
+        except errors.WatchwordError:
+            return False

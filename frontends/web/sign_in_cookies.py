@@ -7,7 +7,7 @@ from typing import Final
 from starlette.requests import Request
 from starlette.responses import Response
 
-from frontends.sign_in.questions import Question
+from frontends.sign_in.questions import SignInQuestion
 from frontends.web.forms import FormSealer
 from frontends.web.visits import forget, put
 
@@ -18,7 +18,7 @@ PART_CHARACTERS: Final = 3_800  # browsers keep 4,096 bytes of a cookie
 PARTS: Final = 2
 
 
-def remembered_secret(request: Request, question: Question) -> bytes:
+def remembered_secret(request: Request, question: SignInQuestion) -> bytes:
     """Return the secret by which this browser is remembered for the user and the application, or an empty value."""
     try:
         secret = base64.b16decode(request.cookies.get(_name_for(question), ""))
@@ -27,11 +27,11 @@ def remembered_secret(request: Request, question: Question) -> bytes:
     return secret if len(secret) == SECRET_BYTES else b""
 
 
-def remember(answer: Response, question: Question, secret: bytes, seconds: int) -> None:
+def remember(answer: Response, question: SignInQuestion, secret: bytes, seconds: int) -> None:
     put(answer, _name_for(question), base64.b16encode(secret).decode(), seconds)
 
 
-def _name_for(question: Question) -> str:
+def _name_for(question: SignInQuestion) -> str:
     """Each user and application has its own cookie, so that several users can share a browser."""
     return f"__Host-remember-{sha256(f'{question.key} {question.user}'.encode()).hexdigest()[:12]}"
 
@@ -44,15 +44,17 @@ class PausedQuestions:
         self._purpose = f"{purpose} paused"
         self._names = [f"__Host-{purpose}-paused-{number}" for number in range(PARTS)]
 
-    def pause(self, answer: Response, question: Question, seconds: int) -> None:
+    def pause(self, answer: Response, question: SignInQuestion, seconds: int) -> None:
         """Set the cookies, unless the question is too large. The user then has to start again in the application."""
         sealed = self._forms.seal(self._purpose, question, seconds)
         if len(sealed) <= PARTS * PART_CHARACTERS:
             for number, name in enumerate(self._names):
                 put(answer, name, sealed[number * PART_CHARACTERS :][:PART_CHARACTERS], seconds)
 
-    def find(self, request: Request) -> Question | None:
-        return self._forms.open(self._purpose, "".join(request.cookies.get(each, "") for each in self._names), Question)
+    def find(self, request: Request) -> SignInQuestion | None:
+        return self._forms.open(
+            self._purpose, "".join(request.cookies.get(each, "") for each in self._names), SignInQuestion
+        )
 
     def forget(self, answer: Response) -> None:
         for name in self._names:

@@ -23,6 +23,7 @@ from frontends.sign_in.browser import WebSignIns
 from frontends.sign_in.cluster import Storage
 from frontends.sign_in.sign_in import Address
 from frontends.web.forms import FormSealer
+from frontends.web.languages import said
 from frontends.web.pages import Pages
 from watchword.access import AccessContext
 
@@ -85,6 +86,10 @@ class Service:
     background: tuple[Callable[[], Coroutine[None, None, None]], ...] = ()
     refusal: Callable[[int, str, str], Response] | None = None
     networks: tuple[Network, ...] | None = None
+
+
+def expired(site: Site) -> Response:
+    return site.pages.problem(410, said("This page has expired"), said("Go back to the application and sign in again."))
 
 
 def address_of(request: Request) -> str:

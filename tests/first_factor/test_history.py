@@ -8,7 +8,7 @@ import httpx
 import pytest
 
 from frontends.web import history
-from frontends.web.sign_in_flow import WRONG
+from frontends.web.first_factor import WRONG
 from tests.support.first_factor.directory import connector, id_of, ldap
 from tests.support.first_factor.wiki import HOME, LET_IN, Wiki, is_in, is_prompt, says
 from tests.support.oidc import flow

@@ -10,7 +10,7 @@ from connectors import reporting
 from connectors.ldap import Code, Session
 from frontends.sign_in import admission, tries
 from frontends.sign_in.admission import Admission
-from frontends.web.sign_in_flow import NO_ANSWER
+from frontends.web.first_factor import NO_ANSWER
 from tests.support.end_to_end.running import WAIT_S
 from tests.support.first_factor.directory import connector, id_of, ldap
 from tests.support.first_factor.wiki import Wiki, is_in, is_prompt, says

@@ -9,7 +9,7 @@ from cluster.state.first_factor.policies import WITHOUT_LOCKOUT, limit_of
 from frontends.password.access import LdapAccess
 from frontends.password.directory import Directory
 from frontends.password.options import LdapOptions
-from frontends.web import sign_in_flow as pages
+from frontends.web import first_factor as pages
 from tests.support.directory import samba
 from tests.support.directory.examples import DISABLED, ENABLED, STAFF, active_directory
 from tests.support.directory.hidden import COMPATIBLE, Connector, binary, domain

@@ -8,9 +8,7 @@ from frontends.oidc import asked
 from frontends.oidc.acr import AcrValues
 from frontends.oidc.codes import Codes
 from frontends.oidc.service import OidcPages
-from frontends.web import claims
-from frontends.web.second_factor import SecondFactor
-from frontends.web.sign_in_page import SignInPage
+from frontends.web import around_factor, claims, second_factor
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 
@@ -42,11 +40,11 @@ MUTANTS = tuple(
         ("posing-group", web_applications.check_groups, "seen.add(name)", "pass", _NAMES),
         ("public-without-pkce", asked.check, " or client.needs_pkce(redirect_uri)", "", _PKCE),
         ("removed-challenge", Codes.exchange, "else not verifier", "else True", _PKCE),
-        ("displaced-code", SecondFactor._keep_outcome, "_owner_of(kept_id)", "'alice'", _IN_A_ROW),
+        ("displaced-code", second_factor._keep_outcome, "_owner_of(kept_id)", "'alice'", _IN_A_ROW),
         ("lenient-acr", AcrValues.methods, "if strict:", "if False:", _ACR),
         ("cookie-as-passkey", OidcPages._finish, "question.first and answered.remembered_s", "False", _ACR),
         ("app-as-pop", claims.amr_of, "method == APP", "False", _AMR),
         ("barred-without-password", assessing.assessed, "access.password and (user", "(user", _BARRED),
-        ("stranger-reports", SignInPage._after, "if not question.without_password", "if True", _FRAUD),
+        ("stranger-reports", around_factor.report, "if question.without_password", "if False", _FRAUD),
     )
 )

@@ -17,10 +17,8 @@ from frontends.sign_in.passkeys import identify
 from frontends.sign_in.passwords import PagePasswords
 from frontends.sign_in.sessions import _Allowance
 from frontends.sign_in.tries import Pace, try_password
-from frontends.web.history import History
-from frontends.web.second_factor import SecondFactor
-from frontends.web.sign_in_flow import SignInFlow as Flow
-from frontends.web.sign_in_page import SignInPage
+from frontends.web import around_factor, first_factor, second_factor
+from frontends.web.history import BrowserHistory
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tools.site import changes
@@ -84,12 +82,12 @@ MUTANTS = (
     _row("node_takes_new_options", site._packed_facts, "upgrades.oldest_in_use(state)", "None", _WAIT),
     _row("any_account", deciding.reserve_password_try, "not is_bound or", "", _BOUND),
     _row("passes_with_the_name", finishing.finish_sign_in, "if not cause", "if True", _NAME),
-    _row("enrolls_the_next_user", SignInPage._set_up, "if not await", "if False and await", _NAME),
+    _row("enrolls_the_next_user", around_factor._set_up, "if not await", "if False and await", _NAME),
     _row("code_without_pin", finishing._check_first_factor, "context.rules.pin_required", "True", _PIN),
     _row("pin_for_password", finishing._check_first_factor, "if account or not", "if not", _PIN),
     _row("passkey_for_pin", finishing._check_first_factor, "_TYPED_WITH_PIN", "Proof", _PIN),
-    _row("pin_unlocks_rules", Flow._first_page, "without_password=True", "without_password=False", _PIN),
-    _row("always_passwordless", Flow._by_passkey, "page.first.passwordless", "True", _EARNS),
+    _row("pin_unlocks_rules", first_factor._first_page, "without_password=True", "without_password=False", _PIN),
+    _row("always_passwordless", first_factor._by_passkey, "step.first.passwordless", "True", _EARNS),
     _row("passkey_not_rechecked", finishing.finish_sign_in, "_check_second_factor(", "0 and (", _EARNS),
     _row("directory_not_asked", _check_account, "not account or", "True or", _ENABLED),
     _row("deleted_account", Directory.is_enabled, "return False", "return True", _ENABLED),
@@ -108,9 +106,9 @@ MUTANTS = (
     _row("any_code_first", authentication._attempt, "if identifies and", "if False and", _REFUSED_CODE),
     _row("rule_opens_tries", authentication._attempt, "None if identifies else", "", _REFUSED_CODE),
     _row("code_as_passkey", deciding.reserve_password_try, "Source.FAMILIAR", "Source.PASSKEY", _LAST_TRY),
-    _row("finished_again", History.answer, "if cookie and cookie.ended_s and", "if False and", _FINISHED),
-    _row("shown_again", History.answer, "if cookie and cookie.last", "if False", _SHOWN),
-    _row("shared_call", SecondFactor._reach, "question.first.nonce", "b''", _CALL),
+    _row("finished_again", BrowserHistory.intercept, "if cookie and cookie.ended_s and", "if False and", _FINISHED),
+    _row("shown_again", BrowserHistory.intercept, "if cookie and cookie.last", "if False", _SHOWN),
+    _row("shared_call", second_factor._reach, "question.first.nonce", "b''", _CALL),
     _row("reaches_threshold", policies.limit_of, "lockout_threshold - 1", "lockout_threshold", _SEQUENCE),
     _row("trickle", allowance._counting, "tries[-1]", "tries[0]", _SEQUENCE),
     _row("expired_resets", allowance.release, "if accepted else", "if True else", _MISTAKES),

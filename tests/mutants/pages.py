@@ -1,5 +1,6 @@
 """Mutants for the guards of sealed pages, of devices that users add, and against wrong API keys."""
 
+
 from cluster.state.app import app_devices, approvals, store_app
 from cluster.state.browsers import finishing, forgetting, rechecking
 from cluster.state.challenges import challenges
@@ -8,9 +9,8 @@ from cluster.state.sessions import own_details, own_devices
 from cluster.state.sign_in import authentication
 from cluster.state.tokens import provenance
 from frontends.api.service import Api
-from frontends.sign_in.questions import Question
-from frontends.web.second_factor import SecondFactor
-from frontends.web.sign_in_page import SignInPage
+from frontends.sign_in.questions import SignInQuestion
+from frontends.web import around_factor, released_steps, second_factor
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tools import short_names
@@ -42,16 +42,16 @@ MUTANTS = (
     _row("endless_wrong_keys", KEYS, Api._call, "self._wrong_keys.allows(address, monotonic())", "pass",
          "wrong_keys_are_limited_for_each_address"),
     _row("remember_page_decides", SEALED, finishing.finish_sign_in, "if not cause", "if True", _HELD),
-    _row("repeated_form_decides", SEALED, SignInPage._after, "if proved_ms is None", "if False", _HELD),
+    _row("repeated_form_decides", SEALED, around_factor.after_acceptance, "if proved_ms is None", "if False", _HELD),
     _row("outlasts_revocation", SEALED, forgetting.forget_all, "key, context.now_ms)", "key, 0)", _HELD),
     _row("outlasts_its_rule", SEALED, rechecking.recheck_sign_in, "refusal(verdict.rule", "refusal(None", _HELD),
     _row("revived_page", SEALED, rechecking.is_on_record, "0 < command.proved_ms < revoked_ms", "False", _REVIVED),
-    _row("revived_form", SEALED, SecondFactor._verify, "page.shown_s * 1000", "0", _REVIVED),
+    _row("revived_form", SEALED, second_factor._verify, "prompt.shown_s * 1000", "0", _REVIVED),
     _row("revived_by_guesses", SEALED, rechecking.is_on_record, "and revoked_ms <", "and 0 <",
          "wrong_codes_neither_end_nor_revive_a_sign_in"),
-    _row("password_never_expires", SEALED, Question.dated, "self.asked_s or ", "",
+    _row("password_never_expires", SEALED, SignInQuestion.dated, "self.asked_s or ", "",
          "no_button_extends_the_proof_of_the_password"),
-    _row("extended_page", SEALED, SignInPage.answer, "step.until_s > now_s + ASKED_S + VALID_S", "False",
+    _row("extended_page", SEALED, released_steps.step_of, "old.until_s > now_s + ASKED_S + VALID_S", "False",
          "a_page_that_the_previous_release_has_extended_is_refused"),
     _row("unconfirmed_short_name", NAMES, short_names._chosen, ", False)", ", True)",
          "a_change_takes_a_short_name_only_after_a_confirmation"),

@@ -3,7 +3,7 @@
 from cluster.state.first_factor import password_changes as deciding
 from frontends.password.directory import Directory
 from frontends.sign_in.browser import BrowserSignIn
-from frontends.web.sign_in_page import SignInPage
+from frontends.web import around_factor
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 
@@ -24,7 +24,7 @@ _ROWS = {
     ],
     "an_expired_password_earns_no_exemption_browser_or_enrollment": [
         ("remembered", BrowserSignIn.required, ", remember_ms=0", ""),
-        ("enrolls", SignInPage._take, "step.question.has_expired_password", "False"),
+        ("enrolls", around_factor.take, "step.question.has_expired_password", "False"),
     ],
     "the_new_password_must_bind": [
         ("no_bind", Directory.change_password, "await session.bind(name, new, timeout_s_min=BIND_S)", "pass"),

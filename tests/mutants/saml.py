@@ -5,7 +5,7 @@ from cluster.state.site.applications import change_detailed_application as chang
 from cluster.state.site.revisions import set_secret
 from cluster.state.site.saml_keys import change_saml_key
 from frontends.saml import contexts, reading, writing
-from frontends.saml.service import Asked, SamlPages
+from frontends.saml.service import SamlPages, SamlRequest
 from frontends.web import claims
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
@@ -30,8 +30,8 @@ _ROWS = {
         ("unsigned_response", writing.success, "_signed(signer, response)", "response"),
     ],
     ("responses", "responses_go_only_to_registered_urls", _SENT): [
-        ("any_url", Asked.is_registered, "self.acs_url in options.acs_urls", "True"),
-        ("any_audience", Asked.is_registered, "self.audience in options.entity_ids", "True"),
+        ("any_url", SamlRequest.is_registered, "self.acs_url in options.acs_urls", "True"),
+        ("any_audience", SamlRequest.is_registered, "self.audience in options.entity_ids", "True"),
         ("removed_url", _FINISH, "not asked.is_registered(provider.options)", "False"),
     ],
     ("responses", "a_refusal_has_neither_assertion_nor_signature", _SENT): [

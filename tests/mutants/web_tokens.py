@@ -9,9 +9,8 @@ from cluster.state.users import identities
 from frontends.oidc import acr, asked
 from frontends.oidc.service import OidcPages
 from frontends.sign_in.browser import WebSignIns
-from frontends.sign_in.questions import Answered
-from frontends.web import look
-from frontends.web.second_factor import SecondFactor
+from frontends.sign_in.questions import SignInResult
+from frontends.web import look, second_factor
 from frontends.web_server import connections, guard
 from frontends.web_server.connections import Connection
 from tests.mutants.mutant import Mutant, Patch, Test
@@ -26,8 +25,8 @@ async def _agree(*_: Any) -> bool:
     return True
 
 
-def _accept_any_method(_: SecondFactor, page: Any, method: str) -> Answered:
-    return Answered(accepted=True, question=page.question, at_s=page.shown_s, method=method)
+def _accept_any_method(_: Any, step: Any, method: str, proved_ms: int = 0) -> SignInResult:
+    return SignInResult(True, step.question, step.prompt.shown_s, method, proved_ms=proved_ms)
 
 
 def _report_a_bypass_as_a_code(patch: pytest.MonkeyPatch) -> None:
@@ -73,7 +72,7 @@ _ROWS: tuple[tuple[str, str, Patch, str, str], ...] = (
     (
         "accept_an_excluded_method",
         TRUE_TOKENS,
-        replacing(SecondFactor, "_accept", _accept_any_method),
+        replacing(second_factor, "_accept", _accept_any_method),
         f"{CLAIMS}::test_a_client_limits_the_methods",
         "a method that it excludes",
     ),

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from frontends.names import Domains
-from frontends.oidc.asked import Refused, Unanswerable, check
+from frontends.oidc.asked import OidcRefusal, Unanswerable, check
 from frontends.oidc.clients import OidcClient, authenticated
 from frontends.oidc.options import OidcClientOptions
 from frontends.pins import may_be_passcode
@@ -46,7 +46,7 @@ def test_questions(changes: dict[str, str], claims: Any) -> None:
         to = check({**RIGHT, "claims": json.dumps(claims), **changes}, CLIENTS, ("possession",)).redirect_uri
     except Unanswerable:
         return
-    except Refused as refused:
+    except OidcRefusal as refused:
         to = refused.redirect_uri
     assert to == BACK
 

@@ -13,7 +13,7 @@ from cluster.state.sign_in.records import ATTEMPTS, ATTEMPTS_KEPT, FAILURES
 from cluster.state.users.records import FRAUD_REPORTS
 from frontends import web_applications
 from frontends.errors import ConfigurationError
-from frontends.sign_in.questions import Answered, FirstFactor, FirstProof, Question
+from frontends.sign_in.questions import FirstFactorKind, FirstFactorRecord, SignInQuestion, SignInResult
 from frontends.web import claims
 from tests.support.first_factor.directory import connector, id_of, ldap
 from tests.support.first_factor.wiki import Wiki, is_in, is_prompt, says
@@ -280,8 +280,8 @@ async def test_only_a_passkey_is_phishing_resistant_and_earlier_applications_kee
     ],
 )
 def test_amr_claims_only_what_happened(first, method, amr):
-    question = Question("alice", "alice", "Wiki", first=FirstFactor(b"", False, FirstProof[first]))
-    assert claims.amr_of(Answered(True, question, 0, method)) == amr.split(), TOLD
+    question = SignInQuestion("alice", "alice", "Wiki", first=FirstFactorRecord(b"", False, FirstFactorKind[first]))
+    assert claims.amr_of(SignInResult(True, question, 0, method)) == amr.split(), TOLD
 
 
 async def test_blocked_and_disabled_users_are_told_only_after_their_password(org, wiki):

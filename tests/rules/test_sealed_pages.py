@@ -12,8 +12,7 @@ import pytest
 from cluster.state.restored_state import Options, Successor, reincarnate
 from cluster.state.sign_in.records import CONTINUATIONS
 from cluster.state.site.acknowledgments import ACKNOWLEDGMENTS
-from frontends.web import history
-from frontends.web.sign_in_page import SignInPage
+from frontends.web import history, step_pages
 from tests.rules.revocations import block, delete_another_device, disable
 from tests.support.node.new_member import MEMBER
 from tests.support.oidc import flow
@@ -140,14 +139,13 @@ async def test_no_button_extends_the_proof_of_the_password(org: Organization, wi
 async def test_a_page_that_the_previous_release_has_extended_is_refused(
     org: Organization, wiki: Wiki, monkeypatch
 ) -> None:
-    def sealed_for_a_day(page: SignInPage, step) -> str:
+    def sealed_for_a_day(context, _field, step, _seconds) -> str:
         undated = msgspec.structs.replace(step.question, asked_s=0)
-        step = msgspec.structs.replace(step, question=undated, until_s=step.until_s + 86_400)
-        return page._site.forms.seal(f"{page._purpose} step", step, 86_400)
+        return context.site.forms.seal(f"{context.purpose} step", (undated, step.until_s + 86_400, step.secret), 86_400)
 
     await org.add("new", token=False, mail="new@example.org")
     with monkeypatch.context() as earlier:
-        earlier.setattr(SignInPage, "_sealed", sealed_for_a_day)
+        earlier.setattr(step_pages, "_sealed", sealed_for_a_day)
         page = await wiki.arrive("new")
     org.node.now_ms += 3_600_000
     assert (await wiki.send(page, do="email")).status_code == 410, LET_IN

@@ -13,8 +13,8 @@ from starlette.responses import Response
 
 from frontends.saml import contexts, service
 from frontends.saml.names import ASSERTION, REDIRECT
-from frontends.sign_in.questions import Answered, FirstFactor, FirstProof
-from frontends.web.sign_in_flow import SignInFlow
+from frontends.sign_in.questions import FirstFactorKind, FirstFactorRecord, SignInResult
+from frontends.web.sign_in_flow import PageExchange
 from tests.support.radius.in_process import written
 from tests.support.saml.documents import ACS, ENTITY, OTHER_ACS, context, deflated, encoded, request
 from tests.support.saml.responses import attribute, key_file, response_in, values
@@ -31,7 +31,7 @@ MARKUP = 'R&D <Zürich> ]]><!-- "x" --></saml:AttributeValue>'
 class Provider:
     def __init__(self, folder, monkeypatch):
         self.folder, self.claims = folder, {}
-        monkeypatch.setattr(service, "SignInFlow", self._flow)
+        monkeypatch.setattr(PageExchange, "run", lambda exchange: self._run(exchange))  # noqa: PLW0108 - binds it
         self.configure()
 
     def configure(self, more="", urls=(ACS, OTHER_ACS), days_old=2, entity=ENTITY):
@@ -46,28 +46,23 @@ class Provider:
         self.web.cluster.get_claims = self._claims
         self.web.cluster.recheck_first_factor = AsyncMock(return_value=True)
 
-    def _flow(self, site, purpose, action, finish, *more):
-        self.conclude = SignInFlow(site, purpose, action, finish, *more).conclude
-        self._finish = finish
-        return self
-
     async def _claims(self, *_):
         return GetClaimsResponse(signed_in=True, permanent_id="0123", **self.claims)
 
-    async def start(self, question, _, *, passwordless):
-        self.question, self.passwordless = question, passwordless
-        return Response("first page")
-
-    async def answer(self, posted):
-        return await self._finish(posted, self.answered)
+    async def _run(self, exchange):
+        if exchange._new is None:
+            return self.answered
+        self.question, _, self.passwordless = exchange._new
+        exchange.response = Response("first page")
+        return None
 
     def ask(self, document, **fields):
         return self.web.client.get("/saml/vpn/sso", params={"SAMLRequest": encoded(deflated(document)), **fields})
 
-    def finish(self, method=CODE, proof=FirstProof.PASSWORD, *, user="anna", accepted=True, **more):
-        first = replace(FirstFactor(b"nonce", True), proof=proof)
+    def finish(self, method=CODE, proof=FirstFactorKind.PASSWORD, *, user="anna", accepted=True, **more):
+        first = replace(FirstFactorRecord(b"nonce", True), proof=proof)
         question = replace(self.question, user=user, first=first, permanent_id="0123")
-        self.answered = Answered(accepted, question, int(time.time()), method, **more)
+        self.answered = SignInResult(accepted, question, int(time.time()), method, **more)
         return self.web.post(service.ANSWER, {"do": "finish"})
 
 
@@ -204,9 +199,9 @@ def test_first_and_last_names_go_with_the_full_name_and_displace_nothing(provide
 def test_a_requested_class_is_earned_or_refused(provider):
     provider.ask(request(context(PASSWORD)))
     assert (values(provider.finish(), "//a:AuthnContextClassRef/text()"), provider.passwordless) == ([PASSWORD], False)
-    assert status(provider.finish(PASSKEY, FirstProof.PASSKEY)) == "NoAuthnContext", UNTRUE
+    assert status(provider.finish(PASSKEY, FirstFactorKind.PASSKEY)) == "NoAuthnContext", UNTRUE
     provider.ask(request(context(PASSWORD, "minimum")))
-    assert (status(provider.finish(PASSKEY, FirstProof.PASSKEY)), provider.passwordless) == ("Success", True)
+    assert (status(provider.finish(PASSKEY, FirstFactorKind.PASSKEY)), provider.passwordless) == ("Success", True)
     provider.ask(request(context(REFEDS)))
     assert (provider.question.needs_factor, status(provider.finish(""))) == (True, "NoAuthnContext"), UNTRUE
     provider.ask(request(context(REFEDS, "better")))

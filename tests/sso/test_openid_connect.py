@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from frontends.web.sign_in_flow import NOT_ENABLED, WRONG
+from frontends.web.first_factor import NOT_ENABLED, WRONG
 from tests.sso import relying_parties
 from tests.sso.fixtures import organization
 from tests.support.directory.samba import BASE

@@ -23,7 +23,6 @@ from frontends.errors import ConfigurationError
 from frontends.web import signing
 from frontends.web.look import template_values
 from frontends.web.pages import Pages
-from frontends.web.second_factor import Phone
 from tests.support.web.entra import (
     CLIENT,
     ISSUER,
@@ -47,7 +46,7 @@ CODE_PAGE = {
     "notice": "",
     "view": "CODE",
     "options": ["FALLBACK"],
-    "phone": Phone(),
+    "phone": {"reply": False},
     "reload": "",
 }
 GUEST_TENANT = "14c2f153-0000-4000-8000-9543bf084dad"

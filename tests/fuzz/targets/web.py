@@ -2,7 +2,7 @@
 
 from contextlib import suppress
 
-from frontends.entra.asked import Asked, NotAsked, asked, claims_of, key_id, user_of
+from frontends.entra.asked import EntraRequest, NotAsked, asked, claims_of, key_id, user_of
 from frontends.entra.clouds import cloud_of
 from frontends.entra.options import EntraOptions
 from frontends.web.forms import FormError, FormSealer, fields_of
@@ -18,7 +18,7 @@ def fuzz_one(data: bytes) -> None:
         form = fields_of(data)
     except FormError:
         return
-    assert SEALER.open("entra", form.get("page", ""), Asked) is None, "a forged form is accepted"
+    assert SEALER.open("entra", form.get("page", ""), EntraRequest) is None, "a forged form is accepted"
     with suppress(NotAsked):
         wanted, _ = asked(form, OPTIONS, CLOUD)
         assert wanted.nonce
@@ -38,5 +38,5 @@ def seeds() -> dict[str, bytes]:
         "&id_token_hint=eyJraWQiOiJ4In0.e30.&state=%22%3E"
     )
     hint = f"iss={CLOUD.issuer}&aud=x&tid={TENANT}&oid=1&sub=1&upn=anna%40example.org"
-    answer = "page=" + SEALER.seal("other", Asked("1", "possession", None), 60) + "&code=755224"
+    answer = "page=" + SEALER.seal("other", EntraRequest("1", "possession", None), 60) + "&code=755224"
     return {"question": question.encode(), "hint": hint.encode(), "answer": answer.encode()}

@@ -1,0 +1,128 @@
+"""Shows a step of a sign-in as a page, with the step sealed into its form, and opens the step when that returns."""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+import msgspec
+from starlette.responses import Response
+
+from frontends.sign_in.questions import VALID_S
+from frontends.web import released_steps
+from frontends.web.first_factor import WRONG
+from frontends.web.form_pages import shown_time
+from frontends.web.page_context import PageContext
+from frontends.web.pages import leading_to
+from frontends.web.second_factor import options_of
+from frontends.web.sign_in_steps import (
+    AskCodeFirst,
+    AskName,
+    AskNewPassword,
+    AskNewPin,
+    AskPassword,
+    AskPhonePin,
+    AwaitPhone,
+    FirstFactorStep,
+    OfferToRemember,
+    PageStep,
+    PromptStep,
+    RulesStep,
+    ShowStep,
+    TellObstacle,
+)
+from watchword.methods import APP, CALL, CODE, TEXT
+
+RELOAD_CHARACTERS_MAX: Final = 12_000  # for the URL; with a longer one, the user has to press the button
+_PURPOSES: Final = {"first": "{} first factor", "step": "{} step", "page": "{}"}  # by the name of the sealed field
+
+
+def opened(context: PageContext, form: Mapping[str, str]) -> tuple[PageStep | None, str]:
+    """A form's step and its sealed text. There is no step if the page has expired, or is none of ours."""
+    field = next((each for each in _PURPOSES if each in form), "page")
+    sealed = form.get(field, "")
+    parts = context.site.forms.open(_PURPOSES[field].format(context.purpose), sealed, list[Any])
+    try:
+        match parts:
+            case [question, *_, [str() as name, *own]]:
+                return msgspec.convert([name, question, *own], PageStep), sealed
+            case [_, *_]:
+                return released_steps.step_of(field, parts, context.now_s()), sealed
+    except msgspec.ValidationError:  # from a release with other steps
+        pass
+    return None, ""
+
+
+def _sealed(context: PageContext, field: str, step: FirstFactorStep | RulesStep | PromptStep, seconds: int) -> str:
+    question, *own = msgspec.structs.astuple(step)
+    parts = question, *released_steps.fields_of(step), (type(step).__name__, *own)
+    seconds = min(seconds, step.question.left_s(context.now_s()))
+    return context.site.forms.seal(_PURPOSES[field].format(context.purpose), parts, seconds)
+
+
+async def page_of(context: PageContext, show: ShowStep) -> Response:
+    step, question = show.step, show.step.question
+    if isinstance(step, FirstFactorStep):
+        template, values = await _first_factor(context, step, show)
+    else:
+        template, values = _rules(context, step) if isinstance(step, RulesStep) else _prompt(context, step, show)
+    return context.site.pages.answer(
+        f"web/pages/{template}.html",
+        show.status,
+        form_action=leading_to(question.leads_to),
+        action=context.action,
+        application=question.application,
+        shown=question.shown,
+        problem=show.problem,
+        **values,
+    )
+
+
+async def _first_factor(context: PageContext, step: FirstFactorStep, show: ShowStep) -> tuple[str, dict[str, Any]]:
+    question, now_s = step.question, context.now_s()
+    seconds = step.shown_s + VALID_S - now_s if question.user else question.left_s(now_s)
+    first = _sealed(context, "first", step, seconds)
+    if isinstance(step, AskCodeFirst | AskNewPassword):
+        return "code-first" if isinstance(step, AskCodeFirst) else "new-password", {"first": first}
+    has_passkeys = isinstance(step, AskName) and await context.passkey_domain.is_known_to_be_set()
+    return "first-factor", {
+        "first": first,
+        "is_identified": isinstance(step, AskPassword),
+        "by_code": isinstance(step, AskPassword) and step.by_code,
+        "offers_code": show.problem == WRONG and context.site.sign_ins.is_upgraded,
+        "has_passkeys": has_passkeys,
+        "autofill": has_passkeys and step.first.passwordless,
+        "has_codes": CODE in question.methods,
+    }
+
+
+def _rules(context: PageContext, step: RulesStep) -> tuple[str, dict[str, Any]]:
+    values = {"step": _sealed(context, "step", step, max(1, step.until_s - context.now_s()))}
+    if isinstance(step, TellObstacle):
+        until = shown_time(step.locked_until_ms + 59_999)  # rounded up to the minute
+        return "obstacle", {**values, "obstacle": step.obstacle, "until": until}
+    if isinstance(step, OfferToRemember):
+        return "remember", {**values, "until": shown_time((context.now_s() + step.remember_s) * 1000)}
+    return "onward", {"fields": values}
+
+
+def _prompt(context: PageContext, step: PromptStep, show: ShowStep) -> tuple[str, dict[str, Any]]:
+    page = _sealed(context, "page", step, max(1, step.prompt.until_s - context.now_s()))
+    template, view, phone = "code", step.prompt.view, dict[str, object](reply=False)
+    match step:
+        case AskPhonePin():
+            template, view, phone = "pin", "PIN", {"pin_for": step.method}
+        case AwaitPhone():
+            template, view = "elsewhere" if step.method in {CALL, APP} else "code", step.method or view
+            phone = {"method": step.method, "where": step.where, "number": step.number, "reply": step.reply}
+        case AskNewPin():
+            template = "new-pin"
+    reload = f"{context.action}?page={page}"
+    return template, {
+        "page": page,
+        "reload": reload if len(reload) <= RELOAD_CHARACTERS_MAX else "",
+        "may_report": not step.question.without_password,
+        "phone": phone,
+        "view": view,
+        "is_chosen": show.is_chosen,
+        "options": [each for each in options_of(step) if each != view or each == TEXT],
+        "notice": show.notice,
+    }
