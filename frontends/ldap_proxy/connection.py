@@ -56,13 +56,13 @@ class Context:
     log: FilteringBoundLogger
 
     @property
-    def signs_in_to(self) -> sign_in.Application:
+    def signs_in_to(self) -> sign_in.SignInApplication:
         """A text message must be asked for, because its code can only come with the next bind."""
         options = self.application.options
         by_phone = {APP, CALL, TEXT} if options.method_in_password else {APP, CALL}
         methods = FALLBACKS | {CODE} | (by_phone if options.phones else set())
         name = options.application or options.name
-        return sign_in.Application(options.name, name, methods, sign_in.Screen.NOTHING, needs_factor=False)
+        return sign_in.SignInApplication(options.name, name, methods, sign_in.Screen.NOTHING, needs_factor=False)
 
 
 async def serve(context: Context, accepted: socket.socket) -> None:

@@ -16,7 +16,7 @@ from frontends.plugins.clients import PluginClient, find_client, load_clients
 from frontends.plugins.fields import WINDOWS_PASSKEY, address_of_user, decoded, fields_of, passkey_of, user_of
 from frontends.plugins.options import RELATED_ORIGINS, PluginsOptions
 from frontends.plugins.sign_in import Attempt, PluginRequests
-from frontends.sign_in.sign_in import Address
+from frontends.sign_in.sign_in import SignInAddress
 from frontends.web.site import Service, Site, address_of
 from watchword import errors
 
@@ -101,7 +101,7 @@ class Calls:
         self, client: PluginClient, request: Request, fields: dict[str, str], address: str
     ) -> JSONResponse:
         trusted = address_of_user(fields, "") if client.options.trust_address else ""
-        origin = Address(address_of_user(fields, address), trusted)
+        origin = SignInAddress(address_of_user(fields, address), trusted)
         match request.method, request.path_params["call"].strip("/"):
             case "POST", "validate/check" | "validate/triggerchallenge" as call:
                 user = user_of(fields, self._domains)

@@ -20,7 +20,15 @@ from frontends.sign_in import steps
 from frontends.sign_in.admission import WAIT_S, Arrival, within
 from frontends.sign_in.dialog import Dialog, Phones
 from frontends.sign_in.logons import Logons, NoOfflineKey, OfflineKey
-from frontends.sign_in.sign_in import Address, Application, Outcome, Proved, Screen, SignIn, Turn
+from frontends.sign_in.sign_in import (
+    ProtocolTurn,
+    Proved,
+    Screen,
+    SignIn,
+    SignInAddress,
+    SignInApplication,
+    StepOutcome,
+)
 from frontends.sign_in.steps import Stage
 from frontends.web.site import Site
 from watchword import errors
@@ -35,7 +43,7 @@ class Attempt:
     client: PluginClient
     user: str
     typed: str
-    address: Address
+    address: SignInAddress
     transaction_id: str
     other_names: tuple[str, ...]
     has_left: Callable[[], Awaitable[bool]]
@@ -146,14 +154,16 @@ class PluginRequests:
         progress = self._transactions.open(transaction_id, client.options.name, None)
         if progress is None or not progress.challenge_id:
             return polled("pending")
-        match (await self._dialog(client, "", Address("", "")).sign_in.poll(progress.challenge_id, 0)).step:
+        match (await self._dialog(client, "", SignInAddress("", "")).sign_in.poll(progress.challenge_id, 0)).step:
             case steps.Accept():
                 return polled("accept")
             case steps.Ask(Stage.CODE | Stage.RINGING):
                 return polled("pending")
         return polled("declined")
 
-    async def refill(self, client: PluginClient, address: Address, token_id: str, refill_token: str) -> JSONResponse:
+    async def refill(
+        self, client: PluginClient, address: SignInAddress, token_id: str, refill_token: str
+    ) -> JSONResponse:
         """Tell a PC to renew, keep or delete its copy of a passkey's public key."""
         with suppress(ValueError, errors.InvalidArgument):
             if proof := bytes.fromhex(refill_token):
@@ -172,16 +182,16 @@ class PluginRequests:
             return None
         return found if isinstance(found, OfflineKey) else None
 
-    def _dialog(self, client: PluginClient, user: str, address: Address) -> Dialog:
+    def _dialog(self, client: PluginClient, user: str, address: SignInAddress) -> Dialog:
         options = client.options
         name, proved = options.name, Proved.PASSWORD if options.password_checked else Proved.NOTHING
         methods = ALL if options.has_passkeys else ALL - {PASSKEY}
-        application = Application(name, options.application or name, methods, Screen.PROMPT, needs_factor=False)
-        turn = Turn(session=os.urandom(SESSION_BYTES))
+        application = SignInApplication(name, options.application or name, methods, Screen.PROMPT, needs_factor=False)
+        turn = ProtocolTurn(session=os.urandom(SESSION_BYTES))
         return Dialog(SignIn(self._shared, user, application, address, proved, turn), Phones.START, options.change_pin)
 
     async def _render(
-        self, attempt: Attempt, dialog: Dialog, outcome: Outcome, before: Progress, problem: str = ""
+        self, attempt: Attempt, dialog: Dialog, outcome: StepOutcome, before: Progress, problem: str = ""
     ) -> JSONResponse:
         match step := outcome.step:
             case steps.Accept():

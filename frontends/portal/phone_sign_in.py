@@ -17,7 +17,7 @@ from frontends.portal.pages import APPLICATION, Portal
 from frontends.portal.phones import AWAITED_S
 from frontends.portal.sign_in import PortalSignIn
 from frontends.portal.visit import Visit
-from frontends.sign_in.sign_in import Application, Proved, Screen, SignIn, Turn
+from frontends.sign_in.sign_in import ProtocolTurn, Proved, Screen, SignIn, SignInApplication
 from frontends.sign_in.steps import Ask, Begin, Stage
 from frontends.sign_in.tries import Pace
 from frontends.web.forms import form_of
@@ -26,7 +26,7 @@ from watchword import errors
 from watchword.challenge_calls import SESSION_BYTES
 from watchword.methods import APP, BY_PHONE, CALL, TEXT
 
-_APPLICATION = Application(APPLICATION, APPLICATION, BY_PHONE, Screen.PAGE, needs_factor=True)
+_APPLICATION = SignInApplication(APPLICATION, APPLICATION, BY_PHONE, Screen.PAGE, needs_factor=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +107,7 @@ class PhoneSignIn:
     def _sign_in(self, request: Request, visit: Visit, session: bytes = b"") -> SignIn:
         """Nothing counts as proved, even after a password: no rule may exempt a user at the portal."""
         shared, address = self.portal.site.sign_ins, sign_in_address(request)
-        return SignIn(shared, visit.user, _APPLICATION, address, Proved.NOTHING, Turn(session=session))
+        return SignIn(shared, visit.user, _APPLICATION, address, Proved.NOTHING, ProtocolTurn(session=session))
 
     async def portal_answer(self, _: Request, visit: Visit) -> Response:
         if not visit.call:

@@ -12,7 +12,16 @@ from frontends.radius.real_addresses import is_real_address
 from frontends.radius.state import Expired
 from frontends.radius.typed import Typed
 from frontends.sign_in.gateways import Gateway
-from frontends.sign_in.sign_in import Address, Application, Proved, Purpose, Screen, SignIn, SignIns, Turn
+from frontends.sign_in.sign_in import (
+    ProtocolTurn,
+    Proved,
+    Purpose,
+    Screen,
+    SharedSignIns,
+    SignIn,
+    SignInAddress,
+    SignInApplication,
+)
 from watchword.challenge_calls import SESSION_BYTES
 from watchword.methods import ALL, APP, PASSKEY
 
@@ -76,7 +85,7 @@ class Attempt:
             remember_call_s=options.remember_call_s if options.remember_call_s and is_real_address(self.address) else 0,
         )
 
-    def sign_in(self, shared: SignIns, key: bytes) -> SignIn:
+    def sign_in(self, shared: SharedSignIns, key: bytes) -> SignIn:
         """The sign-in as it stands after the password, if the client has one. Sessions are derived with `key`."""
         options = self.client.options
         screen = Screen.PROMPT if options.phones == "ask" else Screen.NOTHING
@@ -85,10 +94,10 @@ class Attempt:
         return SignIn(
             shared,
             self.user,
-            Application(options.name, self.application, _METHODS, screen, needs_factor=False),
-            Address(self.address, self.user_address if is_trusted else ""),
+            SignInApplication(options.name, self.application, _METHODS, screen, needs_factor=False),
+            SignInAddress(self.address, self.user_address if is_trusted else ""),
             Proved.NO_PASSWORD_NEEDED if is_passcode_only else Proved.PASSWORD,
-            Turn(self._id_of_call, self._session(key), self.deadline),
+            ProtocolTurn(self._id_of_call, self._session(key), self.deadline),
         )
 
     def _id_of_call(self, purpose: Purpose) -> str:

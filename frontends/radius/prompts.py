@@ -30,7 +30,7 @@ from frontends.sign_in.cluster import Storage, await_until, claim
 from frontends.sign_in.dialog import NOT_POSSIBLE, Dialog, Phones
 from frontends.sign_in.finishing import ENDED
 from frontends.sign_in.gateways import GatewayDialog
-from frontends.sign_in.sign_in import Outcome
+from frontends.sign_in.sign_in import StepOutcome
 from frontends.sign_in.steps import Obstacle, Stage
 from watchword import errors
 from watchword.challenge import Challenge
@@ -114,7 +114,7 @@ class Prompter:
         return _told(because, self._prompts.expired)
 
     async def render(
-        self, attempt: Attempt, dialog: Dialog, progress: Progress, outcome: Outcome, *, again: bool = False
+        self, attempt: Attempt, dialog: Dialog, progress: Progress, outcome: StepOutcome, *, again: bool = False
     ) -> Answer:
         """The answer to the packet. `again`: the user has been prompted for this challenge before."""
         if isinstance(outcome.answer, Challenge) and dialog.phones is Phones.HOLD:
@@ -157,7 +157,7 @@ class Prompter:
             return Rejected("decided", why=outcome.because)
         return await self.render(attempt, dialog, progress, outcome)
 
-    async def _accept(self, attempt: Attempt, dialog: Dialog, progress: Progress, outcome: Outcome) -> Answer:
+    async def _accept(self, attempt: Attempt, dialog: Dialog, progress: Progress, outcome: StepOutcome) -> Answer:
         """The cluster remembers the claim's request ID for as long as it reports a challenge's acceptance."""
         if isinstance(outcome.answer, Challenge) and outcome.because == "decided" and dialog.phones is not Phones.HOLD:
             mark = derived_id("claim", outcome.answer.challenge_id)
@@ -207,7 +207,7 @@ def _told(because: str, message: str) -> Rejected:
     return Rejected(because, ((int(Type.REPLY_MESSAGE), message.encode()[:VALUE_BYTES_MAX]),))
 
 
-def _without_prompt(outcome: Outcome) -> Outcome:
+def _without_prompt(outcome: StepOutcome) -> StepOutcome:
     """In hold mode, a challenge that doesn't ring ends the sign-in."""
     challenge = outcome.challenge
     if challenge.accepted or challenge.decision == "PENDING":
@@ -215,8 +215,8 @@ def _without_prompt(outcome: Outcome) -> Outcome:
     if challenge.advice == "BEGIN_AGAIN":
         raise CallEnded("another sign-in of this user has just called the phone")
     if challenge.method == APP and challenge.advice in NOT_POSSIBLE:
-        return Outcome(steps.Reject(), "app_not_possible")  # the cluster's events say why
-    return Outcome(steps.Reject(), "text_sent" if challenge.is_open else outcome.because, challenge)
+        return StepOutcome(steps.Reject(), "app_not_possible")  # the cluster's events say why
+    return StepOutcome(steps.Reject(), "text_sent" if challenge.is_open else outcome.because, challenge)
 
 
 async def _offers(dialog: Dialog) -> tuple[str, ...]:

@@ -29,7 +29,16 @@ from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPasswor
 from frontends.sign_in import steps
 from frontends.sign_in.admission import Admission
 from frontends.sign_in.dialog import NOT_POSSIBLE, Dialog, Phones
-from frontends.sign_in.sign_in import Address, Application, Outcome, Proved, Purpose, SignIn, SignIns, Turn
+from frontends.sign_in.sign_in import (
+    ProtocolTurn,
+    Proved,
+    Purpose,
+    SharedSignIns,
+    SignIn,
+    SignInAddress,
+    SignInApplication,
+    StepOutcome,
+)
 from watchword import errors
 from watchword.challenge_calls import SESSION_BYTES
 from watchword.client import Client
@@ -91,7 +100,7 @@ class Attempt:
     - `account`: set once its password is accepted.
     """
 
-    application: Application
+    application: SignInApplication
     remember_s: int
     name: str
     typed: bytes
@@ -109,13 +118,13 @@ class Binds:
         self, cluster: Client, key: bytes, now_s: Callable[[], float], log: FilteringBoundLogger, admission: Admission
     ) -> None:
         self._cluster = cluster
-        self._shared = SignIns(cluster, log, admission)
+        self._shared = SharedSignIns(cluster, log, admission)
         self.admission = admission
         self._key = key
         self._now_s = now_s
         self._waiting: Counter[str] = Counter()  # the binds at this server, by their challenge
 
-    async def sign_in(self, directory: BindDirectory, attempt: Attempt) -> Outcome | RefusedPassword:
+    async def sign_in(self, directory: BindDirectory, attempt: Attempt) -> StepOutcome | RefusedPassword:
         """Check the password of the entry whose second factor follows, so the two can't belong to different users.
 
         Raises UnknownUser, NoDecision, and WatchwordError if the cluster gives no decision.
@@ -137,18 +146,18 @@ class Binds:
         except errors.InvalidArgument:
             return sign_in.refuse("unusable_name_or_code", account)
 
-    def _of(self, application: Application, user: str, proved: Proved) -> SignIn:
+    def _of(self, application: SignInApplication, user: str, proved: Proved) -> SignIn:
         """A bind has no address, since the application's is not the user's."""
-        return SignIn(self._shared, user, application, Address("", ""), proved, Turn())
+        return SignIn(self._shared, user, application, SignInAddress("", ""), proved, ProtocolTurn())
 
-    async def _check(self, attempt: Attempt) -> Outcome:
+    async def _check(self, attempt: Attempt) -> StepOutcome:
         account = replace(attempt.account, others=attempt.account.others[:OTHER_NAMES_MAX])
         dialog = Dialog(self._of(attempt.application, account.name, Proved.PASSWORD), Phones.HOLD, change_pin=False)
         if decided := dialog.apply(required := await dialog.sign_in.assess(account)):
             return decided._replace(because="rule") if required.accepted else decided
         attempt = replace(attempt, account=replace(account, name=dialog.sign_in.user))
         if await self._is_remembered(attempt):
-            return Outcome(steps.Accept(required), "remembered")
+            return StepOutcome(steps.Accept(required), "remembered")
         dialog.sign_in = replace(dialog.sign_in, turn=self._turn(await self._sign_in_of(attempt)))
         outcome = await dialog.second_factor(attempt.passcode, attempt.method)
         if attempt.passcode is not None:
@@ -168,11 +177,11 @@ class Binds:
                     return entry
         return ""
 
-    def _turn(self, sign_in: str) -> Turn:
+    def _turn(self, sign_in: str) -> ProtocolTurn:
         ids = {purpose: self._derived(sign_in, word).hex() for purpose, word in _PURPOSES.items()}
-        return Turn(ids.get, self._derived(sign_in, "session")[:SESSION_BYTES])
+        return ProtocolTurn(ids.get, self._derived(sign_in, "session")[:SESSION_BYTES])
 
-    async def _wait(self, attempt: Attempt, sign_in: SignIn, outcome: Outcome) -> Outcome:
+    async def _wait(self, attempt: Attempt, sign_in: SignIn, outcome: StepOutcome) -> StepOutcome:
         """Wait for the user. An abandoned challenge is canceled, or it would compete with the user's next one."""
         begun, challenge_id = outcome.challenge, outcome.challenge.challenge_id
         if begun.is_open and begun.method == TEXT:

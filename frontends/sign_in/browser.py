@@ -9,17 +9,25 @@ from structlog.typing import FilteringBoundLogger
 from frontends.password.results import NO_ACCOUNT
 from frontends.sign_in.cluster import until_upgraded
 from frontends.sign_in.questions import SignInQuestion
-from frontends.sign_in.sign_in import Address, Application, Proved, Screen, SignIn, SignIns, Turn
+from frontends.sign_in.sign_in import (
+    ProtocolTurn,
+    Proved,
+    Screen,
+    SharedSignIns,
+    SignIn,
+    SignInAddress,
+    SignInApplication,
+)
 from frontends.sign_in.steps import Accept, Choose, Obstacle, Tell, Verify
 from watchword import browser_calls, errors
 from watchword.access import AccessContext, Requirement
 from watchword.client import Client
 from watchword.v1.browsers_pb2 import RequestSetupLinkResponse
 
-_ANY_TURN: Final = Turn()
+_ANY_TURN: Final = ProtocolTurn()
 
 
-class WebSignIns(SignIns):
+class WebSignIns(SharedSignIns):
     """What the sign-ins of a web program share, and what it may ask about a user before one begins."""
 
     cluster: Client
@@ -27,12 +35,16 @@ class WebSignIns(SignIns):
     is_upgraded = True  # false while the cluster reports that a machine may still run release 0.4.0
 
     def of(
-        self, question: SignInQuestion, address: Address, turn: Turn = _ANY_TURN, offered: frozenset[str] | None = None
+        self,
+        question: SignInQuestion,
+        address: SignInAddress,
+        turn: ProtocolTurn = _ANY_TURN,
+        offered: frozenset[str] | None = None,
     ) -> "BrowserSignIn":
         """The sign-in for one request, with that request's address. `offered` narrows the question's methods."""
         key, methods = question.key or question.application, frozenset(question.methods) if offered is None else offered
         needs_factor = question.needs_factor or question.has_expired_password
-        application = Application(key, question.application, methods, Screen.PAGE, needs_factor)
+        application = SignInApplication(key, question.application, methods, Screen.PAGE, needs_factor)
         proved = Proved.NOTHING if question.without_password else Proved.PASSWORD
         return BrowserSignIn(self, question.user, application, address, proved, turn, question)
 

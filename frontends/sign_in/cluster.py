@@ -28,7 +28,7 @@ from watchword.identity_calls import CLUSTER_VERSION
 T = TypeVar("T")
 
 
-class Standing(Enum):
+class EnrollmentStatus(Enum):
     """A user's enrollment status in the cluster."""
 
     UNKNOWN = auto()
@@ -36,7 +36,7 @@ class Standing(Enum):
     USER = auto()
 
 
-_STANDINGS = {"UNKNOWN_USER": Standing.UNKNOWN, "NOT_ENROLLED": Standing.NEVER_HAD_A_TOKEN}
+_STANDINGS = {"UNKNOWN_USER": EnrollmentStatus.UNKNOWN, "NOT_ENROLLED": EnrollmentStatus.NEVER_HAD_A_TOKEN}
 
 
 class Storage(Protocol):
@@ -87,18 +87,18 @@ class WatchwordCluster:
         self.finish_password_change = client.finish_password_change
         self._client = client
 
-    async def standing(self, user: str) -> Standing:
+    async def standing(self, user: str) -> EnrollmentStatus:
         """Raises NotAllowed if the certificate may not read a user's enrollment status."""
         try:
-            return _STANDINGS.get(await self._client.get_enrollment(user), Standing.USER)
+            return _STANDINGS.get(await self._client.get_enrollment(user), EnrollmentStatus.USER)
         except (Unexpected, NotAllowed) as refusal:  # a node of release 0.2.0 answers only an auditor's GetUser
             try:
                 found = await self._client.get_user(user)
             except NotFound:
-                return Standing.UNKNOWN
+                return EnrollmentStatus.UNKNOWN
             except NotAllowed:
                 raise refusal from None
-        return Standing.NEVER_HAD_A_TOKEN if never_enrolled(found.user) else Standing.USER
+        return EnrollmentStatus.NEVER_HAD_A_TOKEN if never_enrolled(found.user) else EnrollmentStatus.USER
 
     async def serves(self) -> bool:
         """Whether at least one node reports that the cluster has a quorum."""

@@ -6,14 +6,14 @@ from enum import StrEnum
 from typing import Final, assert_never
 
 from frontends.password.results import RightPassword
-from frontends.sign_in.sign_in import Outcome, Proved, SignIn, exempted
+from frontends.sign_in.sign_in import Proved, SignIn, StepOutcome, exempted
 from frontends.sign_in.steps import Accept, Ask, Begin, ChangePin, Choose, Poll, Problem, Reject, Stage, Tell, Verify
 from watchword import errors
 from watchword.access import Requirement
 from watchword.challenge import Challenge
 from watchword.methods import BY_PHONE, CODE, TEXT
 
-ASK_FOR_CODE: Final = Outcome(Ask(Stage.CODE))
+ASK_FOR_CODE: Final = StepOutcome(Ask(Stage.CODE))
 NOT_POSSIBLE: Final = frozenset(
     {"OTHER_METHOD", "ASK_PIN"}
 )  # the advice for a method that can't start without a prompt
@@ -40,7 +40,7 @@ class Dialog:
     change_pin: bool
     choice: Choose | None = None
 
-    async def start(self, account: RightPassword, passcode: str | None, method: str) -> Outcome:
+    async def start(self, account: RightPassword, passcode: str | None, method: str) -> StepOutcome:
         """Begin after the password, if any. The user may have given a passcode already, or named a method."""
         if self.sign_in.proved is Proved.PASSWORD:
             with suppress(errors.Unavailable):  # the cluster enforces the rules with the second factor, too
@@ -48,19 +48,19 @@ class Dialog:
                     return decided
         return await self.second_factor(passcode, method)
 
-    def apply(self, required: Requirement) -> Outcome | None:
+    def apply(self, required: Requirement) -> StepOutcome | None:
         """Return the outcome if the access rules decide the sign-in without a second factor."""
         self.sign_in = self.sign_in.named(required.user_id)  # a rename may not be synchronized yet
         match step := self.sign_in.decide(required):
             case Accept():
                 return exempted(step)
             case Tell():
-                return Outcome(step, step.obstacle.name.lower())
+                return StepOutcome(step, step.obstacle.name.lower())
             case Choose():
                 self.choice = step
                 return None
 
-    async def second_factor(self, passcode: str | None, method: str) -> Outcome:
+    async def second_factor(self, passcode: str | None, method: str) -> StepOutcome:
         """Verify the passcode, or start the named method and never another one, or else ask."""
         if passcode is not None:
             return await self._verify(Verify(passcode, self.change_pin))
@@ -70,11 +70,11 @@ class Dialog:
             return await self._ring(method)
         if self.phones is Phones.START or (self.phones is Phones.ASK and method and method in await self.offers()):
             return await self._begin(Begin(method))
-        return Outcome(Ask(Stage.CODE, Problem.UNANSWERED)) if method else ASK_FOR_CODE
+        return StepOutcome(Ask(Stage.CODE, Problem.UNANSWERED)) if method else ASK_FOR_CODE
 
     async def go_on(
         self, step: Verify | Begin | Poll | ChangePin | Ask | Reject, challenge_id: str, wait_s: float
-    ) -> Outcome:
+    ) -> StepOutcome:
         """Take the step that follows the user's answer to a prompt. `challenge_id` is that of the open challenge."""
         match step:
             case Verify():
@@ -90,7 +90,7 @@ class Dialog:
                 except errors.FailedPrecondition:
                     return self.sign_in.refuse("pins_not_in_use")
             case Ask() | Reject():
-                return Outcome(step, "decided")
+                return StepOutcome(step, "decided")
             case _:
                 assert_never(step)
 
@@ -99,16 +99,16 @@ class Dialog:
         listed = self.choice.requirement.others if self.choice else None
         return await self.sign_in.phone_methods() if listed is None else listed
 
-    async def _verify(self, step: Verify) -> Outcome:
+    async def _verify(self, step: Verify) -> StepOutcome:
         return await self.sign_in.take(step)
 
-    async def _exempt(self) -> Outcome | None:
+    async def _exempt(self) -> StepOutcome | None:
         """A user who can't enter a code may have a bypass that needs none."""
         if self.phones is not Phones.HOLD:
             return None
         return await self.sign_in.exempt(network=False, remembered_s=0, bypass=True)
 
-    async def _begin(self, step: Begin) -> Outcome:
+    async def _begin(self, step: Begin) -> StepOutcome:
         if self.phones is not Phones.START:
             return await self.sign_in.take(step)
         if self.sign_in.proved is Proved.PASSWORD:
@@ -124,7 +124,7 @@ class Dialog:
                         return outcome
         return ASK_FOR_CODE
 
-    async def _ring(self, named: str) -> Outcome:
+    async def _ring(self, named: str) -> StepOutcome:
         """Start the first method that works without a prompt. A text message's code comes with the next sign-in."""
         methods = self._startable() & ({named} if named else BY_PHONE - {TEXT})
         if not methods:

@@ -11,7 +11,7 @@ from frontends.password.directories import Directories
 from frontends.sign_in.browser import BrowserSignIn, WebSignIns
 from frontends.sign_in.cluster import until_upgraded
 from frontends.sign_in.questions import FirstFactorKind, SignInQuestion, SignInResult
-from frontends.sign_in.sign_in import Address
+from frontends.sign_in.sign_in import SignInAddress
 from watchword.methods import CODE, FALLBACKS
 from watchword.v1 import browsers_pb2 as browsers
 from watchword.v1.authentication_pb2 import Proof
@@ -43,7 +43,7 @@ class ApplicationTerms(NamedTuple):
 
 async def finish(
     shared: WebSignIns,
-    address: Address,
+    address: SignInAddress,
     answered: SignInResult,
     terms: ApplicationTerms,
     directories: Directories,
@@ -122,7 +122,7 @@ async def recheck(sign_in: BrowserSignIn, method: str, proved_ms: int) -> int | 
     return 0
 
 
-async def bind(shared: WebSignIns, address: Address, answered: SignInResult, account: str) -> bool:
+async def bind(shared: WebSignIns, address: SignInAddress, answered: SignInResult, account: str) -> bool:
     """Bind an Entra ID account before its first sign-in is finished. A revoked sign-in binds none."""
     stands = await recheck(shared.of(answered.question, address), answered.method, answered.proved_ms) is not None
     return stands and await shared.bind_account(account, answered.question.user)

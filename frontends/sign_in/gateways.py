@@ -30,9 +30,9 @@ from frontends.password.results import RefusedPassword, RightPassword
 from frontends.pins import may_be_passcode, without_separators
 from frontends.sign_in.accounts import Accounts, PasswordCheck
 from frontends.sign_in.admission import Admission
-from frontends.sign_in.cluster import Standing, WatchwordCluster
+from frontends.sign_in.cluster import EnrollmentStatus, WatchwordCluster
 from frontends.sign_in.dialog import Dialog, Phones
-from frontends.sign_in.sign_in import Outcome, Proved, Purpose, SignIn, SignIns
+from frontends.sign_in.sign_in import Proved, Purpose, SharedSignIns, SignIn, StepOutcome
 from frontends.sign_in.steps import Accept, Begin, Verify
 from watchword import errors
 from watchword.access import Requirement
@@ -47,7 +47,7 @@ OUTAGE_S: Final = 30.0  # how long a confirmed outage is assumed to last, for ad
 UPSTREAM_S: Final = 0.5  # an upstream server that takes longer may be calling the user
 BY_EXCEPTION: Final = Accept(Requirement())
 # The logged reason for accepting a user with the password alone, by enrollment status.
-EXEMPT: Final = {Standing.UNKNOWN: "unknown_user", Standing.NEVER_HAD_A_TOKEN: "no_token_yet"}
+EXEMPT: Final = {EnrollmentStatus.UNKNOWN: "unknown_user", EnrollmentStatus.NEVER_HAD_A_TOKEN: "no_token_yet"}
 
 
 class CheckedBy(Enum):
@@ -104,7 +104,7 @@ class Outage:
         return is_down
 
 
-class Gateways(SignIns):
+class Gateways(SharedSignIns):
     """What the sign-ins of a RADIUS server share."""
 
     cluster: WatchwordCluster
@@ -213,7 +213,7 @@ class GatewayDialog(Dialog):
             call = self.cluster.assess(self.sign_in.user, directory_id=found.directory_id, **origin)
             self.sign_in = self.sign_in.named((await self.sign_in.in_time(call)).user_id)
 
-    async def without_password(self, passcode: str, chosen: Begin | None) -> Outcome:
+    async def without_password(self, passcode: str, chosen: Begin | None) -> StepOutcome:
         """Begin with a passcode, a PIN alone, or a PIN and a method. The cluster checks the PIN before it calls."""
         step = chosen or Begin("", "" if may_be_passcode(passcode) else passcode)
         if self.phones is not Phones.NONE and (pin := without_separators(step.pin)).isdigit():
@@ -259,7 +259,9 @@ class GatewayDialog(Dialog):
             return None
         return Accept(required) if required.kind == "FORWARD" else None
 
-    async def after_password(self, typed: str, checked: RightPassword, by: CheckedBy, obstacle: str) -> Outcome | None:
+    async def after_password(
+        self, typed: str, checked: RightPassword, by: CheckedBy, obstacle: str
+    ) -> StepOutcome | None:
         """Return the outcome if no second factor follows.
 
         `obstacle` says why the protocol could not deliver an acceptance. It ends the sign-in before a code is wasted.
@@ -280,16 +282,16 @@ class GatewayDialog(Dialog):
         if because and required.user_id:
             because = await self._exception(account, required.user_id)
         if because and required.kind != "DENY" and not required.rule and not required.ambiguous:
-            return Outcome(BY_EXCEPTION, because)
+            return StepOutcome(BY_EXCEPTION, because)
         return self.apply(required)
 
-    async def without_decision(self, why: NoDecision) -> Outcome:
+    async def without_decision(self, why: NoDecision) -> StepOutcome:
         """Accept a user with a correct password if `on_unavailable` says so. Otherwise raise the error again."""
         if not (self.gateway.fails_open and self.has_time) or isinstance(why, CallEnded | ClusterOverloaded):
             raise why
         if not await self.outage.confirm(self.cluster, status_s(self.gateway.timeout_s, fails_open=True)):
             raise why
-        return Outcome(BY_EXCEPTION, "unavailable")
+        return StepOutcome(BY_EXCEPTION, "unavailable")
 
     def _left_s(self) -> float:
         assert self.sign_in.turn.deadline is not None
@@ -322,14 +324,17 @@ class GatewayDialog(Dialog):
         options = self.gateway
         if not name or (options.require_user_match and options.require_token):
             return ""
-        needed = {Standing.UNKNOWN: options.require_user_match, Standing.NEVER_HAD_A_TOKEN: options.require_token}
+        needed = {
+            EnrollmentStatus.UNKNOWN: options.require_user_match,
+            EnrollmentStatus.NEVER_HAD_A_TOKEN: options.require_token,
+        }
         try:
             standing = await self.sign_in.in_time(self.cluster.standing(name))
             if needed.get(standing, True):
                 return ""
             for other in sorted({*self.accounts.spellings(name), *account.others} - {name}):
                 found = await self.sign_in.in_time(self.cluster.standing(other))
-                if found is not Standing.UNKNOWN and needed.get(found, True):
+                if found is not EnrollmentStatus.UNKNOWN and needed.get(found, True):
                     return ""
         except NoDecision:
             if not options.fails_open:
@@ -337,7 +342,7 @@ class GatewayDialog(Dialog):
             return ""  # the next call to the cluster fails too, and `on_unavailable` applies there
         return EXEMPT[standing]
 
-    async def _verify(self, step: Verify) -> Outcome:
+    async def _verify(self, step: Verify) -> StepOutcome:
         try:
             outcome = await self.sign_in.take(step)
         except NoDecision as why:
@@ -345,7 +350,7 @@ class GatewayDialog(Dialog):
         self.outage.note_answer()
         return outcome
 
-    async def _exempt(self) -> Outcome | None:
+    async def _exempt(self) -> StepOutcome | None:
         in_network, remembered_s = self.gateway.is_exempt_network, self.gateway.remember_call_s
         holds = self.phones is Phones.HOLD
         if not (in_network or remembered_s or holds):

@@ -19,7 +19,7 @@ from watchword.client import Client
 from watchword.first_factor_calls import CodeIdentity
 
 
-class Checked(NamedTuple):
+class CheckedPassword(NamedTuple):
     """The user whose password was correct. `expiry` is the directory's refusal if it must be changed."""
 
     user: str
@@ -51,7 +51,7 @@ class PagePasswords:
 
     async def check(
         self, sign_in: SignIn, name: str, password: str, typed: str, *, familiar: bool, logon: bool = False
-    ) -> Checked | RefusedPassword:
+    ) -> CheckedPassword | RefusedPassword:
         """The sign-in has a user only after a passkey or a code. Raises NoDecision and WatchwordError.
 
         `familiar` opens the tries that are kept for familiar addresses. `logon` uses the count of Windows logon.
@@ -70,9 +70,9 @@ class PagePasswords:
             raise
         if isinstance(found, RightPassword):
             sign_in.shared.admission.note_user(own.user)
-            return Checked(own.user, found.directory_id, own.permanent_id)
+            return CheckedPassword(own.user, found.directory_id, own.permanent_id)
         if found.is_expired and found.account.directory_id:
-            return Checked(own.user, found.account.directory_id, own.permanent_id, found)
+            return CheckedPassword(own.user, found.account.directory_id, own.permanent_id, found)
         await self._pace.wait(began_s, sign_in.shared.admission)
         return found
 

@@ -13,7 +13,7 @@ from frontends.password.options import LdapTables, tables_of
 from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPassword
 from frontends.sign_in import password_changes
 from frontends.sign_in.browser import WebSignIns
-from frontends.sign_in.sign_in import Address, Application, Proved, Screen, SignIn, Turn
+from frontends.sign_in.sign_in import ProtocolTurn, Proved, Screen, SignIn, SignInAddress, SignInApplication
 from frontends.sign_in.tries import try_password
 from watchword import errors
 from watchword.first_factor_calls import ChangeProof
@@ -31,7 +31,7 @@ class Passwords:
     def __init__(self, directory: Directories, shared: WebSignIns, application: str) -> None:
         self._directory = directory
         self._shared = shared
-        self._application = Application(application, application, ALL, Screen.PAGE, needs_factor=True)
+        self._application = SignInApplication(application, application, ALL, Screen.PAGE, needs_factor=True)
 
     @classmethod
     def of(cls, option: LdapTables, place: Path, shared: WebSignIns, application: str) -> "Passwords":
@@ -49,23 +49,25 @@ class Passwords:
         """Raises NoDecision."""
         return await self._directory.has_account(normalised_name(user))
 
-    async def refusal(self, user: str, password: str, address: Address, session: bytes = b"") -> RefusedPassword | None:
+    async def refusal(
+        self, user: str, password: str, address: SignInAddress, session: bytes = b""
+    ) -> RefusedPassword | None:
         """Check the password of a user, who may have a `session` already. None means correct.
 
         Raises NoDecision if no directory responds.
         """
         user = normalised_name(user)
-        sign_in = SignIn(self._shared, user, self._application, address, Proved.NOTHING, Turn())
+        sign_in = SignIn(self._shared, user, self._application, address, Proved.NOTHING, ProtocolTurn())
         found = await try_password(self._directory, _Allowance(self._shared.cluster, sign_in, session), user, password)
         if isinstance(found, RefusedPassword):
             return found
         return None if _is_name(user, found.name) else RefusedPassword()
 
     async def change(
-        self, user: str, address: Address, proof: ChangeProof, entered: password_changes.NewPassword
+        self, user: str, address: SignInAddress, proof: ChangeProof, entered: password_changes.NewPassword
     ) -> PasswordChange:
         """Change the expired password of a session's user. The new one confirms the session."""
-        sign_in = SignIn(self._shared, user, self._application, address, Proved.NOTHING, Turn())
+        sign_in = SignIn(self._shared, user, self._application, address, Proved.NOTHING, ProtocolTurn())
         outcome = await password_changes.change(sign_in, self._directory, proof, entered)
         if outcome is not PasswordChange.ACCEPTED:
             return outcome

@@ -55,7 +55,7 @@ class Screen(Enum):
     PAGE = auto()  # a page in a browser, which can also use passkeys
 
 
-class Application(NamedTuple):
+class SignInApplication(NamedTuple):
     """Access rules know an application by its `key`, and the audit trail by its `name`.
 
     `methods` are those that it can offer. `needs_factor`: no rule may exempt a user from the second factor.
@@ -68,14 +68,14 @@ class Application(NamedTuple):
     needs_factor: bool
 
 
-class Address(NamedTuple):
+class SignInAddress(NamedTuple):
     """`recorded` appears in the audit trail. Access rules use `trusted`, which is empty unless it is the user's IP."""
 
     recorded: str
     trusted: str
 
 
-class Turn(NamedTuple):
+class ProtocolTurn(NamedTuple):
     """One request of a front end's protocol, such as a packet or a form.
 
     - `id_for`: the request ID of a call, which makes a repeated request the same attempt. None gives a random one.
@@ -88,7 +88,7 @@ class Turn(NamedTuple):
     deadline: float | None = None
 
 
-class Outcome(NamedTuple):
+class StepOutcome(NamedTuple):
     """What a front end shows next. `because` is a word for its log, and `answer` is the cluster's, if it gave one."""
 
     step: Ask | Tell | Accept | Reject
@@ -102,7 +102,7 @@ class Outcome(NamedTuple):
         return self.answer
 
 
-class SignIns:
+class SharedSignIns:
     """What the sign-ins of one program share."""
 
     def __init__(
@@ -118,12 +118,12 @@ class SignIns:
 class SignIn:
     """Who signs in to what, from where, and after which proof. The methods raise WatchwordError or NoDecision."""
 
-    shared: SignIns
+    shared: SharedSignIns
     user: str
-    application: Application
-    address: Address
+    application: SignInApplication
+    address: SignInAddress
     proved: Proved
-    turn: Turn
+    turn: ProtocolTurn
 
     @property
     def access(self) -> AccessContext:
@@ -158,7 +158,7 @@ class SignIn:
     async def in_time(self, answer: Awaitable[T]) -> T:
         return await (answer if self.turn.deadline is None else await_until(self.turn.deadline, answer))
 
-    def refuse(self, why: str, account: RightPassword = NO_ACCOUNT) -> Outcome:
+    def refuse(self, why: str, account: RightPassword = NO_ACCOUNT) -> StepOutcome:
         """End the sign-in for a reason that the cluster has not seen, and record that in the user's history."""
         self.shared.refusals.note(
             why,
@@ -167,7 +167,7 @@ class SignIn:
             application=self.application.name,
             address=self.address.recorded,
         )
-        return Outcome(Reject(), why)
+        return StepOutcome(Reject(), why)
 
     async def from_directory(self, answer: Awaitable[T], account: RightPassword = NO_ACCOUNT) -> T:
         """Await a directory's answer about this user. An outage is recorded in the user's history, and raised."""
@@ -201,7 +201,7 @@ class SignIn:
             self.refuse(step.obstacle.name.lower())
         return step
 
-    async def exempt(self, *, network: bool, remembered_s: int, bypass: bool) -> Outcome | None:
+    async def exempt(self, *, network: bool, remembered_s: int, bypass: bool) -> StepOutcome | None:
         """Accept the user if the cluster confirms that no second factor is needed now. See `Client.exempt`."""
         call = self.shared.cluster.exempt(
             self.user, network=network, remembered_s=remembered_s, bypass=bypass, **self.origin("exempt")
@@ -209,7 +209,7 @@ class SignIn:
         found = await self.in_time(call)
         return exempted(Accept(found)) if found.accepted else None
 
-    async def take(self, step: Verify | Begin | ChangePin) -> Outcome:
+    async def take(self, step: Verify | Begin | ChangePin) -> StepOutcome:
         """Have the cluster decide a step."""
         match step:
             case Verify():
@@ -221,7 +221,7 @@ class SignIn:
             case _:
                 assert_never(step)
 
-    async def poll(self, challenge_id: str, seconds: float, attempt: int = 0) -> Outcome:
+    async def poll(self, challenge_id: str, seconds: float, attempt: int = 0) -> StepOutcome:
         """Wait for the end of a challenge, or until the call after `attempt` begins."""
         self.shared.admission.step_aside()
         challenge = await self.in_time(self.shared.cluster.await_(challenge_id, timeout_s=seconds, attempt=attempt))
@@ -273,13 +273,13 @@ def outage_of(error: NoDecision) -> str:
     return "bind_not_answered" if isinstance(error, BindUnanswered) else "no_directory"
 
 
-def exempted(step: Accept) -> Outcome:
+def exempted(step: Accept) -> StepOutcome:
     """An acceptance without a second factor. The cluster gives the reason in place of a token ID."""
-    return Outcome(step, step.result.token_id.replace("-", "_"), step.result)
+    return StepOutcome(step, step.result.token_id.replace("-", "_"), step.result)
 
 
-def _outcome(taken: Step, answer: Verification | Challenge | Problem, if_accepted: str, otherwise: str) -> Outcome:
+def _outcome(taken: Step, answer: Verification | Challenge | Problem, if_accepted: str, otherwise: str) -> StepOutcome:
     step = next_step(taken, answer)
     assert isinstance(step, Ask | Accept | Reject)
     because = if_accepted if isinstance(step, Accept) else otherwise
-    return Outcome(step, because, None if isinstance(answer, Problem) else answer)
+    return StepOutcome(step, because, None if isinstance(answer, Problem) else answer)

@@ -466,7 +466,7 @@ def _password_checks(tables: Tables) -> list[Tables]:
 
 
 def account_checks(tables: Tables) -> list[Tables]:
-    """The tables `[[ldap]]` of the sign-in pages. It needs accounts' permanent IDs, so `bind_as` is not enough for it."""
+    """The tables `[[ldap]]` of the sign-in pages. They need accounts' permanent IDs, so `bind_as` is not enough."""
     searching = {
         name: _only(each, each.keys() - {"bind_as"}) if each.get("items") else each
         for name, each in directories_in(tables).items()

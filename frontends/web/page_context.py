@@ -9,7 +9,7 @@ from frontends.names import Domains
 from frontends.sign_in.browser import BrowserSignIn
 from frontends.sign_in.passwords import PagePasswords
 from frontends.sign_in.questions import SignInQuestion
-from frontends.sign_in.sign_in import Turn
+from frontends.sign_in.sign_in import ProtocolTurn
 from frontends.web.passkeys import PasskeyDomain
 from frontends.web.site import Site, sign_in_address
 
@@ -37,5 +37,5 @@ class PageContext:
         session: bytes = b"",
         offered: frozenset[str] | None = None,
     ) -> BrowserSignIn:
-        turn = Turn(lambda _: request_id, session)
+        turn = ProtocolTurn(lambda _: request_id, session)
         return self.site.sign_ins.of(question, sign_in_address(self.request), turn, offered)

@@ -22,7 +22,7 @@ from frontends.pins import without_separators
 from frontends.sign_in import steps
 from frontends.sign_in.browser import BrowserSignIn
 from frontends.sign_in.questions import VALID_S, SignInQuestion, SignInResult
-from frontends.sign_in.sign_in import Outcome
+from frontends.sign_in.sign_in import StepOutcome
 from frontends.sign_in.steps import Stage, next_step
 from frontends.web.languages import said
 from frontends.web.page_context import PageContext
@@ -263,7 +263,7 @@ async def _wait(context: PageContext, step: PromptStep, seconds: float) -> NextS
     return _go_on(context, step, outcome, NOT_APPROVED if step.method == APP else NOT_CONFIRMED)
 
 
-def _go_on(context: PageContext, step: PromptStep, outcome: Outcome, problem: str) -> NextStep:
+def _go_on(context: PageContext, step: PromptStep, outcome: StepOutcome, problem: str) -> NextStep:
     """Continue according to the challenge's state. `problem` is shown if it ended without acceptance."""
     challenge = outcome.challenge
     method, others = challenge.method if challenge.method in BY_PHONE else "", _by_phone(*challenge.others)

@@ -21,7 +21,7 @@ from frontends.addresses import Network
 from frontends.sign_in.admission import PAGE_WAIT_S, Arrival, within
 from frontends.sign_in.browser import WebSignIns
 from frontends.sign_in.cluster import Storage
-from frontends.sign_in.sign_in import Address
+from frontends.sign_in.sign_in import SignInAddress
 from frontends.web.forms import FormSealer
 from frontends.web.languages import said
 from frontends.web.pages import Pages
@@ -102,8 +102,8 @@ def trusted_address_of(request: Request) -> str:
     return address_of(request) if request.scope.get(IS_OWN_ADDRESS) else ""
 
 
-def sign_in_address(request: Request) -> Address:
-    return Address(address_of(request), trusted_address_of(request))
+def sign_in_address(request: Request) -> SignInAddress:
+    return SignInAddress(address_of(request), trusted_address_of(request))
 
 
 class Origin(TypedDict):

@@ -59,7 +59,7 @@ LDAP_PROXY = (
     *_of("an_idle_connection_is_closed",
          ("idle", connection.serve, "timeout(context.idle_s)", "timeout(None)", "stayed open")),
     *_of("access_rules_apply_by_the_applications_name",
-         ("denied", _check, "else decided", "else Outcome(steps.Accept(required))", "a denied user")),
+         ("denied", _check, "else decided", "else StepOutcome(steps.Accept(required))", "a denied user")),
     *_of("a_bind_is_remembered_briefly_for_its_application_and_password_field",
          ("remember-field", Binds._memory_id, " + attempt.typed", "", "another password field"),
          ("remember-application", Binds._memory_id, "{attempt.application.key}", "", "another application"),

@@ -1,6 +1,5 @@
 """Mutants for the guards of sealed pages, of devices that users add, and against wrong API keys."""
 
-
 from cluster.state.app import app_devices, approvals, store_app
 from cluster.state.browsers import finishing, forgetting, rechecking
 from cluster.state.challenges import challenges

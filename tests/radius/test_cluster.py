@@ -17,7 +17,7 @@ import pytest
 
 from agent.machine.client_files import making_files
 from factors.ms_chap import response_of
-from frontends.sign_in.cluster import Standing, WatchwordCluster
+from frontends.sign_in.cluster import EnrollmentStatus, WatchwordCluster
 from tests.radius.ms_chap import hidden_request
 from tests.support.debian_packages import program
 from tests.support.end_to_end.running import Cluster, Process, code, enrol
@@ -202,7 +202,7 @@ async def test_a_narrow_role_says_whether_a_user_has_enrolled(site: Site, tmp_pa
     for role in (ROLE_EXEMPTIONS, ROLE_AUDITOR):
         async with certificate(site, tmp_path, role) as server, server.stream() as verifier:
             found = [await WatchwordCluster(server, verifier).standing(name) for name in ("erin", "nobody", "newcomer")]
-            assert found == [Standing.USER, Standing.UNKNOWN, Standing.NEVER_HAD_A_TOKEN]
+            assert found == [EnrollmentStatus.USER, EnrollmentStatus.UNKNOWN, EnrollmentStatus.NEVER_HAD_A_TOKEN]
             if role == ROLE_EXEMPTIONS:
                 with pytest.raises(NotAllowed):
                     await server.get_user("erin")

@@ -20,7 +20,7 @@ from frontends.radius.server import Server
 from frontends.radius.sign_in import AccessRequests
 from frontends.radius.sockets import listen
 from frontends.sign_in.accounts import Accounts
-from frontends.sign_in.cluster import Standing
+from frontends.sign_in.cluster import EnrollmentStatus
 from frontends.sign_in.gateways import Gateways
 from tests.support.radius.asking import SECRET
 from watchword import errors
@@ -161,11 +161,11 @@ class FakeCluster:
         owner, contents = self.requests.get(request_id, ("", None))
         return contents if owner == user_id else None
 
-    async def standing(self, user: str) -> Standing:
+    async def standing(self, user: str) -> EnrollmentStatus:
         await self._answers()
         if user in self.newcomers:
-            return Standing.NEVER_HAD_A_TOKEN
-        return Standing.USER if user in self.users else Standing.UNKNOWN
+            return EnrollmentStatus.NEVER_HAD_A_TOKEN
+        return EnrollmentStatus.USER if user in self.users else EnrollmentStatus.UNKNOWN
 
     async def serves(self) -> bool:
         return self.fails is None
