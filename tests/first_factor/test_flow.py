@@ -16,8 +16,8 @@ from frontends.password.options import LdapOptions
 from frontends.sign_in import tries
 from frontends.sign_in.browser import WebSignIns
 from frontends.sign_in.sessions import Passwords
-from frontends.sign_in.sign_in import Address
-from frontends.web import sign_in_flow as pages
+from frontends.sign_in.sign_in import SignInAddress
+from frontends.web import first_factor as pages
 from tests.support.first_factor.directory import connector, id_of, ldap, passkey_of
 from tests.support.first_factor.wiki import CAFE, LET_IN, Wiki, is_in, is_prompt, says
 from tests.support.node.new_member import MEMBER
@@ -365,11 +365,11 @@ async def test_the_portal_refuses_the_password_of_a_new_account_with_the_users_n
     await connector.put("thomas", id_of("a former employee"))
     await connector.put("alice", id_of("alice"))
     await org.operator.set_settings(Settings(passwords_by_name=False))
-    assert await passwords.refusal("alice", PASSWORD, Address("", ""), await org.session_by_link("alice")) is None
+    assert await passwords.refusal("alice", PASSWORD, SignInAddress("", ""), await org.session_by_link("alice")) is None
     session = await org.session_by_link("thomas")
-    assert await passwords.refusal("thomas", PASSWORD, Address("", ""), session), LET_IN
+    assert await passwords.refusal("thomas", PASSWORD, SignInAddress("", ""), session), LET_IN
     await org.operator.set_settings(Settings(passwords_by_name=True))
-    assert await passwords.refusal("thomas", PASSWORD, Address("", ""), session) is None
+    assert await passwords.refusal("thomas", PASSWORD, SignInAddress("", ""), session) is None
 
 
 async def test_the_portal_binds_only_to_the_users_own_account_and_within_the_allowance(org, wiki, passwords, binds):
@@ -378,5 +378,5 @@ async def test_the_portal_binds_only_to_the_users_own_account_and_within_the_all
     for user, total in (("alice@example.test", 1), ("asmith", 4)):
         session = await org.session_by_link(user)
         for _ in range(4):
-            assert await passwords.refusal(user, "guess", Address("", ""), session)
+            assert await passwords.refusal(user, "guess", SignInAddress("", ""), session)
         assert len(binds) == total, LET_IN
