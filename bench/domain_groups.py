@@ -20,10 +20,10 @@ from tests.released.releases import old_program
 from tests.support.directory import examples, samba
 from tests.support.directory.examples import STAFF, VPN, person
 from tests.support.directory.servers import ldif
-from tests.support.end_to_end.running import COMMAND
 from tests.support.radius.in_process import written
 from tests.support.rules.examples import rule
 from tests.support.rules.organization import organization
+from tests.warm_start import COMMAND
 
 RELEASE: Final = "0.5.0"
 USERS, GROUPS, IN_USE, MEMBERS = 1_000, 10_000, 50, 10

@@ -21,7 +21,8 @@ class Token:
     """A counter-based token, which has a new code whenever a test needs one."""
 
     def __init__(self, machine: Machine, user: str) -> None:
-        added = machine.run(f"watchword token add {user}@{DOMAIN} --type hotp --json")
+        name = user if "@" in user else f"{user}@{DOMAIN}"
+        added = machine.run(f"watchword token add {name} --type hotp --json")
         self._codes = map(pyotp.parse_uri(re.search(r'otpauth://[^"]+', added)[0]).at, itertools.count())
 
     def code(self) -> str:

@@ -303,7 +303,7 @@ CREDENTIALS = (
     _row(
         "give_each_name_of_a_portal_a_budget",
         BUDGET,
-        editing(failure_budget._key, "Role.FRONTEND not in context.roles", "False"),
+        editing(failure_budget._key, "context.roles.isdisjoint({Role.FRONTEND, Role.PROGRAM})", "False"),
         "portal_limits.py::test_guessing_across_users_ends_with_the_budget",
         "failure_budget_exhausted",
     ),

@@ -12,7 +12,7 @@ from playwright.sync_api import Page, expect
 from frontends.plugins.options import PluginPrompts
 from tests.install import domain
 from tests.install.browser import browser_at, enter
-from tests.install.gateway import REJECTED
+from tests.install.gateway import REJECTED, Token
 from tests.install.machines import DOMAIN, NETWORK, Machine, wait_for
 from tests.install.site.company import ERIK, LOCKOUT_THRESHOLD, OTHER_SUFFIX, WIKI, Company
 from tests.support.web.browsing import press
@@ -39,7 +39,7 @@ def wrong_passwords(dc: Machine, user: str) -> int:
 
 def test_an_account_with_another_suffix_and_a_list_of_computers_logs_on_to_windows(company: Company) -> None:
     site, user = company.site, f"{ERIK}@{OTHER_SUFFIX}"
-    first, app = site.machines[0], site.enroll(site.link_for("erik"))
+    first, app = site.machines[0], Token(site.machines[0], user)  # the portal can't check his password
     url = json.loads(first.run(f"watchword application add windows --plugin {domain.ADDRESS} --json"))["url"]
     applications = tomllib.loads(first.run("watchword site show"))["applications"]
     site.add_options(applications={"windows": applications["windows"] | {"first_factor": "directory"}})
