@@ -85,6 +85,7 @@ nav:
           - oidc.md
           - oauth2-proxy.md
           - Passwords and passwordless sign-in: first-factor.md
+          - Single sign-on: single-sign-on.md
           - Expired passwords: expired-passwords.md
           - ldap.md
           - program.md

@@ -15,6 +15,8 @@ from watchword.names import normalised_name
 STATE_CHARACTERS_MAX: Final = 2_048  # of `state` and `RelayState`, which the application gets back unchanged
 Uri = Annotated[str, Meta(pattern=r"^[!-~]{1,512}\Z")]
 Uris = Annotated[tuple[Uri, ...], Meta(min_length=1, max_length=32)]
+SESSION_LIFETIME_S: Final = 10 * 3600
+SessionSeconds = Annotated[int, Meta(ge=60, le=7 * 86_400)]
 
 # A browser or the operating system would execute or fetch these itself. The last line has mistyped forms of https.
 _NO_APP: Final = re.compile(

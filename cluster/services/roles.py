@@ -21,12 +21,14 @@ from cluster.state.app.commands import (
     SetPush,
 )
 from cluster.state.browsers.commands import (
+    EndSession,
     FinishSignIn,
     ForgetBrowser,
     ForgetOwnBrowser,
     RecheckSignIn,
     RememberBrowser,
     UseBrowser,
+    UseSession,
 )
 from cluster.state.challenges.commands import (
     BeginByLink,
@@ -322,6 +324,8 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "RememberBrowser": RememberBrowser.ACCESS,
         "RecheckSignIn": RecheckSignIn.ACCESS,
         "FinishSignIn": FinishSignIn.ACCESS,
+        "UseSession": UseSession.ACCESS,
+        "EndSession": EndSession.ACCESS,
         "UseBrowser": UseBrowser.ACCESS,
         "RequestSetupLink": RequestSetupLink.ACCESS,
         "Begin": BeginChallenge.ACCESS,

@@ -4,7 +4,7 @@ from typing import Any
 
 from cluster.state.app.records import AppDevice
 from cluster.state.apply import State
-from cluster.state.browsers.forgetting import remembered
+from cluster.state.browsers.forgetting import remembered, web_sessions
 from cluster.state.challenges import reads as challenge_reads
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import ClientView
@@ -154,6 +154,21 @@ def client_message(client: ClientView) -> administration_pb2.Client:
             for certificate in client.certificates
         ],
     )
+
+
+def web_session_messages(state: State, user_id: str, now_ms: int) -> list[browsers_pb2.RememberedBrowser]:
+    """The user's sessions of single sign-on, newest first."""
+    return [
+        browsers_pb2.RememberedBrowser(
+            browser_id=each.id,
+            application=", ".join(each.applications),
+            name=each.name,
+            method=authentication_pb2.Proof.ValueType(each.factors[0].proof),
+            signed_in_ms=each.signed_in_ms,
+            until_ms=each.until_ms,
+        )
+        for each in sorted(web_sessions(state, user_id, now_ms), key=lambda each: -each.signed_in_ms)
+    ]
 
 
 def browser_messages(state: State, user_id: str, now_ms: int) -> list[browsers_pb2.RememberedBrowser]:

@@ -20,7 +20,7 @@ from cluster.state.app.records import (
     AppDevice,
 )
 from cluster.state.apply import State
-from cluster.state.browsers.records import BROWSERS, BROWSERS_MAX, Browsers
+from cluster.state.browsers.records import BROWSERS, BROWSERS_MAX, WEB_SESSIONS, WEB_SESSIONS_MAX, Browsers, WebSessions
 from cluster.state.challenges.challenges import ID_BYTES as CHALLENGE_ID_BYTES
 from cluster.state.challenges.records import (
     CHALLENGES,
@@ -285,6 +285,11 @@ def _browsers(state: State, key: bytes, own: Browsers) -> str | None:
     return None if is_fine else "a user has too many remembered browsers, or there is no such user"
 
 
+def _web_sessions(state: State, key: bytes, own: WebSessions) -> str | None:
+    is_fine = state.packed(USERS, key) is not None and len(own.sessions) <= WEB_SESSIONS_MAX
+    return None if is_fine else "a user has too many sessions of single sign-on, or there is no such user"
+
+
 def _passkey(state: State, key: bytes, _is_one: bool) -> str | None:
     token = state.read(TOKENS, key)
     return None if token is not None and token.type is TokenType.PASSKEY else "a passkey is not among the tokens"
@@ -391,6 +396,7 @@ _CHECKS: Final[tuple[tuple[Table[Any], Callable[[State, bytes, Any], str | None]
     (SESSIONS, _session),
     (LINKS, _link),
     (BROWSERS, _browsers),
+    (WEB_SESSIONS, _web_sessions),
     (PASSKEYS, _passkey),
     (APP_DEVICES, _app_device),
     (ACTIVATIONS, _activation),

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from cluster.state.app.records import ACTIVATIONS
 from cluster.state.apply import Position, Record, State
-from cluster.state.browsers.records import BROWSERS
+from cluster.state.browsers.records import BROWSERS, WEB_SESSIONS
 from cluster.state.challenges.records import CHALLENGES, REACHED, USER_CHALLENGES
 from cluster.state.clients.leases import epoch_floor
 from cluster.state.clients.records import CERTIFICATES_KEPT, LEASES, REPLACEMENT, ROLES, IssuedCertificate, Step
@@ -210,6 +210,7 @@ class _Work:
             SPENT.name: _gone,  # challenges belong to an incarnation
             OWN_ACCESS.name: _gone,
             BROWSERS.name: _gone,  # they may have been revoked since the backup
+            WEB_SESSIONS.name: _gone,  # so may these
             ACTIVATIONS.name: _gone,
             MACHINE_REPORTS.name: _gone,  # agents report again
             REQUESTS: self._request,

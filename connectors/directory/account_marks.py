@@ -1,7 +1,9 @@
 """The attributes by which LDAP directories disable an account. Pure."""
 
+import calendar
 import re
 import time
+from contextlib import suppress
 
 from connectors.directory.active_directory import ACCOUNT_DISABLE, SECONDS_1601_TO_1970
 from connectors.directory.options import DAY_S
@@ -51,9 +53,20 @@ def has_expired_password(entry: LdapEntry, now_s: float) -> bool:
 def _is_past(text: str, now_s: float) -> bool:
     if not (found := _TIME.fullmatch(text)):
         return False
-    digits, sign, hours, minutes = found.groups("0")
-    ahead_s = (int(hours) * 3600 + int(minutes) * 60) * (-1 if sign == "-" else 1)
-    return f"{digits:0<14}Z" <= ldap_time(now_s + ahead_s)
+    return f"{found[1]:0<14}Z" <= ldap_time(now_s + _ahead_s(found))
+
+
+def seconds_in(text: str) -> int | None:
+    """An LDAP time as Unix time; None if it is none."""
+    if found := _TIME.fullmatch(text):
+        with suppress(ValueError):
+            return calendar.timegm(time.strptime(f"{found[1]:0<14}", "%Y%m%d%H%M%S")) - _ahead_s(found)
+    return None
+
+
+def _ahead_s(found: re.Match[str]) -> int:
+    _, sign, hours, minutes = found.groups("0")
+    return (int(hours) * 3600 + int(minutes) * 60) * (-1 if sign == "-" else 1)
 
 
 def marks_of_others(entry: LdapEntry, now_s: float) -> tuple[str, ...]:

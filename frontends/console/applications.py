@@ -169,6 +169,7 @@ class Entered(NamedTuple):
     unreadable_metadata: str = ""
     saml: importing.Imported | None = None  # of a new application
     metadata: str = ""  # as it was pasted, so that a corrected form still has it
+    single_sign_on: bool = False  # of a new application
 
 
 @lru_cache(maxsize=1)  # a large site takes long to parse
@@ -255,6 +256,7 @@ class ApplicationPages:
             unmet=unmet,
             has_secret="secret" in options,
             is_starting=is_starting,
+            is_without_sessions=name in site.without_sessions,
             is_editable=name in site.editable,
             table=texts.dumped({"applications": {name: options}}),
         )
@@ -309,6 +311,8 @@ class ApplicationPages:
         if (saml := entered.saml) and (saml.name_id, saml.acs_indexes, saml.attributes) != ("name", None, {}):
             choices = SamlChoices(name_id=saml.name_id, acs_indexes=saml.acs_indexes, attributes=saml.attributes)
             message.details.saml.CopyFrom(choices)
+        if entered.single_sign_on:
+            message.details.single_sign_on = True
         request_id = self.console.request_id(
             form, "application", entered.name, message.SerializeToString(deterministic=True).hex()
         )
@@ -425,6 +429,7 @@ def entered_in(form: Mapping[str, str], tables: Tables) -> Entered:
         metadata,
         saml,
         form.get("metadata", ""),
+        is_new and is_web and checks_passwords and "single_sign_on" in form,
     )
 
 

@@ -87,6 +87,7 @@ KINDS: Final = {
         "setup_link_requested": said("Setup link requested"),
         "link_shown": said("Setup link shown"),
         "link_used": said("Setup link used"),
+        "web_session_ended": said("Single sign-on session ended"),
         "browser_forgotten": said("Remembered browser removed"),
     },
     "rules": {

@@ -23,6 +23,7 @@ CAUSES: Final = {
     "require_user_match": said("The application admits unknown users"),
     "on_unavailable": said("The password is enough during an outage"),
     "remember_s": said("An earlier second factor counts again"),
+    "single_sign_on": said("A sign-in at another application counts here"),
     "offline": said("A PC accepts a security key without asking Watchword"),
     "service_accounts": said("Service accounts"),
     "code_only": said("A code is the only factor"),

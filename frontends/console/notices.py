@@ -19,6 +19,7 @@ DONE: Final[Mapping[str, str]] = {
     "marked_local": said("The user was marked as local."),
     "unmarked_local": said("The user is no longer marked as local."),
     "mail_retried": said("Delivery is being retried."),
+    "session_ended": said("That browser is signed out."),
     "unremembered": said("The browser is no longer remembered."),
     "device_removed": said("The device was removed."),
     "token_taken_back": said("The token was unassigned, and is back in stock."),

@@ -44,6 +44,7 @@ CHANGES: Final[dict[str, tuple[Change, str]]] = {
     "unblock": (lambda client, user, _, id_: client.unblock_user(user, request_id=id_), "unblocked"),
     "revoke-bypass": (lambda client, user, _, id_: client.revoke_bypass(user, request_id=id_), "bypass_revoked"),
     "release-phones": (lambda client, user, _, id_: client.release_phones(user, request_id=id_), "phones_released"),
+    "end-session": (lambda client, user, one, id_: client.forget_browser(user, one, request_id=id_), "session_ended"),
     "forget-browser": (lambda client, user, one, id_: client.forget_browser(user, one, request_id=id_), "unremembered"),
     "join": (
         lambda client, user, one, id_: client.set_membership(user, one, member=True, request_id=id_),
@@ -122,6 +123,7 @@ class UserPage:
             bypass_buttons=remedies.for_bypass(found.may),
             devices=devices,
             described=attempts.described,
+            sign_out=lambda session: remedies.Button(said("Sign out"), "end-session", token_id=session.browser_id),
             forget=lambda browser: remedies.Button(said("Forget"), "forget-browser", token_id=browser.browser_id),
             deciding=remedies.for_former_group,
             page_of=remedies.page_of,

@@ -15,6 +15,7 @@ from frontends.web_applications import STATE_CHARACTERS_MAX, has_own_scheme
 
 NONCE_LENGTH_MAX = 512
 LOGIN_HINT_LENGTH_MAX = 256
+NO_SESSIONS = "user interaction is always required, since this application has no single sign-on"
 RESPONSE_MODES = ("query", "form_post")
 # RFC 7636, section 4.2: the base64url of a SHA-256 digest.
 _CHALLENGE = re.compile(r"[A-Za-z0-9_-]{43}")
@@ -26,7 +27,7 @@ class OidcRequest(Struct, frozen=True, array_like=True):
     `password_checked` means that the application has verified this user's password. `acrs` holds the acceptable `acr`
     values in order of preference, and `acr` is the first. If `essential`, the user must satisfy one of them. `subject`
     is the only `sub` that the application accepts, or empty for any. `permanent_id` is the user's permanent ID, if the
-    application receives it. `max_age_s` limits the age of a remembered sign-in. `challenge` is empty without PKCE.
+    application receives it. `max_age_s` limits the age of an earlier sign-in. `challenge` is empty without PKCE.
     `claims` names the claims about the user that the application gets, and `scope` the requested scopes that it gets.
     """
 
@@ -46,6 +47,7 @@ class OidcRequest(Struct, frozen=True, array_like=True):
     form_post: bool = False
     claims: tuple[str, ...] = ()
     scope: str = ""
+    is_passive: bool = False  # `prompt=none`
 
 
 class Unanswerable(Exception):
@@ -94,7 +96,9 @@ def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_valu
     refuse_if(kind != "code", "unsupported_response_type", "use the code flow", kind)
     refuse_if(mode not in modes, "invalid_request", f"response_mode must be {' or '.join(modes)}", mode)
     refuse_if("openid" not in scope.split(), "invalid_scope", "scope must include openid", scope)
-    refuse_if("none" in fields.get("prompt", "").split(), "login_required", "user interaction is always required")
+    prompts = set(fields.get("prompt", "").split())
+    refuse_if("none" in prompts and not client.options.single_sign_on, "login_required", NO_SESSIONS)
+    refuse_if(prompts > {"none"}, "invalid_request", "prompt=none can't be combined with other values")
     nonce, challenge, user = (fields.get(each, "") for each in ("nonce", "code_challenge", "login_hint"))
     if (method := fields.get("code_challenge_method")) or challenge or client.needs_pkce(redirect_uri):
         refuse_if(method != "S256", "invalid_request", "PKCE with S256 is required", method)
@@ -131,6 +135,7 @@ def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_valu
         form_post=is_posted,
         claims=claims,
         scope=" ".join(each for each in user_claims.scopes_of(claims) if each in scope.split()),
+        is_passive="none" in prompts,
     )
 
 

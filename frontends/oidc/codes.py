@@ -21,8 +21,9 @@ class CodeContents(Struct, frozen=True, array_like=True):
     """The completed sign-in that a code stands for. It holds nothing that the cluster does not already know.
 
     For a recovery code or a bypass, `method` is CODE and `fallback` says which one was used, since web servers of
-    release 0.2.0 don't know these methods. `method` is empty if a rule has exempted the user. In a remembered browser,
-    `remembered_s` is the time of the original sign-in. `claims` has those about the user, and the `amr` of a sign-in
+    release 0.2.0 don't know these methods. `method` is empty if a rule has exempted the user. With a remembered browser
+    or a session, `remembered_s` is the time of the original sign-in.
+    `claims` has those about the user, and the `amr` of a sign-in
     that began with the first factor. `holder` is the user's permanent ID if it is known, whatever the subject is.
     """
 

@@ -9,7 +9,7 @@ from frontends.errors import ConfigurationError
 from frontends.names import Domains
 from frontends.options import DomainAliases, Groups, MethodNames, Name, Text
 from frontends.password.options import LdapTables
-from frontends.web_applications import Uris, check_groups, check_return_urls
+from frontends.web_applications import SessionSeconds, Uri, Uris, check_groups, check_return_urls
 from watchword.methods import ALL_NAMES, FALLBACKS, methods_of
 
 Value = Annotated[str, Meta(pattern=r"^[!-~]{1,200}\Z")]
@@ -40,10 +40,15 @@ class OidcClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     passwordless: bool = False
     groups: Groups = ()
     token_lifetime_s: Annotated[int, Meta(ge=60, le=86_400)] = 300
+    single_sign_on: bool = False
+    session_lifetime_s: SessionSeconds | None = None
+    post_logout_redirect_uris: Annotated[tuple[Uri, ...], Meta(max_length=32)] = ()
 
     def __post_init__(self) -> None:
         if self.passwordless and self.first_factor != "directory":
             raise ValueError('passwordless needs first_factor = "directory"')
+        if self.single_sign_on and self.first_factor != "directory":
+            raise ValueError('single_sign_on needs first_factor = "directory"')
         if self.password_checked and self.first_factor == "directory":
             raise ValueError('password_checked needs first_factor = "application"')
 
@@ -65,6 +70,7 @@ class OidcOptions(Struct, frozen=True, forbid_unknown_fields=True):
         for each in self.clients:
             where = f"applications.{each.application_key}" if each.application_key else f"oidc.clients: {each.id}"
             check_return_urls(each.redirect_uris, f"{where}.redirect_uris", is_posted=False)
+            check_return_urls(each.post_logout_redirect_uris, f"{where}.post_logout_redirect_uris", is_posted=False)
             check_groups(each.groups, where)
         for acr, names in self.acr_methods.items():
             if acr not in self.acr_values:

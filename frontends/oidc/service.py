@@ -10,23 +10,23 @@ from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 
 from frontends.names import Domains
-from frontends.oidc import asked, user_claims
+from frontends.oidc import asked, sign_out, user_claims
 from frontends.oidc.acr import AcrValues
 from frontends.oidc.asked import OidcRefusal, OidcRequest, Unanswerable
 from frontends.oidc.clients import browser_origins, load_clients
 from frontends.oidc.codes import CodeContents, Codes
-from frontends.oidc.options import OidcOptions, is_phishing_resistant
+from frontends.oidc.options import OidcClientOptions, OidcOptions, is_phishing_resistant
 from frontends.oidc.pushed import PREFIX, PushedRequests
 from frontends.oidc.refusals import OidcRefusalLog
 from frontends.oidc.tokens import AUTHENTICATION_METHODS, Tokens
 from frontends.sign_in.finishing import ApplicationTerms
-from frontends.sign_in.questions import VALID_S, SignInQuestion, SignInResult
-from frontends.web.claims import Unmet, amr_of
-from frontends.web.first_factor import NAME_BYTES_MAX
+from frontends.sign_in.questions import NAME_BYTES_MAX, VALID_S, SignInQuestion, SignInResult
+from frontends.web.claims import Claims, Unmet, amr_of
 from frontends.web.forms import FormError, form_of
 from frontends.web.languages import said
 from frontends.web.returning import back_to
 from frontends.web.sign_in_flow import NewSignIn, PageExchange, SignInFlow
+from frontends.web.sign_in_steps import SessionTerms
 from frontends.web.signing import SigningKeys
 from frontends.web.site import Service, Site, expired
 from frontends.web_applications import has_own_scheme
@@ -38,7 +38,8 @@ from watchword.v1.browsers_pb2 import WantedClaims
 ISSUER = "/oidc"
 AUTHORIZE, NAME, ANSWER = f"{ISSUER}/authorize", f"{ISSUER}/name", f"{ISSUER}/answer"
 TOKEN, USERINFO, PUSH = f"{ISSUER}/token", f"{ISSUER}/userinfo", f"{ISSUER}/push"
-CLAIMS = ("iss", "sub", "aud", "exp", "iat", "auth_time", "nonce", "acr", "amr", *user_claims.NAMES)
+END_SESSION = f"{ISSUER}/logout"
+CLAIMS = ("iss", "sub", "aud", "exp", "iat", "auth_time", "nonce", "acr", "amr", "sid", *user_claims.NAMES)
 UNMET = "unmet_authentication_requirements"
 
 
@@ -60,11 +61,13 @@ def oidc_service(options: OidcOptions, site: Site) -> Service:
             Route(AUTHORIZE, pages.oidc_authorize, methods=["GET", "POST"]),
             Route(NAME, pages.oidc_name, methods=["POST"]),
             Route(ANSWER, pages.oidc_answer, methods=["GET", "POST"]),
+            Route(END_SESSION, pages.oidc_logout, methods=["GET", "POST"]),
+            Route(sign_out.ANSWER, pages.sign_out.oidc_leave, methods=["POST"]),
             Route(PUSH, pages.pushed.oidc_push, methods=["POST"]),
             Route(TOKEN, pages.tokens.oidc_token, methods=["POST", "OPTIONS"], middleware=for_scripts),
             Route(USERINFO, pages.tokens.oidc_userinfo, methods=["GET", "POST", "OPTIONS"], middleware=for_scripts),
         ),
-        from_other_sites=(AUTHORIZE,),
+        from_other_sites=(AUTHORIZE, END_SESSION),
         from_programs=(TOKEN, USERINFO, PUSH),
         without_cookies=(NAME, ANSWER),
     )
@@ -89,6 +92,7 @@ class OidcPages:
         self.origins = browser_origins(self._clients.values())
         self.pushed = PushedRequests(site, self._clients, self._acr_values)
         self.tokens = Tokens(self._issuer, self._clients, self._codes, self._signing_keys, site)
+        self.sign_out = sign_out.OidcSignOut(site, self._issuer, self._clients, self._signing_keys)
 
     async def oidc_discovery(self, _: Request) -> Response:
         """Serve the provider metadata (OpenID Connect Discovery 1.0, section 3)."""
@@ -99,6 +103,7 @@ class OidcPages:
                 "authorization_endpoint": f"{base}{AUTHORIZE}",
                 "token_endpoint": f"{base}{TOKEN}",
                 "userinfo_endpoint": f"{base}{USERINFO}",
+                "end_session_endpoint": f"{base}{END_SESSION}",
                 "pushed_authorization_request_endpoint": f"{base}{PUSH}",
                 "jwks_uri": f"{self._issuer}/keys",
                 "scopes_supported": user_claims.scopes_of(user_claims.NAMES),
@@ -124,7 +129,7 @@ class OidcPages:
 
     async def oidc_authorize(self, request: Request) -> Response:
         """Handle the application's authorization request, which arrives through the user's browser."""
-        fields = await form_of(request) if request.method == "POST" else _query_of(request)
+        fields = await _fields_of(request)
         try:
             is_pushed = fields.get("request_uri", "").startswith(PREFIX)
             wanted = self.pushed.find(fields) if is_pushed else asked.check(fields, self._clients, self._acr_values)
@@ -139,6 +144,9 @@ class OidcPages:
         if self._has_first_factor(wanted):
             return await self._start(request, wanted, "", name)
         return await self._ask(request, wanted, name) if name else self._ask_for_name(wanted)
+
+    async def oidc_logout(self, request: Request) -> Response:
+        return await self.sign_out.begin(request, await _fields_of(request))
 
     async def oidc_name(self, request: Request) -> Response:
         """Handle the user name form, which is shown if the application did not identify the user."""
@@ -210,7 +218,18 @@ class OidcPages:
             return self._refuse(
                 wanted, UNMET, "none of the methods that this request allows is available", " ".join(wanted.acrs)
             )
-        return await self._sign_in(request, NewSignIn(question, has_first_factor, client.passwordless))
+        session = None
+        if lifetime_s := self._lifetime_at(client):
+            hinted = wanted.user and normalised_name(self._domains.full_name(wanted.user))
+            hints = tuple(filter(None, (wanted.subject, hinted)))
+            max_age_s = lifetime_s if wanted.max_age_s is None else min(lifetime_s, wanted.max_age_s)
+            session = SessionTerms(max_age_s, hints, wanted.is_passive, needs_passkey)
+        elif wanted.is_passive:  # the request was pushed before the option was turned off
+            return self._refuse(wanted, "login_required", asked.NO_SESSIONS)
+        return await self._sign_in(request, NewSignIn(question, has_first_factor, client.passwordless, session))
+
+    def _lifetime_at(self, client: OidcClientOptions) -> int:
+        return self._site.lifetime_at(client.session_lifetime_s, has_sessions=client.single_sign_on)
 
     async def oidc_answer(self, request: Request) -> Response:
         """Handle the user's input, and respond to the application once the sign-in is complete."""
@@ -229,7 +248,7 @@ class OidcPages:
         if client is None or not client.may_redirect_to(wanted.redirect_uri):
             return expired(self._site)
         if not answered.accepted:
-            return self._back(wanted, error="access_denied")
+            return self._back(wanted, error="login_required" if wanted.is_passive else "access_denied")
         if self._has_first_factor(wanted) != (question.first is not None):
             return expired(self._site)  # the application was changed during the sign-in
         if question.first is not None and client.options.subject == "permanent_id":
@@ -244,15 +263,17 @@ class OidcPages:
             client.options.passwordless,
             WantedClaims(groups=client.options.groups) if wanted.claims else None,
             unsuitable=not is_wanted_user or (wanted.essential and not acr),
+            session_lifetime_s=self._lifetime_at(client.options),
         )
         found = await exchange.conclude(answered, terms)
         if isinstance(found, Response):
-            return found
+            return self._back(wanted, error="login_required") if wanted.is_passive else found
         if not is_wanted_user:
             return self._refuse(wanted, "login_required", "the user who signed in is not the requested user")
         if isinstance(found, Unmet):
             return self._refuse(wanted, UNMET, "the user's method does not earn this acr", " ".join(wanted.acrs))
         claims: user_claims.UserClaims = {"amr": tuple(amr_of(answered))} if question.first else {}
+        claims |= {"sid": found.session_index} if found.session_index else {}
         if wanted.claims:
             claims |= user_claims.released(found, wanted.claims)
         contents = CodeContents(
@@ -273,19 +294,25 @@ class OidcPages:
         once = self._site.forms.request_id(
             "openid code", question.context.hex(), question.user, str(answered.at_s), method, visit.hex()
         )
-        return self._back(wanted, code=await self._code(contents, wanted, answered, once, found.generation))
+        try:
+            return self._back(wanted, code=await self._code(contents, wanted, answered, once, found))
+        except InvalidArgument as error:
+            if error.field != "request_id":
+                raise
+            return expired(self._site)  # the form has had its code, with a session that it no longer gets
 
     async def _code(
-        self, contents: CodeContents, wanted: OidcRequest, answered: SignInResult, once: str, generation: int
+        self, contents: CodeContents, wanted: OidcRequest, answered: SignInResult, once: str, found: Claims
     ) -> str:
         """A server of release 0.4.0 may get the same form. Its request ID then gives a code only for its contents."""
         if self._site.sign_ins.is_upgraded:
+            earlier_s = 0 if answered.password_checked and not wanted.essential else answered.remembered_s
             complete = msgspec.structs.replace(
                 contents,
                 scope=wanted.scope,
-                generation=generation,
+                generation=found.generation,
                 holder=wanted.permanent_id or answered.question.permanent_id,
-                remembered_s=0 if answered.password_checked and not wanted.essential else answered.remembered_s,
+                remembered_s=found.signed_in_s or earlier_s,
             )
             try:
                 return await self._codes.issue(complete, once)
@@ -313,8 +340,8 @@ class OidcPages:
     def _back(self, request: OidcRequest | OidcRefusal, **answer: str) -> Response:
         """Send the browser to the application, with the response, its state and the issuer (RFC 9207)."""
         fields = answer | ({"state": request.state} if request.state else {}) | {"iss": self._issuer}
-        # A request that is refused at once may have forbidden any page, with `prompt=none`.
-        has_link = has_own_scheme(request.redirect_uri) and isinstance(request, OidcRequest)
+        # A request that is refused at once may have forbidden any page too, with `prompt=none`.
+        has_link = has_own_scheme(request.redirect_uri) and isinstance(request, OidcRequest) and not request.is_passive
         return back_to(self._site.pages, request.redirect_uri, fields, is_posted=request.form_post, has_link=has_link)
 
 
@@ -323,8 +350,10 @@ def _origin_of(uri: str) -> str:
     return f"{parts.scheme}://{parts.netloc}"
 
 
-def _query_of(request: Request) -> dict[str, str]:
-    """Return the query parameters. Raises FormError if one is repeated (RFC 6749, section 3.1)."""
+async def _fields_of(request: Request) -> dict[str, str]:
+    """Return the form, or the query parameters. Raises FormError if one is repeated (RFC 6749, section 3.1)."""
+    if request.method == "POST":
+        return await form_of(request)
     pairs = request.query_params.multi_items()
     fields = dict(pairs)
     if len(fields) != len(pairs):

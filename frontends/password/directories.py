@@ -8,6 +8,7 @@ from structlog.typing import FilteringBoundLogger
 
 from frontends.errors import AmbiguousName, NameOutsideDomains, NoDecision
 from frontends.password.access import LdapAccess
+from frontends.password.account_state import AccountState
 from frontends.password.directory import Directory
 from frontends.password.domains import responsible
 from frontends.password.options import LdapOptions
@@ -79,11 +80,11 @@ class Directories:
             return True
         return bool(found.directory_id or found.others)
 
-    async def is_enabled(self, user: str, directory_id: str, now_s: float) -> bool:
+    async def state_of(self, user: str, directory_id: str, now_s: float) -> AccountState:
         index = responsible(self._tables, user)
         if index is None:
             raise NoDecision("no directory checks the passwords of this domain")
-        return await self._directories[index].is_enabled(directory_id, now_s)
+        return await self._directories[index].state_of(directory_id, now_s)
 
     async def change_password(self, user: str, directory_id: str, old: str, new: str) -> tuple[PasswordChange, str]:
         index = responsible(self._tables, user)

@@ -31,7 +31,9 @@ from connectors.outgoing import Failover, NoServerAnswered, ServerFailed, proble
 from connectors.reporting import DIRECTORY
 from frontends.errors import AmbiguousName, BindNotChecked, BindUnanswered, NoDecision
 from frontends.names import spelt
+from frontends.password import account_state
 from frontends.password.access import LdapAccess
+from frontends.password.account_state import AccountState
 from frontends.password.connections import AccountRefused, Connections
 from frontends.password.domains import split_domain
 from frontends.password.options import BIND_ATTRIBUTES, BIND_S, LdapOptions
@@ -77,7 +79,7 @@ class Directory:
         named = (*options.login_attributes, *options.name_attributes)
         self._attributes = tuple(dict.fromkeys(filter(None, named)))
         further = (*BIND_ATTRIBUTES, "objectClass", _UUID, _GUID, account_marks.PASSWORD_EXPIRES)
-        self._wanted = tuple(dict.fromkeys((*self._attributes, *further)))
+        self._wanted = tuple(dict.fromkeys((*self._attributes, *further, *account_state.PASSWORD_TIMES)))
         self._binds = asyncio.Semaphore(options.binds_max)
         self._connections = Connections(self._session, options.bind_name, access.password)
         self._domain = domain_of(options.base)
@@ -167,28 +169,35 @@ class Directory:
 
         return await self._ask(find) if name else []
 
-    async def is_enabled(self, directory_id: str, now_s: float) -> bool:
-        """Whether the account with this permanent ID exists, and is neither disabled nor expired.
+    async def state_of(self, directory_id: str, now_s: float) -> AccountState:
+        """The state of the account with this permanent ID.
 
-        Raises NoDecision if no server answers, or if the service account may not read that.
+        Raises NoDecision if no server answers, or if the service account may not read whether it is enabled.
         """
         is_guid, condition = _IS_GUID.fullmatch(directory_id), _with_id(directory_id)
-        wanted = active_directory.ATTRIBUTES if is_guid else account_marks.ATTRIBUTES
+        wanted = (
+            *(active_directory.ATTRIBUTES if is_guid else account_marks.ATTRIBUTES),
+            *account_state.PASSWORD_STATE,
+        )
 
-        async def read(server: str) -> bool | None:
+        async def read(server: str) -> AccountState | None:
             async with self._service_session(server) as session:
                 entries = await session.find(self._options.base, Scope.SUBTREE, condition, wanted)
             if len(entries) != 1:
-                return False
+                return AccountState(is_enabled=False)
+            entry, is_catalog = entries[0], endpoint_of(server)[2] in GLOBAL_CATALOG_PORTS
             if not is_guid:
-                return account_marks.is_enabled(entries[0], now_s)
-            is_catalog = endpoint_of(server)[2] in GLOBAL_CATALOG_PORTS
-            return active_directory.entry_of(entries[0], now_s, is_catalog=is_catalog).enabled
+                enabled = account_marks.is_enabled(entry, now_s)
+            elif (known := active_directory.entry_of(entry, now_s, is_catalog=is_catalog).enabled) is None:
+                return None
+            else:
+                enabled = known
+            return AccountState(enabled, account_state.password_ms_of(entry), account_state.must_change(entry, now_s))
 
-        enabled = await self._ask(read) if self._options.bind_name else None
-        if enabled is None:
+        state = await self._ask(read) if self._options.bind_name else None
+        if state is None:
             raise NoDecision("ldap.bind_name is missing, or may not read whether accounts are enabled")
-        return enabled
+        return state
 
     async def change_password(self, directory_id: str, old: str, new: str) -> tuple[PasswordChange, str]:
         """Change an account's password in Active Directory, and bind with the new one at the same server.
@@ -422,8 +431,9 @@ class Directory:
         domains = {own, *(name.rpartition("@")[2] for name in names if "@" in name)} - {""}
         names += [f"{name}@{domain}" for name in names if "@" not in name for domain in sorted(domains)]
         directory_id = entry.text(_UUID) or entry.value(_GUID).hex()
-        is_own = self._own.has(*_bind_names(entry))
-        return RightPassword(self._name_in(entry), tuple(filter(None, dict.fromkeys(names))), directory_id, is_own)
+        is_own, others = self._own.has(*_bind_names(entry)), tuple(filter(None, dict.fromkeys(names)))
+        password_ms = account_state.password_ms_of(entry) if self._options.bind_name else 0  # or it can't be read later
+        return RightPassword(self._name_in(entry), others, directory_id, is_own, password_ms)
 
     def _name_in(self, entry: LdapEntry) -> str:
         """The user's name in the cluster, as the directory connector reads it; empty if the entry has none.

@@ -13,13 +13,14 @@ class RightPassword:
 
     `others` holds the user's other names in the directory, one of which the cluster may still use. `directory_id` is
     the entry's permanent ID, in the form that the directory connector stores. `is_own`: it may be an account in
-    `bind_name`; see `own_accounts`.
+    `bind_name`; see `own_accounts`. `password_ms` is as in `account_state.password_ms_of`.
     """
 
     name: str = ""
     others: tuple[str, ...] = field(default=(), compare=False)
     directory_id: str = field(default="", compare=False)
     is_own: bool = field(default=False, compare=False)
+    password_ms: int = field(default=0, compare=False)
 
 
 NO_ACCOUNT = RightPassword()

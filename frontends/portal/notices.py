@@ -20,6 +20,7 @@ DONE: Final[Mapping[str, str]] = {
     "renamed": said("The device was renamed."),
     "removed": said("The sign-in method was removed."),
     "browser_forgotten": said("The browser is no longer remembered."),
+    "session_ended": said("That browser is signed out."),
     "password_changed": said("Your password was changed."),
     "pin_set": said("Your new PIN is set."),
     "first_pin_set": said("Your PIN is set. When you sign in, enter it directly before the code."),

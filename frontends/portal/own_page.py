@@ -122,7 +122,7 @@ class OwnPage:
             )
         except errors.InvalidArgument:
             return self.portal.go("/me", visit)
-        return self.portal.go("/me", visit.but(notice="browser_forgotten"))
+        return self.portal.go("/me", visit.but(notice="session_ended" if "is_session" in form else "browser_forgotten"))
 
     @signed_in
     async def portal_not_me(self, request: Request, visit: Visit) -> Response:

@@ -10,7 +10,7 @@ from frontends.errors import ConfigurationError
 from frontends.names import Domains
 from frontends.options import DomainAliases, Groups, MethodNames, Name, Text
 from frontends.password.options import LdapTables
-from frontends.web_applications import Uri, Uris, check_groups, check_return_urls
+from frontends.web_applications import SessionSeconds, Uri, Uris, check_groups, check_return_urls
 from watchword.methods import ALL_NAMES
 
 Index = Annotated[int, Meta(ge=0, le=65_535)]
@@ -59,6 +59,9 @@ class SamlClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     relay_state: Word = ""
     acs_indexes: Annotated[tuple[Index, ...], Meta(max_length=32)] | None = None
     idp_entity_id: Uri | None = None
+    single_sign_on: bool = False
+    session_lifetime_s: SessionSeconds | None = None
+    slo_url: Uri | None = None
 
     def reply_url(self, issuer: str, index: int | None) -> str | None:
         """The reply URL for a request that names none. None if the request may mean any of several."""
@@ -84,6 +87,7 @@ class SamlOptions(Struct, frozen=True, forbid_unknown_fields=True):
         for each in self.clients:
             where = f"applications.{each.application_key}"
             check_return_urls(each.acs_urls, f"{where}.acs_urls", is_posted=True)
+            check_return_urls([each.slo_url] if each.slo_url else [], f"{where}.slo_url", is_posted=True)
             check_groups(each.groups, where)
             if each.acs_indexes and len(each.acs_indexes) != len(each.acs_urls):
                 raise ConfigurationError(

@@ -1,4 +1,4 @@
-"""Reads what service providers send: authentication requests and metadata. It is pure.
+"""Reads what service providers send: requests and metadata. It is pure.
 
 Both are untrusted. Their size is limited before they are parsed, and a DOCTYPE ends the parsing, so there are no
 entities. Signatures are ignored.
@@ -43,6 +43,12 @@ class AuthnRequest(NamedTuple):
     name_id_format: str = ""
 
 
+class LogoutRequest(NamedTuple):
+    id: str
+    issuer: str
+    session_index: str
+
+
 class ServiceProvider(NamedTuple):
     """`acs_urls` has the assertion consumer services with the POST binding, the default one first."""
 
@@ -53,7 +59,7 @@ class ServiceProvider(NamedTuple):
     required_attributes: tuple[str, ...] = ()
 
 
-def request_in(parameter: str, *, is_redirect: bool) -> AuthnRequest:
+def request_in(parameter: str, *, is_redirect: bool) -> AuthnRequest | LogoutRequest:
     """Read the parameter `SAMLRequest`. Raises Unreadable."""
     if len(parameter) > 2 * REQUEST_BYTES_MAX:
         raise _too_large(REQUEST_BYTES_MAX)
@@ -62,13 +68,19 @@ def request_in(parameter: str, *, is_redirect: bool) -> AuthnRequest:
     except ValueError:
         raise Unreadable("it is not Base64") from None
     root = _parsed(_inflated(data, is_required=is_redirect), REQUEST_BYTES_MAX)
-    if root.tag != f"{{{PROTOCOL}}}AuthnRequest" or root.get("Version") != "2.0":
-        raise Unreadable("it is not an AuthnRequest of SAML 2.0")
+    is_logout = root.tag == f"{{{PROTOCOL}}}LogoutRequest"
+    if not (is_logout or root.tag == f"{{{PROTOCOL}}}AuthnRequest") or root.get("Version") != "2.0":
+        raise Unreadable("it is not an AuthnRequest or LogoutRequest of SAML 2.0")
+    if not _ID.fullmatch(request_id := root.get("ID", "")):
+        raise Unreadable("its ID is missing or invalid")
+    issuer = root.findtext("saml:Issuer", "", _PREFIXES).strip()
+    if is_logout:
+        return LogoutRequest(request_id, issuer, root.findtext("samlp:SessionIndex", "", _PREFIXES).strip())
     context = root.find("samlp:RequestedAuthnContext", _PREFIXES)
     policy = root.find("samlp:NameIDPolicy", _PREFIXES)
     request = AuthnRequest(
-        id=root.get("ID", ""),
-        issuer=root.findtext("saml:Issuer", "", _PREFIXES).strip(),
+        id=request_id,
+        issuer=issuer,
         acs_url=root.get("AssertionConsumerServiceURL", ""),
         binding=root.get("ProtocolBinding", ""),
         subject=root.findtext("saml:Subject/saml:NameID", "", _PREFIXES).strip(),
@@ -79,8 +91,6 @@ def request_in(parameter: str, *, is_redirect: bool) -> AuthnRequest:
         acs_index=_index(root.get("AssertionConsumerServiceIndex", "")),
         name_id_format="" if policy is None else policy.get("Format", ""),
     )
-    if not _ID.fullmatch(request.id):
-        raise Unreadable("its ID is missing or invalid")
     if request.comparison not in COMPARISONS or len(request.subject) > _SUBJECT_CHARACTERS_MAX:
         raise Unreadable("its Comparison or Subject is invalid")
     return request

@@ -4,6 +4,7 @@ import asyncio
 import base64
 import os
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Final, NamedTuple
 
 import msgspec
@@ -19,14 +20,16 @@ from frontends.saml import contexts, writing
 from frontends.saml.importing import allows
 from frontends.saml.names import NAME_ID_FORMATS, POST, urls_of
 from frontends.saml.options import SamlClientOptions, SamlOptions
-from frontends.saml.reading import AuthnRequest, Unreadable, request_in
+from frontends.saml.reading import AuthnRequest, LogoutRequest, Unreadable, request_in
 from frontends.sign_in.finishing import ApplicationTerms
 from frontends.sign_in.questions import SignInQuestion, SignInResult
 from frontends.web.claims import Claims, Unmet
-from frontends.web.forms import fields_of, form_of
+from frontends.web.forms import FormError, fields_of, form_of
 from frontends.web.languages import said
 from frontends.web.returning import back_to, log_refusal, quoted
 from frontends.web.sign_in_flow import NewSignIn, PageExchange, SignInFlow
+from frontends.web.sign_in_steps import SessionTerms
+from frontends.web.sign_out import SignOutPages, SignOutRequest
 from frontends.web.signing import read_key_file
 from frontends.web.site import Service, Site, expired
 from frontends.web_applications import STATE_CHARACTERS_MAX
@@ -34,6 +37,7 @@ from watchword.methods import methods_of
 from watchword.v1.browsers_pb2 import WantedClaims
 
 ANSWER: Final = "/saml/answer"
+LEAVE: Final = "/saml/leave"
 INVALID: Final = said("The application sent an invalid request.")
 UNREGISTERED: Final = said("The application’s entity ID or reply URL isn’t registered.")
 INCOMPLETE: Final = said("Your account’s name or email address can’t be used with this application.")
@@ -54,6 +58,7 @@ class SamlRequest(msgspec.Struct, frozen=True, array_like=True):
     relay_state: str
     classes: tuple[str, ...]
     subject: str
+    is_passive: bool = False
 
     def is_registered(self, options: SamlClientOptions) -> bool:
         return self.audience in options.entity_ids and self.acs_url in options.acs_urls
@@ -67,6 +72,7 @@ def saml_service(options: SamlOptions, site: Site) -> Service:
         "saml",
         (
             Route(ANSWER, pages.saml_answer, methods=["GET", "POST"]),
+            Route(LEAVE, pages.saml_leave, methods=["POST"]),
             Route(paths.metadata_url, pages.saml_metadata),
             Route(paths.certificate_url, pages.saml_certificate),
             Route(paths.sign_in_url, pages.saml_request, methods=["GET", "POST"]),
@@ -100,6 +106,7 @@ class SamlPages:
             raise ConfigurationError("saml.clients: two have the same application_key; rename one")
         domains = Domains(options.domains, options.domain_aliases)
         self._flow = SignInFlow(site, "saml", ANSWER, options.ldap, domains)
+        self._sign_out = SignOutPages(site, LEAVE, self._answer_logout)
 
     def _provider_of(self, request: Request) -> SamlProvider:
         if (provider := self._providers.get(request.path_params["application"])) is None:
@@ -121,21 +128,47 @@ class SamlPages:
         return _download(pem, "application/x-pem-file", f"{options.application_key}.pem")
 
     async def saml_signed_out(self, request: Request) -> Response:
-        """Some gateways require a logout URL. There is no session here to end."""
-        self._provider_of(request)
-        return self._site.pages.problem(200, said("Signed out"), said("To finish signing out, close your browser."))
+        """Some gateways only open this URL, or send what we can't read. Their users must be able to sign out too."""
+        provider, wanted, relay_state = self._provider_of(request), None, ""
+        with suppress(Unreadable, FormError):
+            wanted, relay_state = await _request_in(request)
+        return await self._log_out(request, provider, wanted, relay_state)
 
     async def saml_request(self, request: Request) -> Response:
-        provider, is_redirect = self._provider_of(request), request.method != "POST"
-        fields = fields_of(request.scope["query_string"]) if is_redirect else await form_of(request)
+        provider = self._provider_of(request)
         try:
-            wanted = request_in(fields.get("SAMLRequest", ""), is_redirect=is_redirect)
+            wanted, relay_state = await _request_in(request)
         except Unreadable as error:
             return self._stop(provider, "invalid_request", f"SAMLRequest: {error}", INVALID)
-        if len(relay_state := fields.get("RelayState", "")) > STATE_CHARACTERS_MAX:
+        if len(relay_state) > STATE_CHARACTERS_MAX:
             cause = f"RelayState exceeds {STATE_CHARACTERS_MAX} characters"
             return self._stop(provider, "invalid_request", cause, INVALID, f"{len(relay_state)} characters")
+        if isinstance(wanted, LogoutRequest):
+            return await self._log_out(request, provider, wanted, relay_state)
         return await self._begin(request, provider, wanted, relay_state)
+
+    async def saml_leave(self, request: Request) -> Response:
+        return await self._sign_out.answer(request)
+
+    async def _log_out(
+        self, request: Request, provider: SamlProvider, wanted: AuthnRequest | LogoutRequest | None, relay_state: str
+    ) -> Response:
+        options, index, context = provider.options, "", b""
+        if isinstance(wanted, LogoutRequest) and wanted.issuer in options.entity_ids:
+            index = wanted.session_index.removeprefix(writing.INDEX_PREFIX)
+            if len(relay_state) <= STATE_CHARACTERS_MAX:
+                context = msgspec.msgpack.encode((wanted.id, relay_state))
+        return await self._sign_out.begin(
+            request, SignOutRequest(options.application_key, options.name, index, context)
+        )
+
+    def _answer_logout(self, asked: SignOutRequest) -> Response | None:
+        request_id, relay_state = msgspec.msgpack.decode(asked.context, type=tuple[str, str])
+        if (provider := self._providers.get(asked.key)) is None or not (url := provider.options.slo_url):
+            return None
+        envelope = writing.Envelope(os.urandom(20).hex(), request_id, "", url, int(self._site.now_s()))
+        fields = writing.logout_query(provider.signer, envelope, relay_state)
+        return back_to(self._site.pages, url, fields, is_posted=False)
 
     async def saml_start(self, request: Request) -> Response:
         """Start a sign-in without a request. The link can't choose where it ends."""
@@ -161,15 +194,16 @@ class SamlPages:
                 return self._stop(provider, "ambiguous_reply_url", cause, UNREGISTERED, sent)
             self._note(provider, "ambiguous_reply_url", cause, sent)  # as up to release 0.4.0, which may work there
             url = options.acs_urls[0]
-        asked = SamlRequest(os.urandom(20).hex(), wanted.id, wanted.issuer, url, relay_state, classes, wanted.subject)
+        own = relay_state, classes, wanted.subject, wanted.is_passive
+        asked = SamlRequest(os.urandom(20).hex(), wanted.id, wanted.issuer, url, *own)
         if not asked.is_registered(options):
             return self._stop(provider, "not_registered", "the reply URL is not in acs_urls", UNREGISTERED, url)
         if not allows(wanted.name_id_format, options.name_id):  # many ask for a format, and then take any
             self._note(provider, "name_id_format", f'name_id is "{options.name_id}"', wanted.name_id_format)
         if wanted.binding not in {"", POST}:
             return self._refuse(provider, asked, "UnsupportedBinding", "responses use only HTTP-POST", wanted.binding)
-        if wanted.is_passive:
-            return self._refuse(provider, asked, "NoPassive", "there is no session across applications")
+        if wanted.is_passive and not options.single_sign_on:
+            return self._refuse(provider, asked, "NoPassive", "this application has no single sign-on")
         demands = contexts.demands_of(classes)
         if not (methods := methods_of(options.methods) & demands.methods):
             sent = " ".join((wanted.comparison, *(wanted.classes or ())))
@@ -185,7 +219,15 @@ class SamlPages:
             max_age_s=0 if wanted.force_authn or demands.fresh else None,
         )
         passwordless = options.passwordless and not demands.password
-        return await self._sign_in(request, NewSignIn(question, asks_first_factor=True, passwordless=passwordless))
+        max_age_s, hints = (
+            0 if wanted.force_authn else self._lifetime_at(options),
+            tuple(filter(None, [wanted.subject])),
+        )
+        session = SessionTerms(max_age_s, hints, wanted.is_passive, demands.fresh) if options.single_sign_on else None
+        return await self._sign_in(request, NewSignIn(question, True, passwordless, session))
+
+    def _lifetime_at(self, options: SamlClientOptions) -> int:
+        return self._site.lifetime_at(options.session_lifetime_s, has_sessions=options.single_sign_on)
 
     async def _sign_in(self, request: Request, new: NewSignIn | None = None) -> Response:
         async with self._flow.exchange(request, new) as exchange:
@@ -198,6 +240,8 @@ class SamlPages:
         provider = self._providers.get(answered.question.key)
         if provider is None or not asked.is_registered(provider.options):  # it has changed during the sign-in
             return expired(self._site)
+        if not answered.accepted and asked.is_passive:
+            return self._without_session(provider, asked)
         if not answered.accepted and not asked.request_id:
             return self._site.pages.problem(200, said("Sign-in canceled"))
         if not answered.accepted:
@@ -214,12 +258,11 @@ class SamlPages:
         if name_id is None:  # only the cluster knows the email address
             wanted.needs_email, wanted.email = True, asked.subject
         is_other = name_id is not None and asked.subject.lower() not in {"", name_id.lower()}
-        terms = ApplicationTerms(
-            methods_of(options.methods), options.passwordless, wanted, context_class is None or is_other
-        )
+        is_unsuitable, lifetime_s = context_class is None or is_other, self._lifetime_at(options)
+        terms = ApplicationTerms(methods_of(options.methods), options.passwordless, wanted, is_unsuitable, lifetime_s)
         claims = await exchange.conclude(answered, terms)
         if isinstance(claims, Response):
-            return claims
+            return self._without_session(provider, asked) if asked.is_passive else claims
         if context_class is None:
             return self._refuse(provider, asked, "NoAuthnContext", "the sign-in earns no requested class")
         if isinstance(claims, Unmet) and not claims.lacks_email:
@@ -227,12 +270,17 @@ class SamlPages:
         if isinstance(claims, Unmet) or not (name_id := name_id or claims.email):
             return self._stop(provider, "no_name_id", "the user has no email address that may be sent", INCOMPLETE)
         envelope, attributes = self._envelope(asked), _attributes(options, claims, proofs)
-        signed_in_s = contexts.signed_in_s(answered, asked.classes, context_class)
-        statement = writing.Statement(name_id, NAME_ID_FORMATS[options.name_id], context_class, signed_in_s, attributes)
+        signed_in_s = claims.signed_in_s or contexts.signed_in_s(answered, asked.classes, context_class)
+        name_format, index = NAME_ID_FORMATS[options.name_id], claims.session_index
+        statement = writing.Statement(name_id, name_format, context_class, signed_in_s, attributes, index)
         try:
             return self._post(asked, await asyncio.to_thread(writing.success, provider.signer, envelope, statement))
         except ValueError:
             return self._stop(provider, "invalid_character", "XML can't hold a character in a name", INCOMPLETE)
+
+    def _without_session(self, provider: SamlProvider, asked: SamlRequest) -> Response:
+        """It is no fault, so it is not logged."""
+        return self._post(asked, writing.failure(provider.signer.urls, self._envelope(asked), "NoPassive"))
 
     def _envelope(self, asked: SamlRequest) -> writing.Envelope:
         return writing.Envelope(asked.id, asked.request_id, asked.audience, asked.acs_url, int(self._site.now_s()))
@@ -254,6 +302,13 @@ class SamlPages:
         fields = {"SAMLResponse": base64.b64encode(response).decode()}
         fields |= {"RelayState": asked.relay_state} if asked.relay_state else {}
         return back_to(self._site.pages, asked.acs_url, fields, is_posted=True)
+
+
+async def _request_in(request: Request) -> tuple[AuthnRequest | LogoutRequest, str]:
+    """The request and its RelayState. Raises Unreadable and FormError."""
+    is_redirect = request.method != "POST"
+    fields = fields_of(request.scope["query_string"]) if is_redirect else await form_of(request)
+    return request_in(fields.get("SAMLRequest", ""), is_redirect=is_redirect), fields.get("RelayState", "")
 
 
 def _attributes(options: SamlClientOptions, claims: Claims, proofs: list[str]) -> Mapping[str, list[str]]:

@@ -4,12 +4,16 @@ Documents are built as trees and never from text, so no name or group can become
 """
 
 import base64
+import zlib
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Final, NamedTuple, TypeAlias
+from urllib.parse import urlencode
 
 from cryptography import x509
+from cryptography.hazmat.primitives.asymmetric.padding import PKCS1v15
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
+from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding
 from lxml import etree
 from signxml.algorithms import CanonicalizationMethod, DigestAlgorithm, SignatureMethod
@@ -19,6 +23,7 @@ from frontends.saml.names import ASSERTION, METADATA, POST, PROTOCOL, REDIRECT, 
 
 CLOCK_SKEW_S: Final = 60
 VALID_S: Final = 300
+INDEX_PREFIX: Final = "_s"
 _NAMESPACES: Final = {"samlp": PROTOCOL, "saml": ASSERTION, "md": METADATA, "ds": SIGNATURE}
 Element: TypeAlias = etree._Element  # noqa: SLF001 - lxml has no other name for it
 
@@ -49,6 +54,7 @@ class Statement(NamedTuple):
     context_class: str
     signed_in_s: int
     attributes: Mapping[str, Sequence[str]]
+    session_index: str = ""  # of single sign-on
 
 
 def success(signer: Signer, envelope: Envelope, statement: Statement) -> bytes:
@@ -72,7 +78,7 @@ def success(signer: Signer, envelope: Envelope, statement: Statement) -> bytes:
         "saml:AuthnStatement",
         _element("saml:AuthnContext", _element("saml:AuthnContextClassRef", text=statement.context_class)),
         AuthnInstant=_time(statement.signed_in_s),
-        SessionIndex=f"_s{envelope.id}",
+        SessionIndex=f"{INDEX_PREFIX}{statement.session_index or envelope.id}",
     )
     parts = [subject, conditions, authentication]
     if attributes := [_attribute(name, values) for name, values in statement.attributes.items() if values]:
@@ -90,10 +96,29 @@ def failure(urls: Urls, envelope: Envelope, status: str) -> bytes:
     return etree.tostring(_response(urls, envelope, _status_code("Responder", _status_code(status))), encoding="UTF-8")
 
 
+def logout_query(signer: Signer, envelope: Envelope, relay_state: str) -> dict[str, str]:
+    """A LogoutResponse for the Redirect binding (SAML bindings, section 3.4.4.1).
+
+    Anyone can get one. So only the query is signed, which unlike a signed document can't be wrapped into a response.
+    """
+    status = _element("samlp:Status", _status_code("Success"))
+    names = {"ID": f"_l{envelope.id}", "Destination": envelope.acs_url, "InResponseTo": envelope.request_id}
+    response = _issued(signer.urls, _element("samlp:LogoutResponse", status, text=None, **names), envelope.now_s)
+    packed = zlib.compress(etree.tostring(response, encoding="UTF-8"), wbits=-zlib.MAX_WBITS)
+    fields = {"SAMLResponse": base64.b64encode(packed).decode()} | ({"RelayState": relay_state} if relay_state else {})
+    fields["SigAlg"] = SignatureMethod.RSA_SHA256.value
+    signature = signer.key.sign(urlencode(fields).encode(), PKCS1v15(), SHA256())
+    return fields | {"Signature": base64.b64encode(signature).decode()}
+
+
 def metadata(signer: Signer, name_id_format: str) -> bytes:
     descriptor = _element(
         "md:IDPSSODescriptor",
         *map(_key_descriptor, signer.certificates),
+        *(
+            _element("md:SingleLogoutService", Binding=each, Location=signer.urls.sign_out_url)
+            for each in (REDIRECT, POST)
+        ),
         _element("md:NameIDFormat", text=name_id_format),
         *(
             _element("md:SingleSignOnService", Binding=each, Location=signer.urls.sign_in_url)

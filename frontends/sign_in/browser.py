@@ -104,7 +104,7 @@ class BrowserSignIn(SignIn):
                 self.shared.log.warning("no_decision", why=error.reason)
         if required.disabled or required.blocked:
             return Tell(Obstacle.DISABLED if required.disabled else Obstacle.BLOCKED)
-        if self.question.has_expired_password:
+        if self.question.has_expired_password or self.question.has_session_first:
             kind = "NO_FACTOR" if required.kind in {"EMAIL_LINK", "ENROLL"} else required.kind
             required = replace(required, kind=kind, remember_ms=0)
         return self.decide(required)

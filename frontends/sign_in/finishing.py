@@ -7,7 +7,9 @@ from typing import Final, NamedTuple
 import msgspec
 
 from frontends.errors import AmbiguousName, NoDecision
+from frontends.password.account_state import AccountState
 from frontends.password.directories import Directories
+from frontends.sign_in import web_sessions
 from frontends.sign_in.browser import BrowserSignIn, WebSignIns
 from frontends.sign_in.cluster import until_upgraded
 from frontends.sign_in.questions import FirstFactorKind, SignInQuestion, SignInResult
@@ -33,12 +35,14 @@ class ApplicationTerms(NamedTuple):
     """What an application demands now. The question has its options from the beginning of the sign-in.
 
     `unsuitable`: the protocol has found that the sign-in doesn't meet the request, so it ends with a refusal.
+    `session_lifetime_s`: the age up to which a session counts here; 0 without single sign-on.
     """
 
     methods: frozenset[str]
     passwordless: bool = False
     claims: browsers.WantedClaims | None = None
     unsuitable: bool = False
+    session_lifetime_s: int = 0
 
 
 async def finish(
@@ -48,6 +52,7 @@ async def finish(
     terms: ApplicationTerms,
     directories: Directories,
     now_s: float,
+    single_sign_on: browsers.SingleSignOn | None = None,
 ) -> browsers.FinishSignInResponse:
     """Have the cluster decide and record a sign-in. No acceptance may be issued without this. Raises WatchwordError.
 
@@ -55,34 +60,47 @@ async def finish(
     """
     methods = terms.methods.intersection(answered.question.methods) or terms.methods
     sign_in = shared.of(msgspec.structs.replace(answered.question, methods=tuple(sorted(methods))), address)
-    request = _request(answered, terms)
-    if _skips_password(answered):
-        request.account_check = await _check_account(sign_in, request.directory_id, directories, now_s)
+    request, first = _request(answered, terms, single_sign_on), answered.question.first
+    lacks_time = first is not None and first.password_ms is None and bool(request.single_sign_on.new_secret)
+    if first is not None and first.directory_id and (_skips_password(answered) or first.session or lacks_time):
+        account = await _account_of(sign_in, first.directory_id, directories, now_s)
+        if first.session and account and not await web_sessions.survives(sign_in, first.session, account):
+            return browsers.FinishSignInResponse(cause=ENDED)
+        request.account_check = _check_of(account)
+        if lacks_time and account and not account.must_change:
+            request.single_sign_on.password_ms = account.password_ms
+        elif lacks_time:
+            request.single_sign_on.new_secret = b""
     with until_upgraded():
         found = await shared.cluster.finish_sign_in(sign_in.described, request)
         if found.cause != _ASK_DIRECTORY:
             return found
-        request.account_check = await _check_account(sign_in, request.directory_id, directories, now_s)
+        request.account_check = _check_of(await _account_of(sign_in, request.directory_id, directories, now_s))
         return await shared.cluster.finish_sign_in(sign_in.described, request)
     return await _as_released(sign_in, answered, terms, request.account_check)
 
 
-def _request(answered: SignInResult, terms: ApplicationTerms) -> browsers.FinishSignInRequest:
+def _request(
+    answered: SignInResult, terms: ApplicationTerms, single_sign_on: browsers.SingleSignOn | None
+) -> browsers.FinishSignInRequest:
     question, first = answered.question, answered.question.first
     once = (question.key, question.context, first and first.nonce, answered.at_s, answered.method, answered.visit)
     request = browsers.FinishSignInRequest(
         method=Proof.Value(f"PROOF_{answered.method or 'UNSPECIFIED'}"),
         proved_ms=answered.proved_ms,
         sign_in_id=blake2b(msgspec.msgpack.encode(once), digest_size=_SIGN_IN_ID_BYTES).digest(),
-        remembered=bool(answered.remembered_s),
+        remembered=bool(answered.remembered_s) and not answered.by_session,
         permanent_id=question.permanent_id,
         passwordless=terms.passwordless,
         claims=terms.claims,
         unsuitable=terms.unsuitable,
+        single_sign_on=single_sign_on,
     )
     if first is not None:
         request.first = browsers.FirstProof.Value(f"FIRST_PROOF_{first.proof.name}")
         request.directory_id, request.passkey_id = first.directory_id, first.passkey_id
+        if single_sign_on is not None:
+            request.single_sign_on.password_ms = first.password_ms or 0
     return request
 
 
@@ -92,17 +110,22 @@ def _skips_password(answered: SignInResult) -> bool:
     return first is not None and first.proof is FirstFactorKind.PASSKEY and bool(first.directory_id)
 
 
-async def _check_account(
+async def _account_of(
     sign_in: BrowserSignIn, directory_id: str, directories: Directories, now_s: float
-) -> browsers.AccountCheck.ValueType:
-    """Ask whether the account with this ID is enabled, or without an ID, the one with the user's name."""
+) -> AccountState | None:
+    """Read the account with this ID, or without an ID, the one with the user's name. None if there is no answer."""
     try:
         account = directory_id or (await directories.look_up(sign_in.user)).directory_id
-        is_enabled = not account or await directories.is_enabled(sign_in.user, account, now_s)
+        return await directories.state_of(sign_in.user, account, now_s) if account else AccountState(is_enabled=True)
     except (AmbiguousName, NoDecision) as error:
         sign_in.shared.log.warning("no_directory", why=str(error))
+        return None
+
+
+def _check_of(account: AccountState | None) -> browsers.AccountCheck.ValueType:
+    if account is None:
         return browsers.ACCOUNT_CHECK_NO_ANSWER
-    return browsers.ACCOUNT_CHECK_PASSED if is_enabled else browsers.ACCOUNT_CHECK_DISABLED
+    return browsers.ACCOUNT_CHECK_PASSED if account.is_enabled else browsers.ACCOUNT_CHECK_DISABLED
 
 
 async def first_factor_stands(shared: WebSignIns, question: SignInQuestion) -> bool:

@@ -26,6 +26,7 @@ class CheckedPassword(NamedTuple):
     directory_id: str
     permanent_id: str
     expiry: RefusedPassword | None = None
+    password_ms: int = 0
 
 
 class PagePasswords:
@@ -70,7 +71,7 @@ class PagePasswords:
             raise
         if isinstance(found, RightPassword):
             sign_in.shared.admission.note_user(own.user)
-            return CheckedPassword(own.user, found.directory_id, own.permanent_id)
+            return CheckedPassword(own.user, found.directory_id, own.permanent_id, password_ms=found.password_ms)
         if found.is_expired and found.account.directory_id:
             return CheckedPassword(own.user, found.account.directory_id, own.permanent_id, found)
         await self._pace.wait(began_s, sign_in.shared.admission)

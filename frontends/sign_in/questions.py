@@ -7,6 +7,7 @@ import msgspec
 
 from watchword.methods import ALL, BY_PHONE, CODE
 
+NAME_BYTES_MAX = 256
 VALID_S = 300  # from the first page to the last answer
 ASKED_S = 20 * 60  # the whole sign-in, with an enrollment in between; a portal session lasts 15 minutes
 
@@ -19,6 +20,16 @@ class FirstFactorKind(IntEnum):
     PASSKEY = 2
     PIN = 3  # it is checked later, with the code
     EXPIRED_PASSWORD = 4  # it must be changed after the second factor, and ends no sign-in
+    SESSION = 5  # of single sign-on
+
+
+class UsedSession(msgspec.Struct, frozen=True, array_like=True):
+    """A session of single sign-on, as the cluster has described it. It decides again at the end."""
+
+    secret: bytes
+    signed_in_s: int
+    has_password: bool
+    password_ms: int
 
 
 class FirstFactorRecord(msgspec.Struct, frozen=True, array_like=True):
@@ -29,6 +40,8 @@ class FirstFactorRecord(msgspec.Struct, frozen=True, array_like=True):
     proof: FirstFactorKind = FirstFactorKind.NONE
     directory_id: str = ""
     passkey_id: str = ""  # the token id of the passkey that was accepted in this sign-in
+    password_ms: int | None = None  # its last change, as the server that has checked the password showed it
+    session: UsedSession | None = None  # if it gives the first factor, or after a password the second
 
 
 class SignInQuestion(msgspec.Struct, frozen=True, array_like=True):
@@ -80,6 +93,11 @@ class SignInQuestion(msgspec.Struct, frozen=True, array_like=True):
         return self.first is not None and self.first.proof is FirstFactorKind.EXPIRED_PASSWORD
 
     @property
+    def has_session_first(self) -> bool:
+        """A session earns no remembered browser and no enrollment, and no phone rings without a click."""
+        return self.first is not None and self.first.proof is FirstFactorKind.SESSION
+
+    @property
     def phone_methods(self) -> tuple[str, ...]:
         """The methods that the page may start."""
         return tuple(each for each in self.methods if each in BY_PHONE and self.phones)
@@ -92,7 +110,8 @@ class SignInResult:
     - `accepted`: if false, the user has canceled, or has clicked "This wasn't me".
     - `at_s`: when the answered page was shown. If the form arrives twice, it is the same, and so is the token.
     - `method`: one of the question's methods, or empty if a rule has admitted the user without a second factor.
-    - `remembered_s`: in a remembered browser, when the user gave that second factor; otherwise 0.
+    - `remembered_s`: when the user gave the second factor, if a remembered browser or a session has it; otherwise 0.
+    - `by_session`: it is a session that has it.
     - `visit`: random for each visit that needed no answer, since two of those may fall into the same second.
     - `proved_ms`: for a form that was accepted earlier, the time after which a revocation ends the sign-in.
     """
@@ -104,11 +123,18 @@ class SignInResult:
     remembered_s: int = 0
     visit: bytes = field(default=b"", repr=False)
     proved_ms: int = 0
+    by_session: bool = False
 
     @property
     def password_checked(self) -> bool:
         """Whether Watchword itself has checked the directory password."""
         return self.question.first is not None and self.question.first.proof is FirstFactorKind.PASSWORD
+
+    @property
+    def has_password(self) -> bool:
+        """Whether Watchword has checked the password, now or at the beginning of the session."""
+        session = self.question.first.session if self.question.first else None
+        return self.password_checked or (session is not None and session.has_password)
 
     @property
     def pin_checked(self) -> bool:

@@ -138,7 +138,9 @@ TABLES: Final[dict[str, type[Struct]]] = {
         _CONSOLE_URL,
         ("floating_addresses", Annotated[tuple[str, ...], Meta(max_length=FLOATING_ADDRESSES_MAX)], ()),
         *_TLS,
-        *_of(WebOptions, only={"proxies", "posts_per_second", "pins", "log_level", "translations"}),
+        *_of(
+            WebOptions, only={"proxies", "posts_per_second", "pins", "session_lifetime_s", "log_level", "translations"}
+        ),
     ),
     "portal": _table("portal", *_of(PortalOptions, but={"ldap"}), _ASKS_PASSWORD, _PERMITTED),
     "console": _table(

@@ -71,7 +71,7 @@ async def take(context: PageContext, step: RulesStep, button: str) -> NextStep |
         return await _remember(context, step, wanted=button == "remember")
     if button == "back":
         return SignInResult(False, step.question, context.now_s())
-    if button in {"email", "enroll"} and not step.question.has_expired_password:
+    if button in {"email", "enroll"} and not (step.question.has_expired_password or step.question.has_session_first):
         return await _set_up(context, step, by_email=button == "email")
     return CheckRules(step.question, step.until_s, step.secret)
 

@@ -24,6 +24,8 @@ class Claims(Struct, frozen=True):
     given_name: str = ""
     family_name: str = ""
     generation: int = 0  # as in FinishSignInResponse; applications are not told it
+    session_index: str = ""  # this and the next field are set if the sign-in has used or opened a session
+    signed_in_s: int = 0
 
 
 class Unmet(Struct, frozen=True):
@@ -52,6 +54,8 @@ def outcome_of(site: Site, question: SignInQuestion, finished: FinishSignInRespo
             found.given_name,
             found.family_name,
             finished.generation,
+            finished.session_index,
+            finished.signed_in_ms // 1000,
         )
     if finished.cause in {finishing.UNSUITABLE, finishing.NO_EMAIL}:
         return Unmet(lacks_email=finished.cause == finishing.NO_EMAIL)
@@ -68,10 +72,10 @@ def amr_of(answered: SignInResult) -> list[str]:
 
     Some applications take `pop` for phishing-resistant, which an approval in the app is not. A bypass replaces the
     second factor, so it doesn't earn `mfa`. A passkey does so alone, because it verifies its user. The cookie of a
-    remembered browser is no passkey, even if one has set it.
+    remembered browser or a session is no passkey, even if one has set it.
     """
     method = answered.method
-    known = ["pwd"] * answered.password_checked + ["pin"] * answered.pin_checked
+    known = ["pwd"] * answered.has_password + ["pin"] * answered.pin_checked
     if not method:
         return known
     if method == PASSKEY and answered.remembered_s:

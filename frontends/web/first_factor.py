@@ -13,8 +13,8 @@ from starlette.responses import Response
 
 from frontends.password.results import RefusedPassword
 from frontends.pins import without_separators
-from frontends.sign_in import passkeys, password_changes
-from frontends.sign_in.questions import FirstFactorKind, FirstFactorRecord, SignInQuestion, SignInResult
+from frontends.sign_in import finishing, passkeys, password_changes
+from frontends.sign_in.questions import NAME_BYTES_MAX, FirstFactorKind, FirstFactorRecord, SignInQuestion, SignInResult
 from frontends.web import around_factor, new_password
 from frontends.web.languages import said
 from frontends.web.new_password import NO_TRIES
@@ -35,7 +35,6 @@ from watchword.methods import PASSKEY
 from watchword.names import is_visible, normalised_name
 from watchword.password_change import PasswordChange
 
-NAME_BYTES_MAX: Final = 256
 _NONCE_BYTES: Final = 16
 
 WRONG: Final = said("Your user name or password is incorrect, or there were too many attempts.")
@@ -54,14 +53,14 @@ _PROBLEMS: Final = {
 }
 
 
-def start(context: PageContext, question: SignInQuestion, *, passwordless: bool) -> ShowStep:
-    return ShowStep(_first_page(context, question, FirstFactorRecord(os.urandom(_NONCE_BYTES), passwordless)))
+def start(context: PageContext, question: SignInQuestion, *, passwordless: bool) -> AskName:
+    return _first_page(context, question, FirstFactorRecord(os.urandom(_NONCE_BYTES), passwordless))
 
 
 def _first_page(context: PageContext, question: SignInQuestion, first: FirstFactorRecord) -> AskName:
     now_s = context.now_s()
     unproved = replace(question, user="", without_password=True, phones=False, passkeys=False, first=None)
-    return AskName(unproved.dated(now_s), replace(first, passkey_id=""), now_s)
+    return AskName(unproved.dated(now_s), FirstFactorRecord(first.nonce, first.passwordless), now_s)
 
 
 def with_typed_name(step: FirstFactorStep, form: Mapping[str, str]) -> FirstFactorStep:
@@ -102,6 +101,7 @@ async def _by_password(context: PageContext, step: FirstFactorStep, name: str, p
     if found.expiry and not found.expiry.is_changeable:
         return _refuse(context, step, found.expiry.because, PASSWORD_EXPIRED)
     proof = FirstFactorKind.EXPIRED_PASSWORD if found.expiry else FirstFactorKind.PASSWORD
+    step = replace(step, first=replace(step.first, password_ms=None if found.expiry else found.password_ms))
     question = await _proved(context, step, found.user, proof, found.directory_id, found.permanent_id)
     question = replace(question, without_password=False, phones=True, passkeys=True, asked_s=0)
     if isinstance(step, AskPassword) and step.method:
@@ -130,7 +130,7 @@ async def _by_passkey(context: PageContext, step: FirstFactorStep, passkey: str)
     if found.refused:
         return _refuse(context, step, found.refused, _PROBLEMS[found.refused] if found.proved_ms else NOT_ALLOWED)
     named = replace(step.question, user=found.user, shown=found.user)
-    first = replace(step.first, passkey_id=found.token_id)
+    first = replace(step.first, passkey_id=found.token_id, session=None)
     known = AskPassword(named, first, step.shown_s, False, PASSKEY if found.proved_ms else "", found.proved_ms)
     if found.is_enough:
         return _accept(known, await _proved(context, known, found.user, FirstFactorKind.PASSKEY, found.directory_id))
@@ -146,8 +146,11 @@ async def _proved(
 
 
 def _accept(step: AskPassword, question: SignInQuestion) -> FactorAccepted:
-    result = SignInResult(True, question, step.shown_s, step.method, visit=step.first.nonce, proved_ms=step.proved_ms)
-    return FactorAccepted(result)
+    session, visit = step.first.session, step.first.nonce
+    given_s = session.signed_in_s if session else 0
+    return FactorAccepted(
+        SignInResult(True, question, step.shown_s, step.method, given_s, visit, step.proved_ms, bool(session))
+    )
 
 
 async def ask_new_password(context: PageContext, result: SignInResult) -> ShowStep | Response:
@@ -179,9 +182,13 @@ async def _change_password(context: PageContext, step: AskNewPassword, form: Map
 
 def after_refusal(context: PageContext, question: SignInQuestion, cause: str) -> ShowStep | None:
     """The first page, if the cluster's final refusal concerns it. Only now may a user learn that a PIN isn't enough."""
-    if question.first is None or cause not in {"no_directory", *_PROBLEMS}:
+    if question.first is None:
         return None
     anew = _first_page(context, question, question.first)
+    if question.first.session and cause == finishing.ENDED:
+        return ShowStep(anew)
+    if cause not in {"no_directory", *_PROBLEMS}:
+        return None
     return _refuse(context, anew, cause, _PROBLEMS[cause]) if cause in _PROBLEMS else unavailable(anew)
 
 

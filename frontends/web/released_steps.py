@@ -63,7 +63,7 @@ class _ReleasedPage(Struct, array_like=True):
     remember_s: int = 0
 
 
-def fields_of(step: new.FirstFactorStep | new.RulesStep | new.PromptStep) -> tuple[object, ...]:
+def fields_of(step: new.FirstFactorStep | new.FindSession | new.RulesStep | new.PromptStep) -> tuple[object, ...]:
     """All released fields after the question. A step that 0.5.0 doesn't know has none, so its page expires there."""
     match step:
         case new.AskName() | new.AskCodeFirst():

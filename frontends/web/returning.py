@@ -19,7 +19,7 @@ def back_to(pages: Pages, url: str, fields: Mapping[str, str], *, is_posted: boo
     """
     if is_posted:
         return pages.answer("web/pages/onward.html", form_action=leading_to(url), action=url, fields=fields)
-    target = f"{url}{'&' if '?' in url else '?'}{urlencode(fields)}"
+    target = f"{url}{'&' if '?' in url else '?'}{urlencode(fields)}" if fields else url
     return pages.answer("web/pages/onward.html", action=target) if has_link else RedirectResponse(target, 303)
 
 

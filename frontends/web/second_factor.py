@@ -127,7 +127,8 @@ async def start(context: PageContext, step: StartFactor) -> NextStep:
     asking = AskFactor(step.question, prompt)
     # The cluster knows the default method, but not which ones this application accepts.
     by_default = first != last and step.question.phones and required.methods & BY_PHONE <= offered
-    if by_default or first in BY_PHONE:
+    # With a session, any link could open this page. So there, a phone rings only after a click.
+    if (by_default or first in BY_PHONE) and not step.question.has_session_first:
         try:
             return await _reach(context, asking, "" if by_default else first, notice=step.notice)
         except errors.WatchwordError as error:

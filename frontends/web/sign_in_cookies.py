@@ -2,20 +2,49 @@
 
 import base64
 from hashlib import sha256
-from typing import Final
+from typing import Final, NamedTuple
 
 from starlette.requests import Request
 from starlette.responses import Response
 
-from frontends.sign_in.questions import SignInQuestion
+from frontends.sign_in.questions import NAME_BYTES_MAX, SignInQuestion
 from frontends.web.forms import FormSealer
 from frontends.web.visits import forget, put
+from watchword.names import is_visible, normalised_name
 
 SECRET_BYTES: Final = 32
 METHOD: Final = "__Host-method"  # the method that was last used in this browser, by any user
 METHOD_S: Final = 365 * 86_400
 PART_CHARACTERS: Final = 3_800  # browsers keep 4,096 bytes of a cookie
 PARTS: Final = 2
+SESSION: Final = "__Host-session"
+_SESSION_CHARACTERS_MAX: Final = 600
+
+
+class SessionCookie(NamedTuple):
+    """What a browser has of its session of single sign-on. It proves nothing until the cluster has confirmed it."""
+
+    user: str
+    secret: bytes
+
+
+def session_in(request: Request) -> SessionCookie | None:
+    try:
+        data = base64.b16decode(request.cookies.get(SESSION, "")[:_SESSION_CHARACTERS_MAX])
+        user = data[SECRET_BYTES:].decode()
+    except ValueError:
+        return None
+    is_name = user and user == normalised_name(user) and is_visible(user) and len(user.encode()) <= NAME_BYTES_MAX
+    return SessionCookie(user, data[:SECRET_BYTES]) if is_name else None
+
+
+def keep_session(answer: Response, cookie: SessionCookie) -> None:
+    """Closing the browser ends it."""
+    put(answer, SESSION, base64.b16encode(cookie.secret + cookie.user.encode()).decode())
+
+
+def forget_session(answer: Response) -> None:
+    forget(answer, SESSION)
 
 
 def remembered_secret(request: Request, question: SignInQuestion) -> bytes:

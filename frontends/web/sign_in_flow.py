@@ -24,7 +24,8 @@ from frontends.password.options import LdapTables
 from frontends.sign_in import finishing
 from frontends.sign_in.passwords import PagePasswords
 from frontends.sign_in.questions import SignInQuestion, SignInResult
-from frontends.web import around_factor, first_factor, second_factor, step_pages
+from frontends.web import around_factor, first_factor, second_factor, single_sign_on, step_pages
+from frontends.web import sign_in_cookies as cookies
 from frontends.web.claims import Claims, Unmet, outcome_of
 from frontends.web.forms import form_of
 from frontends.web.history import BrowserHistory, copy_cookies, new_tab
@@ -35,11 +36,13 @@ from frontends.web.sign_in_steps import (
     FactorAccepted,
     FactorDisowned,
     FactorFailed,
+    FindSession,
     FirstFactorStep,
     NextStep,
     PageStep,
     PromptStep,
     RulesStep,
+    SessionTerms,
     ShowStep,
     StartFactor,
 )
@@ -48,11 +51,15 @@ from watchword import errors
 
 
 class NewSignIn(NamedTuple):
-    """An application's request. If it `asks_first_factor`, `question.shown` only fills in the field for the name."""
+    """An application's request. If it `asks_first_factor`, `question.shown` only fills in the field for the name.
+
+    `session` is set if the application has single sign-on.
+    """
 
     question: SignInQuestion
     asks_first_factor: bool = False
     passwordless: bool = False
+    session: SessionTerms | None = None
 
 
 class SignInFlow:
@@ -114,6 +121,9 @@ class PageExchange:
         step = await (self._begin(self._new) if self._new else self._resume())
         while not isinstance(step, Response):
             match step:
+                case FindSession():
+                    await self._admit(step.question.key, (cookies.session_in(context.request) or ("",))[0])
+                    step = await single_sign_on.find(context, step)
                 case CheckRules():
                     step = await around_factor.check_rules(context, step)
                 case StartFactor():
@@ -139,7 +149,12 @@ class PageExchange:
         """Have the cluster decide an accepted sign-in. No token or assertion may be issued without this."""
         context, site = self._context, self._context.site
         address, directories = sign_in_address(context.request), context.passwords.directories
-        finished = await finishing.finish(site.sign_ins, address, result, terms, directories, site.now_s())
+        session = await single_sign_on.for_finish(context, result, terms) if terms.session_lifetime_s else None
+        if session is None and result.question.first and result.question.first.session:
+            return expired(site)  # the option was turned off during the sign-in
+        finished = await finishing.finish(site.sign_ins, address, result, terms, directories, site.now_s(), session)
+        if session is not None and session.new_secret and finished.session_index:
+            cookies.keep_session(context.cookies, cookies.SessionCookie(result.question.user, session.new_secret))
         if again := first_factor.after_refusal(context, result.question, finished.cause):
             return await step_pages.page_of(context, again)
         return outcome_of(site, result.question, finished)
@@ -149,10 +164,11 @@ class PageExchange:
         if context.site.sign_ins.is_upgraded:  # a server of release 0.4.0 would not know the URLs of the history
             question = replace(question, tab=new_tab())
             self._history = BrowserHistory(context, question.tab)
-        if new.asks_first_factor:
-            return first_factor.start(context, question, passwordless=new.passwordless)
-        await self._admit(question.key or question.application, question.user)
-        return around_factor.start(context, question)
+        if not new.asks_first_factor:
+            await self._admit(question.key or question.application, question.user)
+            return around_factor.start(context, question)
+        anew = first_factor.start(context, question, passwordless=new.passwordless)
+        return ShowStep(anew) if new.session is None else single_sign_on.start(context, anew, new.session)
 
     async def _resume(self) -> NextStep | Response:
         context, request = self._context, self._context.request
@@ -174,6 +190,8 @@ class PageExchange:
                 named = self._after_outage = first_factor.with_typed_name(step, form)
                 await self._admit(named.question.key, named.question.shown, has_begun=bool(named.question.user))
                 return await first_factor.take(self._context, named, form)
+            case FindSession():
+                return step
             case RulesStep():
                 return await around_factor.take(self._context, step, form.get("do", ""))
             case PromptStep():

@@ -50,6 +50,25 @@ class AskNewPassword(FirstFactorStep, frozen=True):
     attempt: bytes
 
 
+class SessionTerms(Struct, frozen=True, array_like=True):
+    """What an application with single sign-on accepts. With a `max_age_s` of 0, no session counts.
+
+    `hints` name the user whom it expects. `is_passive`: no form may be shown. `is_fresh`: it needs a new second factor.
+    """
+
+    max_age_s: int
+    hints: tuple[str, ...] = ()
+    is_passive: bool = False
+    is_fresh: bool = False
+
+
+class FindSession(_BrowserStep, frozen=True):
+    """Look for the browser's session. As a page, it posts itself, like FetchCookies."""
+
+    first: FirstFactorRecord
+    terms: SessionTerms
+
+
 class RulesStep(_BrowserStep, frozen=True):
     """`secret` is random. It tells visits apart, and is the cookie's value if the browser is then remembered."""
 
@@ -137,7 +156,7 @@ class AskNewPin(PromptStep, frozen=True):
 
 PageStep = (
     (AskName | AskCodeFirst | AskPassword | AskNewPassword)
-    | (FetchCookies | TellObstacle | OfferToRemember)
+    | (FindSession | FetchCookies | TellObstacle | OfferToRemember)
     | (AskFactor | AskPhonePin | AwaitPhone | AskNewPin)
 )
 
@@ -145,7 +164,7 @@ PageStep = (
 class ShowStep(NamedTuple):
     """Show a step's page, and wait for the user. `is_chosen`: the user has just asked for its method."""
 
-    step: FirstFactorStep | RulesStep | PromptStep
+    step: FirstFactorStep | FindSession | RulesStep | PromptStep
     problem: str = ""
     status: int = 200
     notice: str = ""
@@ -184,4 +203,6 @@ class FactorAccepted(NamedTuple):
     remember_s: int = 0
 
 
-NextStep = ShowStep | CheckRules | StartFactor | FactorFailed | FactorDisowned | FactorAccepted | SignInResult
+NextStep = (
+    ShowStep | FindSession | CheckRules | StartFactor | FactorFailed | FactorDisowned | FactorAccepted | SignInResult
+)

@@ -17,7 +17,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 from joserfc import jwt
-from joserfc.jwk import RSAKey
+from joserfc.errors import JoseError
+from joserfc.jwk import KeySet, RSAKey
 
 from connectors.configuration import private_path, read_private
 from frontends.errors import ConfigurationError
@@ -75,6 +76,13 @@ class SigningKeys:
         """Sign a JWT. The same claims give the same token."""
         key = self.signing().key
         return jwt.encode({"typ": "JWT", "alg": ALGORITHM, "kid": key.kid}, dict(claims), key, algorithms=[ALGORITHM])
+
+    def verified(self, token: str) -> dict[str, Any] | None:
+        """The claims of a token that one of the keys has signed, whether or not it has expired."""
+        try:
+            return jwt.decode(token, KeySet([each.key for each in self._keys]), algorithms=[ALGORITHM]).claims
+        except (JoseError, ValueError, TypeError, RecursionError):
+            return None
 
     def published(self) -> dict[str, Any]:
         """The public keys with their certificates, as a JSON Web Key Set (RFC 7517)."""

@@ -25,6 +25,7 @@ from frontends.sign_in.sign_in import SignInAddress
 from frontends.web.forms import FormSealer
 from frontends.web.languages import said
 from frontends.web.pages import Pages
+from frontends.web_applications import SESSION_LIFETIME_S
 from watchword.access import AccessContext
 
 SENT_ON: Final = "sent-on"
@@ -40,6 +41,7 @@ class Site:
     - `cluster`: the client. Protocols only store data with it, and leave all other calls to `sign_ins`.
     - `now_s`: the wall clock, which must be roughly the same on all machines.
     - `forms`: seals the state of a page into its form or cookie.
+    - `session_lifetime_s`: that of single sign-on. An application can shorten it.
     """
 
     base: str
@@ -50,6 +52,11 @@ class Site:
     forms: FormSealer
     log: FilteringBoundLogger
     now_s: Callable[[], float] = time.time
+    session_lifetime_s: int = SESSION_LIFETIME_S
+
+    def lifetime_at(self, application_s: int | None, *, has_sessions: bool) -> int:
+        """The age up to which a session counts at an application with these options."""
+        return min(self.session_lifetime_s, application_s or self.session_lifetime_s) if has_sessions else 0
 
     def admitted(
         self, request: Request, application: str, name: str, *, has_begun: bool = False

@@ -21,6 +21,7 @@ from frontends.web.sign_in_steps import (
     AskPassword,
     AskPhonePin,
     AwaitPhone,
+    FindSession,
     FirstFactorStep,
     OfferToRemember,
     PageStep,
@@ -51,7 +52,9 @@ def opened(context: PageContext, form: Mapping[str, str]) -> tuple[PageStep | No
     return None, ""
 
 
-def _sealed(context: PageContext, field: str, step: FirstFactorStep | RulesStep | PromptStep, seconds: int) -> str:
+def _sealed(
+    context: PageContext, field: str, step: FirstFactorStep | FindSession | RulesStep | PromptStep, seconds: int
+) -> str:
     question, *own = msgspec.structs.astuple(step)
     parts = question, *released_steps.fields_of(step), (type(step).__name__, *own)
     seconds = min(seconds, step.question.left_s(context.now_s()))
@@ -62,6 +65,8 @@ async def page_of(context: PageContext, show: ShowStep) -> Response:
     step, question = show.step, show.step.question
     if isinstance(step, FirstFactorStep):
         template, values = await _first_factor(context, step, show)
+    elif isinstance(step, FindSession):
+        template, values = "onward", {"fields": {"step": _sealed(context, "step", step, VALID_S)}}
     else:
         template, values = _rules(context, step) if isinstance(step, RulesStep) else _prompt(context, step, show)
     return context.site.pages.answer(
@@ -87,6 +92,7 @@ async def _first_factor(context: PageContext, step: FirstFactorStep, show: ShowS
         "first": first,
         "is_identified": isinstance(step, AskPassword),
         "by_code": isinstance(step, AskPassword) and step.by_code,
+        "by_session": step.first.session is not None,
         "offers_code": show.problem == WRONG and context.site.sign_ins.is_upgraded,
         "has_passkeys": has_passkeys,
         "autofill": has_passkeys and step.first.passwordless,

@@ -15,6 +15,7 @@ from frontends.oidc.options import OidcOptions
 from frontends.plugins.options import PluginsOptions
 from frontends.portal.options import PortalOptions
 from frontends.saml.options import SamlOptions
+from frontends.web_applications import SESSION_LIFETIME_S, SessionSeconds
 
 UNIX = "unix:"  # in `listen`, it precedes the path of a socket that only a proxy can reach
 Text = Annotated[str, Meta(max_length=100)]
@@ -39,6 +40,7 @@ class WebOptions(Struct, frozen=True, forbid_unknown_fields=True):
     help_url: HelpUrl = ""
     translations: str = ""
     pins: bool = False
+    session_lifetime_s: SessionSeconds = SESSION_LIFETIME_S
     portal_elsewhere: bool = False  # another program serves the portal under `base`
     log_level: Literal["debug", "info", "warning", "error"] = "info"
     entra: EntraOptions | None = None

@@ -112,6 +112,7 @@ def site_of(configuration: Configuration, client: Client, log: FilteringBoundLog
         pages=pages_of(configuration),
         forms=FormSealer(configuration.state_keys),
         log=log,
+        session_lifetime_s=options.session_lifetime_s,
     )
 
 

@@ -90,6 +90,16 @@ def test_a_remembered_browser_is_named_and_can_be_forgotten(site: Web, cluster: 
     assert cluster.calls == [("forget_browser", "bert", "b1")]
 
 
+def test_a_session_of_single_sign_on_is_listed_and_can_be_ended(site: Web, cluster: FakeConsoleCluster) -> None:
+    cluster.people["bert"].web_sessions.add(browser_id="s1", application="wiki, chat", signed_in_ms=1, until_ms=2)
+    cluster.people["bert"].may_forget_browsers = True
+    visitor = signed_in(site)
+    page = visitor.get("/console/person?user=bert").text
+    assert ("wiki, chat" in page, 'value="end-session"' in page) == (True, True)
+    visitor.post("/console/person/do", do="end-session", user="bert", token="s1")
+    assert cluster.calls == [("forget_browser", "bert", "s1")]
+
+
 def test_a_full_name_leads_to_the_user_and_the_others_are_one_step_away(site: Web, cluster: FakeConsoleCluster) -> None:
     cluster.people["joanna"] = explained("joanna")
     page = signed_in(site).get("/console/people?text=Anna")

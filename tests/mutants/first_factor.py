@@ -12,7 +12,7 @@ from cluster.state.tokens import account_links
 from frontends.oidc.service import OidcPages
 from frontends.password.connections import Connections
 from frontends.password.directory import Directory
-from frontends.sign_in.finishing import _check_account, finish
+from frontends.sign_in.finishing import _account_of, finish
 from frontends.sign_in.passkeys import identify
 from frontends.sign_in.passwords import PagePasswords
 from frontends.sign_in.sessions import _Allowance
@@ -89,8 +89,8 @@ MUTANTS = (
     _row("pin_unlocks_rules", first_factor._first_page, "without_password=True", "without_password=False", _PIN),
     _row("always_passwordless", first_factor._by_passkey, "step.first.passwordless", "True", _EARNS),
     _row("passkey_not_rechecked", finishing.finish_sign_in, "_check_second_factor(", "0 and (", _EARNS),
-    _row("directory_not_asked", _check_account, "not account or", "True or", _ENABLED),
-    _row("deleted_account", Directory.is_enabled, "return False", "return True", _ENABLED),
+    _row("directory_not_asked", _account_of, "if account else", "if False else", _ENABLED),
+    _row("deleted_account", Directory.state_of, "is_enabled=False", "is_enabled=True", _ENABLED),
     _row("any_passkey", account_links.is_enough, "device_trust.is_trusted(passkey)", "True", _TRUST),
     _row("any_method", identify, "counts = found.accepted", "counts = True or found.accepted", _METHOD),
     _row("replay_earns_a_try", deciding.identify_by_passkey, "context) is Reason.ACCEPTED", "context)", _METHOD),

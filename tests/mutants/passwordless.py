@@ -9,7 +9,7 @@ from cluster.state.sign_in import tallies
 from cluster.state.tokens import account_links, passkeys
 from cluster.state.users import details, resolver, standing
 from frontends.password.directories import Directories
-from frontends.sign_in.finishing import _check_account
+from frontends.sign_in.finishing import _account_of
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tools.users import passwordless
@@ -35,7 +35,7 @@ _ROWS = {
         ("no_mark", standing.needs_mark, "is_tightened(reads)", "False"),
     ],
     "before_tightening_a_disabled_account_stops_the_unmatched_user_of_its_name": [
-        ("leaver", _check_account, "not account or", "not directory_id or"),
+        ("leaver", _account_of, "if account else", "if directory_id else"),
     ],
     "a_local_user_gets_nothing_from_an_account_of_the_same_name": [
         ("local_adopted", details._adopt, "resolver.is_local(transaction, key)", "False"),

@@ -52,7 +52,7 @@ class Provider:
     async def _run(self, exchange):
         if exchange._new is None:
             return self.answered
-        self.question, _, self.passwordless = exchange._new
+        self.question, self.passwordless = exchange._new.question, exchange._new.passwordless
         exchange.response = Response("first page")
         return None
 

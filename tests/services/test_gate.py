@@ -161,6 +161,8 @@ def test_a_helpdesk_sees_no_secrets_and_an_auditor_changes_nothing() -> None:
         "/watchword.v1.Calls/Stream",
         "/watchword.v1.Authentication/BeginPasskey",
         "/watchword.v1.Authentication/CheckOfflineKey",
+        "/watchword.v1.Challenges/UseSession",
+        "/watchword.v1.Challenges/EndSession",
         "/watchword.v1.Authentication/ChangePin",
         "/watchword.v1.Authentication/PutContinuation",
         "/watchword.v1.Authentication/GetContinuation",

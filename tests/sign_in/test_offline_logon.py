@@ -21,7 +21,6 @@ from watchword.browser_calls import SignIn
 from watchword.client import Client
 from watchword.methods import CODE, PASSKEY
 from watchword.v1 import console_pb2 as console
-from watchword.v1 import people_pb2 as people
 
 PC = servers.ORIGINS["windows"]
 DENY = '[[rules]]\nname = "deny"\napplications = ["windows"]\naction = "deny"\n'
@@ -165,8 +164,7 @@ async def test_any_other_refusal_leaves_the_copy_without_renewing_it(laptop, mon
 
 
 async def test_a_copy_is_renewed_after_a_rename_and_a_lockout(laptop):
-    laptop.person.user = "renamed@corp.example"
-    await laptop.firm.synchronize(laptop.person, people.Person())
+    await laptop.firm.rename(laptop.person, "renamed@corp.example")
     await laptop.org.lock_out(laptop.person.user)
     await laptop.provider.refill()
     assert (laptop.logs_on_offline(), laptop.provider.renewals) == (True, 1)

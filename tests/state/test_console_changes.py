@@ -9,9 +9,10 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code
 from cluster.state.rules.commands import PutRulesPart
 from cluster.state.site import branding, revisions, upgrades
-from cluster.state.site.commands import ChangeBranding
+from cluster.state.site.applications import index_of
+from cluster.state.site.commands import AddWithSingleSignOn, ChangeBranding
 from cluster.state.site.declarations import ENTRA_NAME
-from cluster.state.site.records import APPLICATION_INDEX, LOGO, Application, Branding, Details, options_of
+from cluster.state.site.records import APPLICATION_INDEX, LOGO, Application, Branding, Details, options_of, saml_key_of
 from connectors.look import LOGO_BYTES_MAX
 from frontends.entra.options import EntraOptions
 from frontends.site import editable, services
@@ -62,6 +63,25 @@ def test_any_order_of_changes_gives_what_a_certificate_would_have_stored():
         assert desk.change("berlin", VPN, details=Details()) == desk.change("berlin", VPN) == "ok"
         assert desk.change("wiki", None) == desk.change("nas", None) == "ok"
         desk.check()
+
+
+def test_only_a_new_application_gets_single_sign_on_and_later_changes_keep_it():
+    def add(name, application, details):
+        values = {each: desk.draw(16) for each in (name, saml_key_of(name), *index_of(desk.state).uses)}
+        command = AddWithSingleSignOn(revisions.head_of(desk.state).revision, name, application, details=details)
+        return desk.run(command, client=person("olga"), generated=msgspec.msgpack.encode(values)).field
+
+    desk, wiki, named = Desk().sign_in(), Application("oidc", WIKI.peers, True), Details(display_name="Wiki")
+    assert desk.change("old", wiki, details=Details()) == "ok"
+    assert (add("old", wiki, Details()), add("wiki", WIKI, Details())) == ("application_conflict", "single_sign_on")
+    assert not add("wiki", wiki, Details()) + add("intranet", SAML, Details(("urn:intranet",)))
+    assert (desk.change("wiki", wiki, details=named), desk.change("wiki", WIKI, details=named)) == (
+        "ok",
+        "application_fixed",
+    )
+    shared = {name for name, each in parsed(desk.file)["applications"].items() if each.get("single_sign_on")}
+    assert shared == {"wiki", "intranet"}
+    desk.check()
 
 
 def test_branding_takes_only_text_colors_and_raster_images(monkeypatch):

@@ -59,6 +59,7 @@ def walk_through_the_portal(directory: Path, tables: str = "[portal]\nphones = t
     visitor.get("/pin")
     cluster.own = settled_user()
     cluster.own.browsers.add(name="Edge (Windows)", application="Wiki", signed_in_ms=NOW_MS, until_ms=NOW_MS + 10**9)
+    cluster.own.web_sessions.append(cluster.own.browsers[0])
     visitor.get("/me")
     device = cluster.own.devices[0].token_id
     for path in (f"/device?id={device}", f"/remove?id={device}", "/remove?phone=first", "/recovery-codes"):

@@ -21,6 +21,7 @@ PROMPT = steps.FactorPrompt(1_300, 990, b"attempt", (APP, CODE, PASSKEY, TEXT), 
 ASK_NAME, OBSTACLE = steps.AskName(ANYONE, FIRST, 990), steps.TellObstacle(ANNA, 1_300, b"secret", "")
 OFFER = steps.OfferToRemember(ANNA, 1_300, b"secret", CALL, 990, 990_123, remember_s=0)
 RINGING = steps.AwaitPhone(ANNA, PROMPT, TEXT, "challenge", "…4711", "42", 1, reply=True)
+FINDING = steps.FindSession(ANYONE, FIRST, steps.SessionTerms(60, ("anna",), is_passive=True))
 
 # The field, the step, and what release 0.5.0 keeps of it if that is less.
 CASES = [
@@ -53,7 +54,7 @@ def opened(field, sealed):
 
 
 def test_every_step_has_a_case():
-    assert {type(step) for _, step, _ in CASES} == set(get_args(steps.PageStep))
+    assert {type(step) for _, step, _ in CASES} | {type(FINDING)} == set(get_args(steps.PageStep))
 
 
 @pytest.mark.parametrize(("field", "step", "as_released"), CASES)
@@ -63,6 +64,11 @@ def test_a_step_passes_between_releases(field, step, as_released):
     assert opened(field, FORMS.seal(purpose, FORMS.open(purpose, sealed, kind), 60)) == (as_released or step)
     question, *_, own = FORMS.open(purpose, sealed, list[Any])
     assert opened(field, FORMS.seal(purpose, (question, own), 60)) == step
+
+
+def test_a_step_of_single_sign_on_opens_only_in_this_release():
+    sealed = step_pages._sealed(CONTEXT, "step", FINDING, 60)
+    assert (opened("step", sealed), FORMS.open("oidc step", sealed, released_steps._ReleasedStep)) == (FINDING, None)
 
 
 @pytest.mark.parametrize("field", RELEASED)

@@ -27,6 +27,7 @@ TRIES: Final = 8  # when other operators change the site at the same time
 PEERS: Final = {name: each.peers for name, each in KINDS.items()} | {"saml": "entity_ids"}
 SUBJECT_HELP: Final = "With --oidc: what identifies users. Default: permanent_id, but see the setting subject_by_name."
 NAME_ID_HELP: Final = "With --saml: what identifies users. Default: name, unless the metadata asks for another."
+SHARED_HELP: Final = "With --saml or --oidc: share one sign-in with other such applications. Not for VPNs."
 CHECKED_HELP: Final = "With --program or --plugin: it checks the password first. Otherwise only codes work."
 OUT_HELP: Final = "With --program: a new directory for the certificate. Default: ./NAME."
 LABELS: Final = {
@@ -97,6 +98,7 @@ async def add(
     ] = None,
     first_factor: Annotated[FirstFactor | None, typer.Option(help="With --oidc: who checks the password.")] = None,
     passwordless: Annotated[bool, typer.Option("--passwordless", help="Also accept a passkey alone.")] = False,
+    single_sign_on: Annotated[bool, typer.Option("--single-sign-on", help=SHARED_HELP)] = False,
     subject: Annotated[Subject | None, typer.Option(help=SUBJECT_HELP, show_default=False)] = None,
     public: Annotated[bool, typer.Option("--public", help="With --oidc: an app that has no secret.")] = False,
     name_id: Annotated[NameId | None, typer.Option(help=NAME_ID_HELP, show_default=False)] = None,
@@ -127,7 +129,7 @@ async def add(
     if api_key and out:
         return session.output.wrong_use("--out and --api-key cannot be combined", "choose one of them")
     further, notes = saml_options(peers, acs_url or [], name_id or "", has_groups=bool(group)) if saml else ({}, [])
-    further |= _sign_in_options(first_factor, subject, passwordless=passwordless)
+    further |= _sign_in_options(first_factor, subject, passwordless=passwordless, single_sign_on=single_sign_on)
     lists = {"service_accounts": service_account, "groups": group, "permitted_groups": permitted_group}
     further |= {option: each for option, each in (lists | {"password_checked": password_checked}).items() if each}
     secret = changes.new_value(name).decode() if KINDS[kind].secret and not public else None
@@ -211,9 +213,10 @@ async def _report_added(
 
 
 def _sign_in_options(
-    first_factor: FirstFactor | None, subject: Subject | None, *, passwordless: bool
+    first_factor: FirstFactor | None, subject: Subject | None, *, passwordless: bool, single_sign_on: bool
 ) -> dict[str, Any]:
     options = {"first_factor": "directory", "passwordless": True} if passwordless else {}
+    options |= {"first_factor": "directory", "single_sign_on": True} if single_sign_on else {}
     options |= {"first_factor": first_factor.value} if first_factor else {}
     return options | ({"subject": subject.value} if subject else {})
 

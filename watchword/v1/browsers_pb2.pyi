@@ -37,6 +37,8 @@ class _FirstProofEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_FirstProof
     """A passkey alone. For a synchronized user, it must be linked to the account."""
     FIRST_PROOF_PIN: _FirstProof.ValueType  # 3
     """The PIN in the passcode. It is never enough for a synchronized user."""
+    FIRST_PROOF_SESSION: _FirstProof.ValueType  # 4
+    """The session in FinishSignInRequest.single_sign_on."""
 
 class FirstProof(_FirstProof, metaclass=_FirstProofEnumTypeWrapper):
     """The first factor that a page has asked for itself."""
@@ -48,6 +50,8 @@ FIRST_PROOF_PASSKEY: FirstProof.ValueType  # 2
 """A passkey alone. For a synchronized user, it must be linked to the account."""
 FIRST_PROOF_PIN: FirstProof.ValueType  # 3
 """The PIN in the passcode. It is never enough for a synchronized user."""
+FIRST_PROOF_SESSION: FirstProof.ValueType  # 4
+"""The session in FinishSignInRequest.single_sign_on."""
 Global___FirstProof: _TypeAlias = FirstProof  # noqa: Y015
 
 class _AccountCheck:
@@ -74,9 +78,30 @@ ACCOUNT_CHECK_DISABLED: AccountCheck.ValueType  # 2
 ACCOUNT_CHECK_NO_ANSWER: AccountCheck.ValueType  # 3
 Global___AccountCheck: _TypeAlias = AccountCheck  # noqa: Y015
 
+class _EndCause:
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
+
+class _EndCauseEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_EndCause.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
+    END_CAUSE_UNSPECIFIED: _EndCause.ValueType  # 0
+    END_CAUSE_SIGNED_OUT: _EndCause.ValueType  # 1
+    END_CAUSE_ACCOUNT_CHANGED: _EndCause.ValueType  # 2
+    """The account is disabled, or its password was changed or must be changed."""
+
+class EndCause(_EndCause, metaclass=_EndCauseEnumTypeWrapper): ...
+
+END_CAUSE_UNSPECIFIED: EndCause.ValueType  # 0
+END_CAUSE_SIGNED_OUT: EndCause.ValueType  # 1
+END_CAUSE_ACCOUNT_CHANGED: EndCause.ValueType  # 2
+"""The account is disabled, or its password was changed or must be changed."""
+Global___EndCause: _TypeAlias = EndCause  # noqa: Y015
+
 @_typing.final
 class RememberedBrowser(_message.Message):
-    """A browser in which a user skips the second factor for one application."""
+    """A browser in which a user skips the second factor for one application. It also describes a session of single sign-on,
+    whose `application` lists all that have used it.
+    """
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -357,6 +382,7 @@ class FinishSignInRequest(_message.Message):
     ACCOUNT_CHECK_FIELD_NUMBER: _builtins.int
     CLAIMS_FIELD_NUMBER: _builtins.int
     UNSUITABLE_FIELD_NUMBER: _builtins.int
+    SINGLE_SIGN_ON_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     """Use a new one for each call, also if a form arrives twice."""
     user_id: _builtins.str
@@ -386,6 +412,10 @@ class FinishSignInRequest(_message.Message):
     def claims(self) -> Global___WantedClaims:
         """Absent if the application gets none."""
 
+    @_builtins.property
+    def single_sign_on(self) -> Global___SingleSignOn:
+        """Only for Watchword's own pages, at an application with single sign-on. It needs command version 10."""
+
     def __init__(
         self,
         *,
@@ -405,14 +435,200 @@ class FinishSignInRequest(_message.Message):
         account_check: Global___AccountCheck.ValueType = ...,
         claims: Global___WantedClaims | None = ...,
         unsuitable: _builtins.bool = ...,
+        single_sign_on: Global___SingleSignOn | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["claims", b"claims", "client", b"client"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["claims", b"claims", "client", b"client", "single_sign_on", b"single_sign_on"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["account_check", b"account_check", "claims", b"claims", "client", b"client", "directory_id", b"directory_id", "first", b"first", "method", b"method", "needs_factor", b"needs_factor", "passkey_id", b"passkey_id", "passwordless", b"passwordless", "permanent_id", b"permanent_id", "proved_ms", b"proved_ms", "remembered", b"remembered", "request_id", b"request_id", "sign_in_id", b"sign_in_id", "unsuitable", b"unsuitable", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["account_check", b"account_check", "claims", b"claims", "client", b"client", "directory_id", b"directory_id", "first", b"first", "method", b"method", "needs_factor", b"needs_factor", "passkey_id", b"passkey_id", "passwordless", b"passwordless", "permanent_id", b"permanent_id", "proved_ms", b"proved_ms", "remembered", b"remembered", "request_id", b"request_id", "sign_in_id", b"sign_in_id", "single_sign_on", b"single_sign_on", "unsuitable", b"unsuitable", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___FinishSignInRequest: _TypeAlias = FinishSignInRequest  # noqa: Y015
+
+@_typing.final
+class SingleSignOn(_message.Message):
+    """Secrets have 32 bytes. The cluster stores only their digests."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    SECRET_FIELD_NUMBER: _builtins.int
+    BY_SESSION_FIELD_NUMBER: _builtins.int
+    NEW_SECRET_FIELD_NUMBER: _builtins.int
+    LIFETIME_SECONDS_FIELD_NUMBER: _builtins.int
+    PASSWORD_MS_FIELD_NUMBER: _builtins.int
+    BROWSER_FIELD_NUMBER: _builtins.int
+    secret: _builtins.bytes
+    """Of the browser's session, if it has one of this user. A new session takes over its applications."""
+    by_session: _builtins.bool
+    """`method` is that of this session, as UseSession has returned it."""
+    new_secret: _builtins.bytes
+    """Opens a session, if the sign-in is a full one."""
+    lifetime_seconds: _builtins.int
+    """That of the new session. If the sign-in rests on a session, that one must be younger."""
+    password_ms: _builtins.int
+    """The account's last password change (Unix time in milliseconds). With 0, only a local user gets a session."""
+    browser: _builtins.str
+    """As in RememberBrowserRequest.name."""
+    def __init__(
+        self,
+        *,
+        secret: _builtins.bytes = ...,
+        by_session: _builtins.bool = ...,
+        new_secret: _builtins.bytes = ...,
+        lifetime_seconds: _builtins.int = ...,
+        password_ms: _builtins.int = ...,
+        browser: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["browser", b"browser", "by_session", b"by_session", "lifetime_seconds", b"lifetime_seconds", "new_secret", b"new_secret", "password_ms", b"password_ms", "secret", b"secret"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SingleSignOn: _TypeAlias = SingleSignOn  # noqa: Y015
+
+@_typing.final
+class UseSessionRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    USER_ID_FIELD_NUMBER: _builtins.int
+    CLIENT_FIELD_NUMBER: _builtins.int
+    SECRET_FIELD_NUMBER: _builtins.int
+    PASSWORDLESS_FIELD_NUMBER: _builtins.int
+    HINTS_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    user_id: _builtins.str
+    secret: _builtins.bytes
+    passwordless: _builtins.bool
+    """As in FinishSignInRequest."""
+    @_builtins.property
+    def client(self) -> _authentication_pb2.ClientInfo: ...
+    @_builtins.property
+    def hints(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Each must be the user's name, with or without its domain, email address or permanent ID. Up to 4."""
+
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        user_id: _builtins.str = ...,
+        client: _authentication_pb2.ClientInfo | None = ...,
+        secret: _builtins.bytes = ...,
+        passwordless: _builtins.bool = ...,
+        hints: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["client", b"client"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "hints", b"hints", "passwordless", b"passwordless", "request_id", b"request_id", "secret", b"secret", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___UseSessionRequest: _TypeAlias = UseSessionRequest  # noqa: Y015
+
+@_typing.final
+class UseSessionResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    IS_OPEN_FIELD_NUMBER: _builtins.int
+    IS_FIRST_FACTOR_FIELD_NUMBER: _builtins.int
+    METHOD_FIELD_NUMBER: _builtins.int
+    HAS_PASSWORD_FIELD_NUMBER: _builtins.int
+    SIGNED_IN_MS_FIELD_NUMBER: _builtins.int
+    PERMANENT_ID_FIELD_NUMBER: _builtins.int
+    DIRECTORY_ID_FIELD_NUMBER: _builtins.int
+    PASSWORD_MS_FIELD_NUMBER: _builtins.int
+    is_open: _builtins.bool
+    """Otherwise the user must start again, and the other fields are empty."""
+    is_first_factor: _builtins.bool
+    """Otherwise the password is missing."""
+    method: _authentication_pb2.Proof.ValueType
+    """A second factor of the session that counts here. Without one, it is missing."""
+    has_password: _builtins.bool
+    signed_in_ms: _builtins.int
+    """The caller must compare this with the age that the application accepts."""
+    permanent_id: _builtins.str
+    directory_id: _builtins.str
+    """The account, which the caller must read from the directory. It is empty for a local user."""
+    password_ms: _builtins.int
+    """The session must end if the directory shows a later password change."""
+    def __init__(
+        self,
+        *,
+        is_open: _builtins.bool = ...,
+        is_first_factor: _builtins.bool = ...,
+        method: _authentication_pb2.Proof.ValueType = ...,
+        has_password: _builtins.bool = ...,
+        signed_in_ms: _builtins.int = ...,
+        permanent_id: _builtins.str = ...,
+        directory_id: _builtins.str = ...,
+        password_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["directory_id", b"directory_id", "has_password", b"has_password", "is_first_factor", b"is_first_factor", "is_open", b"is_open", "method", b"method", "password_ms", b"password_ms", "permanent_id", b"permanent_id", "signed_in_ms", b"signed_in_ms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___UseSessionResponse: _TypeAlias = UseSessionResponse  # noqa: Y015
+
+@_typing.final
+class EndSessionRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    USER_ID_FIELD_NUMBER: _builtins.int
+    CLIENT_FIELD_NUMBER: _builtins.int
+    SECRET_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    user_id: _builtins.str
+    secret: _builtins.bytes
+    cause: Global___EndCause.ValueType
+    index: _builtins.str
+    """If set, the session ends only if this is its index at the application."""
+    @_builtins.property
+    def client(self) -> _authentication_pb2.ClientInfo: ...
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        user_id: _builtins.str = ...,
+        client: _authentication_pb2.ClientInfo | None = ...,
+        secret: _builtins.bytes = ...,
+        cause: Global___EndCause.ValueType = ...,
+        index: _builtins.str | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_index", b"_index", "client", b"client", "index", b"index"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_index", b"_index", "cause", b"cause", "client", b"client", "index", b"index", "request_id", b"request_id", "secret", b"secret", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__index: _TypeAlias = _typing.Literal["index"]  # noqa: Y015
+    _WhichOneofArgType__index: _TypeAlias = _typing.Literal["_index", b"_index"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__index) -> _WhichOneofReturnType__index | None: ...
+
+Global___EndSessionRequest: _TypeAlias = EndSessionRequest  # noqa: Y015
+
+@_typing.final
+class EndSessionResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    IS_OPEN_FIELD_NUMBER: _builtins.int
+    is_open: _builtins.bool
+    """The session is still open, because it has another index."""
+    def __init__(
+        self,
+        *,
+        is_open: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["is_open", b"is_open"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___EndSessionResponse: _TypeAlias = EndSessionResponse  # noqa: Y015
 
 @_typing.final
 class FinishSignInResponse(_message.Message):
@@ -422,6 +638,8 @@ class FinishSignInResponse(_message.Message):
     CAUSE_FIELD_NUMBER: _builtins.int
     CLAIMS_FIELD_NUMBER: _builtins.int
     GENERATION_FIELD_NUMBER: _builtins.int
+    SESSION_INDEX_FIELD_NUMBER: _builtins.int
+    SIGNED_IN_MS_FIELD_NUMBER: _builtins.int
     accepted: _builtins.bool
     """Issue the token or assertion only if this is true."""
     cause: _builtins.str
@@ -430,6 +648,9 @@ class FinishSignInResponse(_message.Message):
     """
     generation: _builtins.int
     """If accepted: a number that changes whenever the user's sessions are revoked. It is for IsUserActive."""
+    session_index: _builtins.str
+    """If the sign-in has used or opened a session: its index at this application, and the time of its sign-in."""
+    signed_in_ms: _builtins.int
     @_builtins.property
     def claims(self) -> _identities_pb2.GetClaimsResponse:
         """If they were wanted. After "groups_unknown", it has only these groups."""
@@ -441,10 +662,12 @@ class FinishSignInResponse(_message.Message):
         cause: _builtins.str = ...,
         claims: _identities_pb2.GetClaimsResponse | None = ...,
         generation: _builtins.int = ...,
+        session_index: _builtins.str = ...,
+        signed_in_ms: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["claims", b"claims"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted", b"accepted", "cause", b"cause", "claims", b"claims", "generation", b"generation"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted", b"accepted", "cause", b"cause", "claims", b"claims", "generation", b"generation", "session_index", b"session_index", "signed_in_ms", b"signed_in_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

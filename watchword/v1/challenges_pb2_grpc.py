@@ -60,6 +60,16 @@ class ChallengesStub:
                 request_serializer=watchword_dot_v1_dot_browsers__pb2.FinishSignInRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_browsers__pb2.FinishSignInResponse.FromString,
                 _registered_method=True)
+        self.UseSession = channel.unary_unary(
+                '/watchword.v1.Challenges/UseSession',
+                request_serializer=watchword_dot_v1_dot_browsers__pb2.UseSessionRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_browsers__pb2.UseSessionResponse.FromString,
+                _registered_method=True)
+        self.EndSession = channel.unary_unary(
+                '/watchword.v1.Challenges/EndSession',
+                request_serializer=watchword_dot_v1_dot_browsers__pb2.EndSessionRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_browsers__pb2.EndSessionResponse.FromString,
+                _registered_method=True)
         self.RequestSetupLink = channel.unary_unary(
                 '/watchword.v1.Challenges/RequestSetupLink',
                 request_serializer=watchword_dot_v1_dot_browsers__pb2.RequestSetupLinkRequest.SerializeToString,
@@ -129,6 +139,21 @@ class ChallengesServicer:
     def FinishSignIn(self, request, context):
         """Ends a sign-in on a page: decides it with both factors, records the outcome, and returns the claims. It replaces
         RecheckSignIn, RecheckFirstFactor and GetClaims from command version 9 on.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def UseSession(self, request, context):
+        """Internal: Says what a session of single sign-on is worth at an application. It admits nobody: only FinishSignIn
+        does. It needs command version 10.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def EndSession(self, request, context):
+        """Internal: Ends a session of single sign-on. It needs command version 10.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -212,6 +237,16 @@ def add_ChallengesServicer_to_server(servicer, server):
                     servicer.FinishSignIn,
                     request_deserializer=watchword_dot_v1_dot_browsers__pb2.FinishSignInRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_browsers__pb2.FinishSignInResponse.SerializeToString,
+            ),
+            'UseSession': grpc.unary_unary_rpc_method_handler(
+                    servicer.UseSession,
+                    request_deserializer=watchword_dot_v1_dot_browsers__pb2.UseSessionRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_browsers__pb2.UseSessionResponse.SerializeToString,
+            ),
+            'EndSession': grpc.unary_unary_rpc_method_handler(
+                    servicer.EndSession,
+                    request_deserializer=watchword_dot_v1_dot_browsers__pb2.EndSessionRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_browsers__pb2.EndSessionResponse.SerializeToString,
             ),
             'RequestSetupLink': grpc.unary_unary_rpc_method_handler(
                     servicer.RequestSetupLink,
@@ -379,6 +414,60 @@ class Challenges:
             '/watchword.v1.Challenges/FinishSignIn',
             watchword_dot_v1_dot_browsers__pb2.FinishSignInRequest.SerializeToString,
             watchword_dot_v1_dot_browsers__pb2.FinishSignInResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def UseSession(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Challenges/UseSession',
+            watchword_dot_v1_dot_browsers__pb2.UseSessionRequest.SerializeToString,
+            watchword_dot_v1_dot_browsers__pb2.UseSessionResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def EndSession(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Challenges/EndSession',
+            watchword_dot_v1_dot_browsers__pb2.EndSessionRequest.SerializeToString,
+            watchword_dot_v1_dot_browsers__pb2.EndSessionResponse.FromString,
             options,
             channel_credentials,
             insecure,

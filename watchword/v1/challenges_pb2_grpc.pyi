@@ -62,6 +62,12 @@ class ChallengesStub:
     """Ends a sign-in on a page: decides it with both factors, records the outcome, and returns the claims. It replaces
     RecheckSignIn, RecheckFirstFactor and GetClaims from command version 9 on.
     """
+    UseSession: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.UseSessionRequest, _browsers_pb2.UseSessionResponse]
+    """Internal: Says what a session of single sign-on is worth at an application. It admits nobody: only FinishSignIn
+    does. It needs command version 10.
+    """
+    EndSession: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.EndSessionRequest, _browsers_pb2.EndSessionResponse]
+    """Internal: Ends a session of single sign-on. It needs command version 10."""
     RequestSetupLink: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.RequestSetupLinkRequest, _browsers_pb2.RequestSetupLinkResponse]
     """Gives a user the setup link that Assess has offered."""
     Begin: _grpc.UnaryUnaryMultiCallable[_challenges_pb2.BeginRequest, _challenges_pb2.Challenge]
@@ -109,6 +115,12 @@ class ChallengesAsyncStub(ChallengesStub):
     """Ends a sign-in on a page: decides it with both factors, records the outcome, and returns the claims. It replaces
     RecheckSignIn, RecheckFirstFactor and GetClaims from command version 9 on.
     """
+    UseSession: _aio.UnaryUnaryMultiCallable[_browsers_pb2.UseSessionRequest, _browsers_pb2.UseSessionResponse]  # type: ignore[assignment]
+    """Internal: Says what a session of single sign-on is worth at an application. It admits nobody: only FinishSignIn
+    does. It needs command version 10.
+    """
+    EndSession: _aio.UnaryUnaryMultiCallable[_browsers_pb2.EndSessionRequest, _browsers_pb2.EndSessionResponse]  # type: ignore[assignment]
+    """Internal: Ends a session of single sign-on. It needs command version 10."""
     RequestSetupLink: _aio.UnaryUnaryMultiCallable[_browsers_pb2.RequestSetupLinkRequest, _browsers_pb2.RequestSetupLinkResponse]  # type: ignore[assignment]
     """Gives a user the setup link that Assess has offered."""
     Begin: _aio.UnaryUnaryMultiCallable[_challenges_pb2.BeginRequest, _challenges_pb2.Challenge]  # type: ignore[assignment]
@@ -183,6 +195,24 @@ class ChallengesServicer(metaclass=_abc_1.ABCMeta):
         """Ends a sign-in on a page: decides it with both factors, records the outcome, and returns the claims. It replaces
         RecheckSignIn, RecheckFirstFactor and GetClaims from command version 9 on.
         """
+
+    @_abc_1.abstractmethod
+    def UseSession(
+        self,
+        request: _browsers_pb2.UseSessionRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_browsers_pb2.UseSessionResponse, _abc.Awaitable[_browsers_pb2.UseSessionResponse]]:
+        """Internal: Says what a session of single sign-on is worth at an application. It admits nobody: only FinishSignIn
+        does. It needs command version 10.
+        """
+
+    @_abc_1.abstractmethod
+    def EndSession(
+        self,
+        request: _browsers_pb2.EndSessionRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_browsers_pb2.EndSessionResponse, _abc.Awaitable[_browsers_pb2.EndSessionResponse]]:
+        """Internal: Ends a session of single sign-on. It needs command version 10."""
 
     @_abc_1.abstractmethod
     def RequestSetupLink(

@@ -1009,6 +1009,7 @@ class ExplainPersonResponse(_message.Message):
     WORKS_FIELD_NUMBER: _builtins.int
     STATES_FIELD_NUMBER: _builtins.int
     BROWSERS_FIELD_NUMBER: _builtins.int
+    WEB_SESSIONS_FIELD_NUMBER: _builtins.int
     MAY_FORGET_BROWSERS_FIELD_NUMBER: _builtins.int
     REFUSAL_FIELD_NUMBER: _builtins.int
     SIGN_INS_HIDDEN_FIELD_NUMBER: _builtins.int
@@ -1054,6 +1055,10 @@ class ExplainPersonResponse(_message.Message):
     def browsers(self) -> _containers.RepeatedCompositeFieldContainer[_browsers_pb2.RememberedBrowser]:
         """Newest first."""
 
+    @_builtins.property
+    def web_sessions(self) -> _containers.RepeatedCompositeFieldContainer[_browsers_pb2.RememberedBrowser]:
+        """The sessions of single sign-on. Administration.ForgetBrowser ends one."""
+
     def __init__(
         self,
         *,
@@ -1067,13 +1072,14 @@ class ExplainPersonResponse(_message.Message):
         works: _abc.Iterable[_people_pb2.Method.ValueType] | None = ...,
         states: _abc.Iterable[Global___PersonState.ValueType] | None = ...,
         browsers: _abc.Iterable[_browsers_pb2.RememberedBrowser] | None = ...,
+        web_sessions: _abc.Iterable[_browsers_pb2.RememberedBrowser] | None = ...,
         may_forget_browsers: _builtins.bool = ...,
         refusal: _builtins.str = ...,
         sign_ins_hidden: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["user", b"user"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "browsers", b"browsers", "hindrances", b"hindrances", "mails", b"mails", "may", b"may", "may_forget_browsers", b"may_forget_browsers", "phones", b"phones", "refusal", b"refusal", "sign_ins_hidden", b"sign_ins_hidden", "states", b"states", "tokens", b"tokens", "user", b"user", "works", b"works"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "browsers", b"browsers", "hindrances", b"hindrances", "mails", b"mails", "may", b"may", "may_forget_browsers", b"may_forget_browsers", "phones", b"phones", "refusal", b"refusal", "sign_ins_hidden", b"sign_ins_hidden", "states", b"states", "tokens", b"tokens", "user", b"user", "web_sessions", b"web_sessions", "works", b"works"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -857,6 +857,7 @@ class Self(_message.Message):
     NEEDS_PORTAL_PIN_FIELD_NUMBER: _builtins.int
     DISPLAY_NAME_FIELD_NUMBER: _builtins.int
     BROWSERS_FIELD_NUMBER: _builtins.int
+    WEB_SESSIONS_FIELD_NUMBER: _builtins.int
     APPROVAL_NEEDED_FOR_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
     until_ms: _builtins.int
@@ -911,6 +912,10 @@ class Self(_message.Message):
         """Newest first."""
 
     @_builtins.property
+    def web_sessions(self) -> _containers.RepeatedCompositeFieldContainer[_browsers_pb2.RememberedBrowser]:
+        """The sessions of single sign-on. ForgetOwnBrowser ends one."""
+
+    @_builtins.property
     def approval_needed_for(self) -> _containers.RepeatedScalarFieldContainer[_authentication_pb2.Proof.ValueType]:
         """What this session adds for one of these methods would be refused by an access rule, as in Device.needs_approval."""
 
@@ -941,11 +946,12 @@ class Self(_message.Message):
         needs_portal_pin: _builtins.bool = ...,
         display_name: _builtins.str = ...,
         browsers: _abc.Iterable[_browsers_pb2.RememberedBrowser] | None = ...,
+        web_sessions: _abc.Iterable[_browsers_pb2.RememberedBrowser] | None = ...,
         approval_needed_for: _abc.Iterable[_authentication_pb2.Proof.ValueType] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["may", b"may"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["approval_needed_for", b"approval_needed_for", "backup_phone", b"backup_phone", "browsers", b"browsers", "confirmed", b"confirmed", "devices", b"devices", "display_name", b"display_name", "has_mail", b"has_mail", "has_pin", b"has_pin", "language", b"language", "may", b"may", "method", b"method", "methods", b"methods", "needs_pin", b"needs_pin", "needs_portal_pin", b"needs_portal_pin", "needs_second_proof", b"needs_second_proof", "phone", b"phone", "phone_methods", b"phone_methods", "pin_due", b"pin_due", "pin_length_min", b"pin_length_min", "proof", b"proof", "recovery_codes", b"recovery_codes", "second_proofs", b"second_proofs", "sign_ins", b"sign_ins", "until_ms", b"until_ms", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["approval_needed_for", b"approval_needed_for", "backup_phone", b"backup_phone", "browsers", b"browsers", "confirmed", b"confirmed", "devices", b"devices", "display_name", b"display_name", "has_mail", b"has_mail", "has_pin", b"has_pin", "language", b"language", "may", b"may", "method", b"method", "methods", b"methods", "needs_pin", b"needs_pin", "needs_portal_pin", b"needs_portal_pin", "needs_second_proof", b"needs_second_proof", "phone", b"phone", "phone_methods", b"phone_methods", "pin_due", b"pin_due", "pin_length_min", b"pin_length_min", "proof", b"proof", "recovery_codes", b"recovery_codes", "second_proofs", b"second_proofs", "sign_ins", b"sign_ins", "until_ms", b"until_ms", "user_id", b"user_id", "web_sessions", b"web_sessions"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

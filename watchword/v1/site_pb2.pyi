@@ -207,6 +207,7 @@ class GetSiteResponse(_message.Message):
     SAML_CERTIFICATES_FIELD_NUMBER: _builtins.int
     BRANDING_EDITABLE_FIELD_NUMBER: _builtins.int
     PERMITTED_GROUPS_FIELD_NUMBER: _builtins.int
+    WITHOUT_SESSIONS_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     """0 if there is no site file yet."""
     file: _builtins.bytes
@@ -242,6 +243,12 @@ class GetSiteResponse(_message.Message):
     def permitted_groups(self) -> _containers.MessageMap[_builtins.str, Global___PermittedGroups]:
         """The groups in effect, by application. They differ from those in the present file while a change waits."""
 
+    @_builtins.property
+    def without_sessions(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The applications at which the latest sign-in of a synchronized user opened no session of single sign-on, because
+        the directory showed no time of the last password change.
+        """
+
     def __init__(
         self,
         *,
@@ -256,10 +263,11 @@ class GetSiteResponse(_message.Message):
         saml_certificates: _abc.Iterable[Global___SamlCertificate] | None = ...,
         branding_editable: _builtins.bool = ...,
         permitted_groups: _abc.Mapping[_builtins.str, Global___PermittedGroups] | None = ...,
+        without_sessions: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["kept", b"kept", "returning", b"returning"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["addable", b"addable", "branding_editable", b"branding_editable", "editable", b"editable", "file", b"file", "has_directory", b"has_directory", "history", b"history", "kept", b"kept", "permitted_groups", b"permitted_groups", "returning", b"returning", "revision", b"revision", "saml_certificates", b"saml_certificates"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["addable", b"addable", "branding_editable", b"branding_editable", "editable", b"editable", "file", b"file", "has_directory", b"has_directory", "history", b"history", "kept", b"kept", "permitted_groups", b"permitted_groups", "returning", b"returning", "revision", b"revision", "saml_certificates", b"saml_certificates", "without_sessions", b"without_sessions"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -673,12 +681,15 @@ class ApplicationDetails(_message.Message):
     APPLICATION_ID_FIELD_NUMBER: _builtins.int
     SERVICE_ACCOUNTS_FIELD_NUMBER: _builtins.int
     SAML_FIELD_NUMBER: _builtins.int
+    SINGLE_SIGN_ON_FIELD_NUMBER: _builtins.int
     permanent_subject: _builtins.bool
     """For OpenID Connect: `subject = "permanent_id"`."""
     display_name: _builtins.str
     """The name that users and the audit trail see: up to 100 bytes."""
     application_id: _builtins.str
     """For Entra ID."""
+    single_sign_on: _builtins.bool
+    """Likewise, for a new SAML or OpenID Connect application that `checks_passwords`. It needs release 0.6.0."""
     @_builtins.property
     def entity_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """For SAML."""
@@ -705,10 +716,11 @@ class ApplicationDetails(_message.Message):
         application_id: _builtins.str = ...,
         service_accounts: _abc.Iterable[_builtins.str] | None = ...,
         saml: Global___SamlChoices | None = ...,
+        single_sign_on: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["saml", b"saml"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["application_id", b"application_id", "display_name", b"display_name", "entity_ids", b"entity_ids", "groups", b"groups", "permanent_subject", b"permanent_subject", "saml", b"saml", "service_accounts", b"service_accounts"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application_id", b"application_id", "display_name", b"display_name", "entity_ids", b"entity_ids", "groups", b"groups", "permanent_subject", b"permanent_subject", "saml", b"saml", "service_accounts", b"service_accounts", "single_sign_on", b"single_sign_on"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

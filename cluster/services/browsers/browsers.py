@@ -6,6 +6,7 @@ from hashlib import sha256
 from typing import Any, Final, TypeAlias
 
 from grpc import aio
+from msgspec.structs import astuple, replace
 
 from cluster.services import limits
 from cluster.services.core import fields
@@ -14,25 +15,29 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.sign_in.authentication import access_of, client_info
 from cluster.services.users.identities import checked_groups, claims_message
-from cluster.state.browsers import finishing, forgetting
+from cluster.state.browsers import finishing, forgetting, web_sessions
 from cluster.state.browsers.commands import (
     AccountCheck,
+    EndCause,
+    EndSession,
     FinishSignIn,
+    FinishWithSession,
     FirstProof,
     RecheckSignIn,
     RememberBrowser,
     UseBrowser,
+    UseSession,
     WantedClaims,
 )
 from cluster.state.browsers.forgetting import remembered
-from cluster.state.browsers.records import METHODS, NAME_BYTES_MAX, SIGN_IN_ID_BYTES
+from cluster.state.browsers.records import METHODS, NAME_BYTES_MAX, SESSION_MS_MAX, SIGN_IN_ID_BYTES
 from cluster.state.core import expiring
-from cluster.state.core.results import Reason
+from cluster.state.core.results import Code, Reason
 from cluster.state.rules import enforcement
 from cluster.state.sessions import links
 from cluster.state.sessions.commands import RequestSetupLink
 from cluster.state.sessions.records import Proof
-from cluster.state.users.identities import PERMANENT_ID_BYTES
+from cluster.state.users.identities import PERMANENT_ID_BYTES, permanent_id
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import browsers_pb2 as messages
 from watchword.v1 import challenges_pb2_grpc
@@ -43,6 +48,8 @@ from watchword.v1.identities_pb2 import GetClaimsResponse
 Context: TypeAlias = aio.ServicerContext[Any, Any]
 
 SECRET_BYTES: Final = 32
+HINTS_MAX: Final = 4
+_INDEX_BYTES_MAX: Final = 64
 
 
 class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
@@ -53,11 +60,10 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
     async def RememberBrowser(
         self, request: messages.RememberBrowserRequest, context: Context
     ) -> messages.RememberBrowserResponse:
-        if len(request.name.encode()) > NAME_BYTES_MAX or not request.name.isprintable():
-            raise invalid("name", f"must be at most {NAME_BYTES_MAX} bytes of printable text")
+        name = _browser_name("name", request.name)
         user_id, method = fields.user_id(request.user_id), next(iter(_methods([request.method])), Proof.NONE)
         command = RememberBrowser(
-            user_id, _digest(request.secret), method, request.name, *client_info(request.client), request.needs_factor
+            user_id, _digest(request.secret), method, name, *client_info(request.client), request.needs_factor
         )
         result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
         state = self._gateway.state
@@ -105,18 +111,60 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         command = _finish_command(request, self._gateway.state.identity.command_version)
         result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
         state, cause = self._gateway.state, command.ANSWER.of(result)
-        generation = 0 if cause else forgetting.generation(state, command.user_id)
+        response = messages.FinishSignInResponse(accepted=result.reason is Reason.ACCEPTED, cause=cause)
+        if not cause:
+            response.generation = forgetting.generation(state, command.user_id)
+        if isinstance(command, FinishWithSession) and not cause:
+            if session := web_sessions.after_finish(state, command, state.position.stamp_ms):
+                application = enforcement.place_of(command, access_of(request.client)).key
+                response.session_index = web_sessions.index_of(session, application)
+                response.signed_in_ms = session.signed_in_ms
+            elif command.uses_session:
+                return messages.FinishSignInResponse(cause=finishing.ENDED)
         if command.claims is None or cause not in {"", finishing.GROUPS_UNKNOWN}:
-            return messages.FinishSignInResponse(
-                accepted=result.reason is Reason.ACCEPTED, cause=cause, generation=generation
-            )
+            return response
         if not finishing.is_same_user(state, command):
             return messages.FinishSignInResponse(cause=finishing.ENDED)
         claims = claims_message(state, command.user_id, command.claims.groups)
         if cause or claims.unknown_groups:
             unknown = GetClaimsResponse(unknown_groups=claims.unknown_groups)
             return messages.FinishSignInResponse(cause=finishing.GROUPS_UNKNOWN, claims=unknown)
-        return messages.FinishSignInResponse(accepted=True, claims=claims, generation=generation)
+        response.claims.CopyFrom(claims)
+        return response
+
+    async def UseSession(self, request: messages.UseSessionRequest, context: Context) -> messages.UseSessionResponse:
+        """FinishSignIn decides in the log. So this needs an entry only if this node may not have the session yet."""
+        if len(request.hints) > HINTS_MAX:
+            raise invalid("hints", f"must be at most {HINTS_MAX}")
+        hints = tuple(fields.bounded("hints", each, limits.USER_TEXT_BYTES_MAX) for each in request.hints)
+        user_id, access = fields.user_id(request.user_id), access_of(request.client)
+        command = UseSession(user_id, _digest(request.secret), hints, *client_info(request.client))
+        result = self._gateway.trial(command, access=access)
+        if result.code is not Code.OK or not result.value:
+            result = await self._gateway.change(command, request.request_id, context, access=access)
+        state, method = self._gateway.state, command.ANSWER.of(result)
+        session = web_sessions.find(state, user_id, command.digest, state.position.stamp_ms)
+        if method is None or session is None:
+            return messages.UseSessionResponse()
+        return messages.UseSessionResponse(
+            is_open=True,
+            is_first_factor=web_sessions.is_first_factor(state, session, passwordless=request.passwordless),
+            method=authentication.Proof.ValueType(method),
+            has_password=session.has_password,
+            signed_in_ms=session.signed_in_ms,
+            permanent_id=permanent_id(state, user_id).hex(),
+            directory_id=session.directory_id,
+            password_ms=session.password_ms,
+        )
+
+    async def EndSession(self, request: messages.EndSessionRequest, context: Context) -> messages.EndSessionResponse:
+        if not request.cause or request.cause not in set(map(int, EndCause)):
+            raise invalid("cause", "must be a value of EndCause")
+        index = fields.bounded("index", request.index, _INDEX_BYTES_MAX) if request.HasField("index") else None
+        user_id, cause = fields.user_id(request.user_id), EndCause(request.cause)
+        command = EndSession(user_id, _digest(request.secret), cause, index, *client_info(request.client))
+        result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
+        return messages.EndSessionResponse(is_open=bool(command.ANSWER.of(result)))
 
     async def RequestSetupLink(
         self, request: messages.RequestSetupLinkRequest, context: Context
@@ -143,7 +191,7 @@ def _finish_command(request: messages.FinishSignInRequest, command_version: int)
             raise invalid(name, f"must be a value of {values.__name__}")
     email = fields.bounded("claims.email", request.claims.email, limits.USER_TEXT_BYTES_MAX)
     claims = WantedClaims(checked_groups(request.claims.groups, command_version), request.claims.needs_email, email)
-    return FinishSignIn(
+    command = FinishSignIn(
         fields.user_id(request.user_id),
         Proof(request.method),
         request.proved_ms,
@@ -160,6 +208,28 @@ def _finish_command(request: messages.FinishSignInRequest, command_version: int)
         claims=claims if request.HasField("claims") else None,
         unsuitable=request.unsuitable,
     )
+    if not request.HasField("single_sign_on"):
+        if command.first is FirstProof.SESSION:
+            raise invalid("first", "can be a session only with single_sign_on")
+        return command
+    own = request.single_sign_on
+    if own.lifetime_seconds * 1000 > SESSION_MS_MAX:
+        raise invalid("single_sign_on.lifetime_seconds", f"must be at most {SESSION_MS_MAX // 1000}")
+    return replace(
+        FinishWithSession(*astuple(command)),
+        session=own.secret and _digest(own.secret),
+        by_session=own.by_session,
+        opens=own.new_secret and _digest(own.new_secret),
+        lifetime_ms=own.lifetime_seconds * 1000,
+        password_ms=own.password_ms,
+        browser=_browser_name("single_sign_on.browser", own.browser),
+    )
+
+
+def _browser_name(field: str, name: str) -> str:
+    if len(name.encode()) > NAME_BYTES_MAX or not name.isprintable():
+        raise invalid(field, f"must be at most {NAME_BYTES_MAX} bytes of printable text")
+    return name
 
 
 def _methods(values: Sequence[int]) -> tuple[Proof, ...]:

@@ -24,6 +24,7 @@ from cluster.state.users.records import USERS
 ACTION: Final = "action"
 SERVICE_ACCOUNTS: Final = "service_accounts"
 OFFLINE: Final = "offline"
+SINGLE_SIGN_ON: Final = "single_sign_on"
 CODE_ONLY: Final = "code_only"
 ANY_APPLICATION: Final = "any_application"
 _FALLBACKS: Final = frozenset({Proof.RECOVERY_CODE, Proof.BYPASS})
@@ -124,6 +125,7 @@ CAUSES: Final[Mapping[str, Cause]] = {
     "require_user_match": Cause(_needs_no_user),
     "on_unavailable": Cause(lambda case: case.options.get("on_unavailable") == "accept"),
     "remember_s": Cause(lambda case: case.options.get("remember_s") and case.methods),
+    SINGLE_SIGN_ON: Cause(lambda case: case.options.get(SINGLE_SIGN_ON) and case.methods - _FALLBACKS),
     OFFLINE: Cause(lambda case: case.options.get(OFFLINE) and Proof.PASSKEY in case.methods),
     SERVICE_ACCOUNTS: Cause(lambda _: False),  # they are no users
     CODE_ONLY: Cause(_takes_a_code_alone),
@@ -159,11 +161,14 @@ OPTIONS: Final[Mapping[str, Mapping[str, str | None]]] = {
     "oidc": _options(
         first_factor=CODE_ONLY,
         password_checked=CODE_ONLY,
-        nobody="id name redirect_uris secret methods subject passwordless groups token_lifetime_s",
+        single_sign_on=SINGLE_SIGN_ON,
+        nobody="""id name redirect_uris secret methods subject passwordless groups token_lifetime_s session_lifetime_s
+            post_logout_redirect_uris""",
     ),
     "saml": _options(
+        single_sign_on=SINGLE_SIGN_ON,
         nobody="""name entity_ids acs_urls acs_indexes idp_entity_id first_factor passwordless methods groups name_id
-            attributes relay_state"""
+            attributes relay_state session_lifetime_s slo_url""",
     ),
     "plugin": _options(
         first_factor=CODE_ONLY,

@@ -30,6 +30,7 @@ LOOSENS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
     "password": lambda before, after: before in _CHECKED_HERE and after not in _CHECKED_HERE,
     "first_factor": lambda before, after: before == "directory" != after,
     "offline": lambda before, after: not before and after is True,
+    "single_sign_on": lambda before, after: not before and after is True,
     "passwordless": lambda before, after: not before and after is True,
 }
 

@@ -1,7 +1,7 @@
 """Builds the GetSelf response, which the portal shows to a user."""
 
 from cluster.services.challenges.phones import last_digits
-from cluster.services.views import app_message, browser_messages
+from cluster.services.views import app_message, browser_messages, web_session_messages
 from cluster.state.apply import State
 from cluster.state.core.results import REMEMBERED_BROWSER, Decision
 from cluster.state.rules import enforcement
@@ -59,6 +59,7 @@ def self_message(state: State, session: Session) -> messages.Self:
         has_mail=bool(details.mail),
         sign_ins=[_sign_in_message(state, each) for each in sign_in_reads.list_attempts(state, session.user_id)],
         browsers=browser_messages(state, session.user_id, now_ms),
+        web_sessions=web_session_messages(state, session.user_id, now_ms),
         needs_second_proof=own_rights.needs_second_proof(session, rules),
         second_proofs=map(messages.SecondProof.ValueType, second_proofs),
         needs_portal_pin=not second_proofs and not rules.code_alone,

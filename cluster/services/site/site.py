@@ -31,6 +31,7 @@ from cluster.services.site.file_facts import (
 from cluster.services.site.saml_certificates import certificates_of
 from cluster.services.site.secret_values import generated_value
 from cluster.state.apply import State
+from cluster.state.browsers.records import WITHOUT_SESSIONS
 from cluster.state.core import features
 from cluster.state.core.names import LOCATION, LOCATION_FORM, SERVICE, client_prefix
 from cluster.state.core.results import Refused
@@ -47,6 +48,7 @@ from cluster.state.site import applications, console_origin, kept, machines, rev
 from cluster.state.site.commands import (
     ActivateSite,
     AddSamlApplication,
+    AddWithSingleSignOn,
     ChangeApplication,
     ChangeBranding,
     ChangeDetailedApplication,
@@ -66,6 +68,7 @@ from cluster.state.site.commands import (
     SetSecret,
 )
 from cluster.state.site.contents import content_of
+from cluster.state.site.kept_options import SamlChoices
 from cluster.state.site.records import (
     APPLICATION_GROUPS_BYTES_MAX,
     KEPT_SECRETS,
@@ -143,6 +146,7 @@ class SiteService(AgentCalls):
             branding_editable=index.extended.organization is not None,
             kept=(found := await _kept_with(state, number)),
             returning=_returning(state, number, found),
+            without_sessions=[key.decode() for key in state.keys(WITHOUT_SESSIONS)],
             permitted_groups={
                 name: messages.PermittedGroups(names=each.active)
                 for name, each in permitted.by_application(state).items()
@@ -166,8 +170,11 @@ class SiteService(AgentCalls):
             details = details_in(given.details, index.extended.groups.get(name, ()))
             group_checks.checked(state, Use.CLAIMS, details.groups)
             command = ChangeDetailedApplication(replaces, name, wanted, request.new_secret, details)
-            if given.details.HasField("saml"):
-                command = AddSamlApplication(replaces, name, wanted, request.new_secret, details, choices_in(given))
+            choices = choices_in(given) if given.details.HasField("saml") else SamlChoices()
+            if given.details.single_sign_on:
+                command = AddWithSingleSignOn(replaces, name, wanted, request.new_secret, details, choices)
+            elif given.details.HasField("saml"):
+                command = AddSamlApplication(replaces, name, wanted, request.new_secret, details, choices)
         offer = index.offers.get(given.kind)
         keys = [each for each in (offer.need.secrets if offer else ()) if state.packed(SECRETS, each.encode()) is None]
         values = {each: await self._generated(each) for each in (secret_of(name, given.kind), *keys) if each}

@@ -23,7 +23,8 @@ from watchword.v1.events_pb2 import AuditEvent
 
 SIGN_INS: Final = tallies.KINDS | {refusals.KIND}
 CHANGES: Final = frozenset(name for name, kind in EVENT_KINDS.items() if not kind.routine) - SIGN_INS
-OF_ONE_USER: Final = CHANGES | {"offline_key_renewed", "offline_key_refused"}  # too frequent for the list of all users
+# The further ones are too frequent for the list of all users.
+OF_ONE_USER: Final = CHANGES | {"offline_key_renewed", "offline_key_refused", "web_session_ended"}
 APPLICATIONS_MAX: Final = 16
 KINDS_MAX: Final = 200
 # The enum values of the names in the audit trail. Names that only newer nodes know are missing.

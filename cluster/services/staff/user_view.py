@@ -8,7 +8,14 @@ from cluster.services.challenges.phones import country_of
 from cluster.services.core.state_gateway import TRIAL, StateGateway
 from cluster.services.errors import CallError
 from cluster.services.users.user_details import mail_message
-from cluster.services.views import attempt_message, browser_messages, token_message, user_message, with_block
+from cluster.services.views import (
+    attempt_message,
+    browser_messages,
+    token_message,
+    user_message,
+    web_session_messages,
+    with_block,
+)
 from cluster.state.apply import State
 from cluster.state.browsers.commands import ForgetBrowser
 from cluster.state.challenges.commands import CountryRule, SetCountries, VerifyCaller
@@ -68,7 +75,9 @@ def explained(gateway: StateGateway, user_id: str, now_ms: int, *, has_quorum: b
     answer.phones.extend(_phones(state, user_id, tries))
     answer.mails.extend(_mails(state, user_id))
     answer.browsers.extend(browser_messages(state, user_id, now_ms))
-    answer.may_forget_browsers = bool(answer.browsers) and gateway.trial(ForgetBrowser(user_id, "")).code is Code.OK
+    answer.web_sessions.extend(web_session_messages(state, user_id, now_ms))
+    has_browsers = bool(answer.browsers or answer.web_sessions)
+    answer.may_forget_browsers = has_browsers and gateway.trial(ForgetBrowser(user_id, "")).code is Code.OK
     answer.may.extend(map(messages.Remedy.ValueType, _allowed(gateway, user, tokens)))
     for each in found.problems:
         if (

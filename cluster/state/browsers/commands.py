@@ -1,4 +1,4 @@
-"""The commands of remembered browsers, with the roles that may propose them."""
+"""The commands of remembered browsers and of single sign-on, with the roles that may propose them."""
 
 from enum import IntEnum
 
@@ -64,6 +64,7 @@ class FirstProof(IntEnum):
     PASSWORD = 1
     PASSKEY = 2
     PIN = 3
+    SESSION = 4  # only in FinishWithSession
 
 
 class AccountCheck(IntEnum):
@@ -101,8 +102,68 @@ class FinishSignIn(RecheckSignIn, frozen=True):
     unsuitable: bool = False
 
 
+class FinishWithSession(FinishSignIn, frozen=True):
+    """The same at an application with single sign-on. `session` and `opens` are digests of cookies' secrets."""
+
+    KIND = 1165
+    SINCE = 10
+    ACCESS = FinishSignIn.ACCESS
+    session: bytes = b""
+    by_session: bool = False
+    opens: bytes = b""
+    lifetime_ms: int = 0
+    password_ms: int = 0
+    browser: str = ""
+
+    @property
+    def uses_session(self) -> bool:
+        return self.by_session or self.first is FirstProof.SESSION
+
+
+class UseSession(Command, frozen=True):
+    """Asks what a session is worth at an application, and changes nothing.
+
+    The answer is None if the user must start again. Otherwise it is a second factor that counts here, or NONE.
+    """
+
+    KIND = 1166
+    SINCE = 10
+    ACCESS = FinishSignIn.ACCESS
+    ANSWER = answers.optional(answers.numbered(Proof))
+    COST = 3
+    user_id: str
+    digest: bytes
+    hints: tuple[str, ...] = ()
+    application: str = ""
+    address: str = ""
+
+
+class EndCause(IntEnum):
+    """Why a session ends before its time. The numbers match the gRPC API."""
+
+    UNSPECIFIED = 0
+    SIGNED_OUT = 1
+    ACCOUNT_CHANGED = 2
+
+
+class EndSession(Command, frozen=True):
+    """Ends a session. With `index`, it ends only if that is its index at this application."""
+
+    KIND = 1167
+    SINCE = 10
+    ACCESS = FinishSignIn.ACCESS
+    ANSWER = answers.NUMBER
+    COST = 3
+    user_id: str
+    digest: bytes
+    cause: EndCause
+    index: str | None = None
+    application: str = ""
+    address: str = ""
+
+
 class ForgetBrowser(Command, frozen=True):
-    """Forgets one of a user's browsers, for the helpdesk."""
+    """Forgets one of a user's browsers, or ends one of the sessions of single sign-on. For the helpdesk."""
 
     KIND = 352
     SINCE = 7

@@ -8,9 +8,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.state.browsers import rechecking, remembering
-from cluster.state.browsers.commands import AccountCheck, FinishSignIn, FirstProof
-from cluster.state.browsers.records import FINISHED, FINISHED_KEPT, SIGN_IN_ID_BYTES
+from cluster.state.browsers import rechecking, remembering, web_sessions
+from cluster.state.browsers.commands import AccountCheck, FinishSignIn, FinishWithSession, FirstProof
+from cluster.state.browsers.records import FINISHED, FINISHED_KEPT, SIGN_IN_ID_BYTES, WebSession
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ACCEPTANCES, REMEMBERED_BROWSER, Code, Event, Reason, Refused, Result
 from cluster.state.core.store import Transaction
@@ -23,7 +23,7 @@ from cluster.state.rules.requirements import Outcome, Requirement
 from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import refusals, tallies
-from cluster.state.sign_in.records import ATTEMPTS
+from cluster.state.sign_in.records import ATTEMPTS, Attempt
 from cluster.state.tokens import account_links
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users import blocks, claims, identities, resolver, standing
@@ -43,19 +43,20 @@ _BY_DIRECTORY: Final = {
 }
 
 
-@handles(FinishSignIn)
+@handles(FinishSignIn, FinishWithSession)
 def finish_sign_in(transaction: Transaction, command: FinishSignIn, context: Context) -> Result:
     """A form that arrives again is decided again, but its acceptance is recorded only once."""
     if len(command.sign_in_id) != SIGN_IN_ID_BYTES:
         raise Refused(Code.INVALID_ARGUMENT, "sign_in_id")
-    verdict, _, required = requirements.required_for(transaction, command, context)
+    verdict, application, required = requirements.required_for(transaction, command, context)
     cause = (
         _check_second_factor(transaction, command, verdict.rule, required, context)
         or _check_first_factor(transaction, command, context)
         or _check_claims(transaction, command, context)
     )
     if not cause:
-        return Result(Code.OK, Reason.ACCEPTED, events=_record(transaction, command, verdict, context))
+        events = _record(transaction, command, verdict, application, context)
+        return Result(Code.OK, Reason.ACCEPTED, events=events)
     if cause == ASK_DIRECTORY:
         return Result(Code.OK, value=cause)
     events = refusals.record(transaction, command.user_id, cause, command.application, command.address, context)
@@ -73,15 +74,37 @@ def _check_second_factor(
         return "blocked" if user.enabled else "disabled"
     if enforcement.refusal(rule) is Reason.NOT_PERMITTED:
         return NOT_PERMITTED
+    return "" if _has_second_factor(reads, command, rule, required, user.created_ms, context) else ENDED
+
+
+def _has_second_factor(
+    reads: Reads, command: FinishSignIn, rule: Rule | None, required: Requirement, created_ms: int, context: Context
+) -> bool:
+    if _is_by_session(command):
+        session = _session_of(reads, command, context)
+        return session is not None and command.method in web_sessions.methods_of(reads, command.user_id, session, rule)
     if command.method is Proof.NONE:
-        return "" if required.outcome is Outcome.ACCEPT else ENDED
+        return required.outcome is Outcome.ACCEPT
     if command.remembered:
-        return "" if remembering.has_browser(reads, command, context) else ENDED
+        return remembering.has_browser(reads, command, context)
     if enforcement.refusal(rule, command.method):
-        return ENDED
+        return False
     if command.passkey_id and not ((passkey := _passkey(reads, command)) and enforcement.counts_for(rule, passkey)):
-        return ENDED
-    return "" if rechecking.is_on_record(reads, command, rule, user.created_ms, context.now_ms) else ENDED
+        return False
+    return rechecking.is_on_record(reads, command, rule, created_ms, context.now_ms)
+
+
+def _is_by_session(command: FinishSignIn) -> bool:
+    """Whether the second factor is one that a session holds."""
+    return isinstance(command, FinishWithSession) and command.by_session
+
+
+def _session_of(reads: Reads, command: FinishSignIn, context: Context) -> WebSession | None:
+    """The session on which a factor of this sign-in rests, unless it has ended."""
+    if not (isinstance(command, FinishWithSession) and command.uses_session):
+        return None
+    session = web_sessions.find(reads, command.user_id, command.session, context.now_ms)
+    return session if session is not None and context.now_ms < session.signed_in_ms + command.lifetime_ms else None
 
 
 def is_same_user(reads: Reads, command: FinishSignIn) -> bool:
@@ -98,7 +121,10 @@ def _check_first_factor(reads: Reads, command: FinishSignIn, context: Context) -
         return "" if account and account == command.directory_id else ENDED
     if standing.needs_mark(reads, command.user_id):
         return "user_unmatched"
-    if command.first is FirstProof.PIN:
+    if command.first is FirstProof.SESSION:
+        if account != command.directory_id or not _has_session_first(reads, command, context):
+            return ENDED
+    elif command.first is FirstProof.PIN:
         if account or not context.rules.pin_required or command.method not in _TYPED_WITH_PIN:
             return "pin_not_sufficient"
     elif account != command.directory_id or (account and not command.passwordless):
@@ -108,13 +134,22 @@ def _check_first_factor(reads: Reads, command: FinishSignIn, context: Context) -
     return "" if resolver.is_local(reads, command.user_id.encode()) else _BY_DIRECTORY[command.account_check]
 
 
+def _has_session_first(reads: Reads, command: FinishSignIn, context: Context) -> bool:
+    """Only a session with a password can go with a new second factor, or with an exemption."""
+    session = _session_of(reads, command, context)
+    if session is None or not (session.has_password or _is_by_session(command)):
+        return False
+    return web_sessions.is_first_factor(reads, session, passwordless=command.passwordless)
+
+
 def _check_claims(reads: Reads, command: FinishSignIn, context: Context) -> str:
     """Check the requested claims. An unknown membership is refused, because omitting it would mean "not a member"."""
     if command.unsuitable:
         return UNSUITABLE
     if (wanted := command.claims) is None:
         return ""
-    if not claims.may_be_read(reads, command.user_id, context.client_short, context.now_ms):
+    has_signed_in = claims.may_be_read(reads, command.user_id, context.client_short, context.now_ms)
+    if not (has_signed_in or _is_by_session(command)):
         return ENDED
     groups = map(SourcedGroup.of, wanted.groups)
     if Membership.POSSIBLY in (membership(reads, e, command.user_id, context.now_ms, Purpose.CLAIM) for e in groups):
@@ -137,15 +172,27 @@ def _passkey(reads: Reads, command: FinishSignIn) -> Token | None:
     )
 
 
-def _record(transaction: Transaction, command: FinishSignIn, verdict: Verdict, context: Context) -> tuple[Event, ...]:
-    key = command.user_id.encode()
+def _record(
+    transaction: Transaction, command: FinishSignIn, verdict: Verdict, application: str, context: Context
+) -> tuple[Event, ...]:
+    """A session's silent use is recorded once for each application, and displaces nothing in the user's history."""
+    key, factor = command.user_id.encode(), _accepted_factor(transaction, command)
+    is_silent, token_id = command.first is FirstProof.SESSION and _is_by_session(command), _token_id(command, factor)
     finished = transaction.read(FINISHED, key) or ()
     if command.sign_in_id in finished:
         return ()
-    transaction.write(FINISHED, key, (*finished, command.sign_in_id)[-FINISHED_KEPT:])
-    refusals.note_sign_in(transaction, key, context.now_ms)
+    if isinstance(command, FinishWithSession):
+        if (session := _session_of(transaction, command, context)) is None:
+            web_sessions.open_session(transaction, command, factor, application, context)
+        elif not web_sessions.note_use(transaction, command, session, factor, application, context) and is_silent:
+            return ()
+        elif command.by_session:
+            token_id = next(each.token_id for each in session.factors if each.proof is command.method)
+    if not is_silent:
+        transaction.write(FINISHED, key, (*finished, command.sign_in_id)[-FINISHED_KEPT:])
+        refusals.note_sign_in(transaction, key, context.now_ms)
     first = command.first.name.lower() if command.first else ""
-    event = context.change(tallies.FINISHED, first, command.user_id, _token_id(transaction, command))
+    event = context.change(tallies.FINISHED, first, command.user_id, token_id)
     event = replace(event, reason=Reason.ACCEPTED, application=command.application, address=command.address)
     events = enforcement.events_of(event, verdict._replace(reported=()))
     if command.first is FirstProof.PASSWORD and _passkey(transaction, command) is not None:
@@ -153,15 +200,23 @@ def _record(transaction: Transaction, command: FinishSignIn, verdict: Verdict, c
     return events
 
 
-def _token_id(reads: Reads, command: FinishSignIn) -> str:
-    """What was accepted as the second factor. It is empty after an exemption, or if the attempt is no longer listed."""
-    if command.remembered or command.method is Proof.NONE:
-        return REMEMBERED_BROWSER if command.remembered else ""
+def _accepted_factor(reads: Reads, command: FinishSignIn) -> Attempt | None:
+    """The attempt with the second factor, if the user has given one in this sign-in, and it is still listed."""
+    if command.remembered or command.method is Proof.NONE or _is_by_session(command):
+        return None
     fitting = (
-        each.token_id
+        each
         for each in reversed(reads.read(ATTEMPTS, command.user_id.encode()) or ())
         if each.reason in ACCEPTANCES
         and each.application == command.application
         and rechecking.method_of(reads, each) is command.method
     )
-    return command.passkey_id or next(fitting, "")
+    factor = next(fitting, None)
+    return factor and replace(factor, token_id=command.passkey_id or factor.token_id)
+
+
+def _token_id(command: FinishSignIn, factor: Attempt | None) -> str:
+    """What was accepted as the second factor. It is empty after an exemption, or if the attempt is no longer listed."""
+    if command.remembered or command.method is Proof.NONE:
+        return REMEMBERED_BROWSER if command.remembered else ""
+    return factor.token_id if factor else command.passkey_id

@@ -1,18 +1,21 @@
-"""Lists and forgets remembered browsers. Whatever ends a user's sessions calls `forget_all`."""
+"""Lists and ends remembered browsers and sessions of single sign-on. Each revocation calls `forget_all`."""
 
-from cluster.state.browsers.commands import ForgetBrowser, ForgetOwnBrowser
+from cluster.state.browsers.commands import EndCause, ForgetBrowser, ForgetOwnBrowser
 from cluster.state.browsers.records import (
     BROWSERS,
     FINISHED,
     RECHECK_WITHIN_MS,
     REMEMBER_WITHIN_MS,
     REVOKED,
+    WEB_SESSIONS,
     Browser,
     Browsers,
+    WebSession,
+    WebSessions,
 )
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
-from cluster.state.core.results import RESULT_OK, Code, Result
+from cluster.state.core.results import RESULT_OK, Code, Event, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.sessions import sessions
@@ -26,11 +29,25 @@ def remembered(reads: Reads, user_id: str, now_ms: int) -> tuple[Browser, ...]:
     return tuple(each for each in own.browsers if now_ms < each.until_ms)
 
 
+def web_sessions(reads: Reads, user_id: str, now_ms: int) -> tuple[WebSession, ...]:
+    """The user's sessions that have not expired."""
+    own = reads.read(WEB_SESSIONS, user_id.encode()) or WebSessions()
+    return tuple(each for each in own.sessions if now_ms < each.until_ms)
+
+
+def end_session(transaction: Transaction, user_id: str, ended: WebSession, cause: EndCause, context: Context) -> Event:
+    left = tuple(each for each in web_sessions(transaction, user_id, context.now_ms) if each.digest != ended.digest)
+    transaction.write(WEB_SESSIONS, user_id.encode(), WebSessions(left, context.now_ms))
+    return context.change("web_session_ended", f"{ended.id} {cause.name.lower()}", user_id)
+
+
 def forget_all(transaction: Transaction, user_id: str, context: Context) -> None:
     """Forget the user's browsers, and make sure that no sign-in that has just succeeded can add one, or go on."""
     if context.command_version < features.REMEMBERED_BROWSERS:
         return
     key = user_id.encode()
+    if transaction.packed(WEB_SESSIONS, key) is not None:
+        transaction.write(WEB_SESSIONS, key, WebSessions(spent_ms=context.now_ms))
     ages_ms = [context.now_ms - each.at_ms for each in transaction.read(ATTEMPTS, key) or ()]
     may_be_in_use = transaction.packed(FINISHED, key) is not None or any(each <= RECHECK_WITHIN_MS for each in ages_ms)
     if context.command_version >= features.RECHECKED_SIGN_INS and may_be_in_use:
@@ -61,6 +78,9 @@ def forget_own_browser(transaction: Transaction, command: ForgetOwnBrowser, cont
 
 
 def _forget(transaction: Transaction, user_id: str, browser_id: str, context: Context) -> Result:
+    for session in web_sessions(transaction, user_id, context.now_ms):
+        if session.id == browser_id:
+            return Result(Code.OK, events=(end_session(transaction, user_id, session, EndCause.SIGNED_OUT, context),))
     browsers = remembered(transaction, user_id, context.now_ms)
     found = next((each for each in browsers if each.id == browser_id), None)
     if found is None:

@@ -1,4 +1,4 @@
-"""The records and the table of remembered browsers. The rules in `core.records` apply."""
+"""The records and the tables of remembered browsers and of single sign-on. The rules in `core.records` apply."""
 
 from typing import Final
 
@@ -16,6 +16,9 @@ METHODS: Final = frozenset({Proof.CODE, Proof.PASSKEY, Proof.PHONE_CALL, Proof.T
 _ID_BYTES: Final = 8
 SIGN_IN_ID_BYTES: Final = 8
 FINISHED_KEPT: Final = 4  # of one user
+WEB_SESSIONS_MAX: Final = 5  # of one user; one more replaces the one that has gone unchanged the longest
+APPLICATIONS_MAX: Final = 200  # of one session
+SESSION_MS_MAX: Final = 7 * 24 * 3600 * 1000
 
 
 class Browser(Record, frozen=True):
@@ -45,6 +48,47 @@ class Browsers(Record, frozen=True):
     spent_ms: int = 0
 
 
+class Factor(Record, frozen=True):
+    proof: Proof
+    token_id: str
+
+
+class WebSession(Record, frozen=True):
+    """A session of single sign-on. `digest` and `name` are as in Browser.
+
+    - `seed` gives its index at each application. A new sign-in in the same browser keeps it.
+    - `password_ms`: the account's last password change, as the directory showed it. Local users have no account.
+    - `has_password`: otherwise the first of its `factors` is a passkey that stood for both.
+    - `signed_in_ms`: the time of the first factor's sign-in. Neither a use nor a further factor extends `until_ms`.
+    """
+
+    digest: bytes
+    seed: bytes
+    name: str
+    directory_id: str
+    password_ms: int
+    has_password: bool
+    factors: tuple[Factor, ...]
+    signed_in_ms: int
+    opened_ms: int
+    until_ms: int
+    applications: tuple[str, ...]  # as rules know them
+
+    @property
+    def id(self) -> str:
+        return self.digest[:_ID_BYTES].hex()
+
+
+class WebSessions(Record, frozen=True):
+    """A user's sessions. No sign-in up to `spent_ms` opens one, so an old form can't undo a sign-out."""
+
+    sessions: tuple[WebSession, ...] = ()
+    spent_ms: int = 0
+
+
+WEB_SESSIONS: Final = Table("web_sessions", WebSessions, of_user=DISCARDED, revoked=ENDED)
+# By application: when a sign-in last got no session, because the directory shows no time of the password change.
+WITHOUT_SESSIONS: Final = Table("without_sessions", int)
 BROWSERS: Final = Table("browsers", Browsers, of_user=DISCARDED, revoked=ENDED)
 REVOKED: Final = Table("revoked_sign_ins", int, of_user=DISCARDED, revoked=ENDED)  # no earlier sign-in may be completed
 # The latest sign-ins' ids.

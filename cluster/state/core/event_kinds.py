@@ -136,6 +136,7 @@ EVENT_KINDS: Final[Mapping[str, Kind]] = {
     "link_shown": Kind(NO_ALERT),
     "setup_link_requested": Kind(NO_ALERT),
     "browser_remembered": Kind(NO_ALERT, routine=True),
+    "web_session_ended": Kind(NO_ALERT, routine=True),
     "browser_forgotten": Kind(NO_ALERT, own=True),
     "sign_in_refused": Kind(NO_ALERT),
     "refusals_limited": Kind(NO_ALERT, routine=True),

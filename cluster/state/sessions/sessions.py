@@ -11,7 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.state.app.records import ACTIVATIONS
-from cluster.state.browsers.records import BROWSERS
+from cluster.state.browsers.records import BROWSERS, WEB_SESSIONS
 from cluster.state.core import expiring, features, shares
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Event, Refused
@@ -132,6 +132,8 @@ def drop(transaction: Transaction, user_id: str) -> None:
     """End the user's sessions, link, activation codes and remembered browsers, when the user is deleted or renamed."""
     if transaction.packed(BROWSERS, user_id.encode()) is not None:
         transaction.delete(BROWSERS, user_id.encode())
+    if transaction.packed(WEB_SESSIONS, user_id.encode()) is not None:
+        transaction.delete(WEB_SESSIONS, user_id.encode())
     own = transaction.read(OWN_ACCESS, user_id.encode())
     if own is not None:
         for each in own.sessions:

@@ -24,7 +24,12 @@ from cluster.state.rules import permitted
 from cluster.state.rules.deciding import folded
 from cluster.state.rules.sourced_groups import SourcedGroup, is_spelling
 from cluster.state.site import contents, kept, kept_options, revisions, upgrades, writing
-from cluster.state.site.commands import AddSamlApplication, ChangeApplication, ChangeDetailedApplication
+from cluster.state.site.commands import (
+    AddSamlApplication,
+    AddWithSingleSignOn,
+    ChangeApplication,
+    ChangeDetailedApplication,
+)
 from cluster.state.site.peers import has_plain_peers, wrong_details
 from cluster.state.site.records import (
     APPLICATION_GROUPS_BYTES_MAX,
@@ -71,6 +76,21 @@ def add_saml_application(transaction: Transaction, command: AddSamlApplication, 
     if wanted is None or wanted.kind != "saml" or not command.choices.are_valid(len(wanted.peers)):
         raise Refused(Code.INVALID_ARGUMENT, "saml")
     if not upgrades.takes_options_of_0_5(transaction):
+        raise Refused(Code.FAILED_PRECONDITION, "machine_outdated")
+    if command.name in index_of(transaction).editable:
+        raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
+    return change_detailed_application(transaction, command, context)
+
+
+@handles(AddWithSingleSignOn)
+def add_with_single_sign_on(transaction: Transaction, command: AddWithSingleSignOn, context: Context) -> Result:
+    """Only for a new application, since an existing one would admit more easily than an operator has set it up to."""
+    wanted = command.application
+    if wanted is None or wanted.kind not in WEB_KINDS or not wanted.checks_passwords:
+        raise Refused(Code.INVALID_ARGUMENT, "single_sign_on")
+    if not command.choices.are_valid(len(wanted.peers)):
+        raise Refused(Code.INVALID_ARGUMENT, "saml")
+    if not upgrades.takes_options_of_0_6(transaction):
         raise Refused(Code.FAILED_PRECONDITION, "machine_outdated")
     if command.name in index_of(transaction).editable:
         raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
@@ -287,11 +307,14 @@ def _kept_lines(reads: Reads, command: ChangeApplication, before: Editable | Non
         lines = kept_options.lines_in(former or b"")
         if b"acs_indexes" in lines and wanted.peers != before.application.peers:  # they would no longer fit
             raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
+        if kept_options.SINGLE_SIGN_ON in lines and not wanted.checks_passwords:
+            raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
         return lines
-    if isinstance(command, AddSamlApplication):
-        return command.choices.lines()
+    shared = kept_options.SINGLE_SIGN_ON * isinstance(command, AddWithSingleSignOn)
+    if isinstance(command, AddSamlApplication) and wanted.kind == "saml":
+        return command.choices.lines() + shared
     has_lifetime = wanted.kind == "oidc" and upgrades.takes_options_of_0_5(reads)
-    return b"token_lifetime_s = %d\n" % kept_options.NEW_TOKEN_LIFETIME_S if has_lifetime else b""
+    return (b"token_lifetime_s = %d\n" % kept_options.NEW_TOKEN_LIFETIME_S if has_lifetime else b"") + shared
 
 
 def _edited(

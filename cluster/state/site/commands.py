@@ -88,6 +88,14 @@ class AddSamlApplication(ChangeDetailedApplication, frozen=True):
     choices: SamlChoices = SamlChoices()
 
 
+class AddWithSingleSignOn(AddSamlApplication, frozen=True):
+    """Adds a SAML or OpenID Connect application that has single sign-on. Only SAML has `choices`."""
+
+    KIND = 1168
+    SINCE = 10
+    ACCESS = ChangeApplication.ACCESS
+
+
 class PermitGroups(Command, frozen=True):
     """Sets the permitted groups of an application in revision `replaces`. Without any, everyone may enter.
 

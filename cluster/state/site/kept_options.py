@@ -8,14 +8,16 @@ from typing import Final
 
 from cluster.state.core.records import Record
 
-NAMES: Final = ("token_lifetime_s", "name_id", "acs_indexes", "idp_entity_id", "attributes")
+SINGLE_SIGN_ON: Final = b"single_sign_on = true\n"
+_OF_SESSIONS: Final = ("single_sign_on", "session_lifetime_s", "slo_url")
+NAMES: Final = ("token_lifetime_s", "name_id", "acs_indexes", "idp_entity_id", "attributes", *_OF_SESSIONS)
 NEW_TOKEN_LIFETIME_S: Final = 3600
 ATTRIBUTES: Final = ("username", "name", "email", "groups", "amr", "given_name", "family_name")  # and their defaults
 _INDEX_MAX: Final = 65_535
 _ATTRIBUTE_NAME: Final = re.compile(r"(?:urn:|http://|(?!.*:))[A-Za-z0-9_:/-]+(?:\.[A-Za-z0-9_:/-]+){0,12}")
 _ATTRIBUTE_CHARACTERS_MAX: Final = 200
 _LINE: Final = re.compile(
-    rf'^(?:{"|".join(NAMES)})(?:\.[a-z_]+)? = (?:[0-9]+|"[^"\n]*"|\[[0-9, \n]*\])$'.encode(), re.MULTILINE
+    rf'^(?:{"|".join(NAMES)})(?:\.[a-z_]+)? = (?:[0-9]+|true|"[^"\n]*"|\[[0-9, \n]*\])$'.encode(), re.MULTILINE
 )
 
 

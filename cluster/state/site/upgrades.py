@@ -46,3 +46,8 @@ def takes_options_of_0_4(reads: Reads) -> bool:
 def takes_options_of_0_5(reads: Reads) -> bool:
     """Whether all nodes and agents run release 0.5.0 or a later one. Released commands decide by this."""
     return oldest_in_use(reads) not in BEFORE_0_5
+
+
+def takes_options_of_0_6(reads: Reads) -> bool:
+    """Likewise for release 0.6.0."""
+    return oldest_in_use(reads) not in {*BEFORE_0_5, "0.5"}

@@ -10,7 +10,7 @@ from cluster.state.site.declarations import ROUTES
 from tests.support.end_to_end.running import WAIT_S
 from tests.support.sign_in.company import Company
 from tests.support.web.browsers import ACCEPT
-from tests.support.web.in_process import BASE, OWN
+from tests.support.web.in_process import BASE, OTHER_SITE, OWN
 
 _SERVICE_AT = {path.lstrip("/"): service for service, path in ROUTES.items()}
 EXPECTED_ERRORS: Collection[int] = ()  # any other server error fails the test
@@ -51,6 +51,7 @@ class Tab:
 
     def __init__(self, company: Company, address: str) -> None:
         self._client = http_client(company, address)
+        self.cookies = self._client.cookies
 
     async def open(self, url: Any, method: str = "GET", headers: dict[str, str] = OWN, **more: Any) -> None:
         answer = await self._client.request(method, url, headers=headers, **more)
@@ -61,6 +62,17 @@ class Tab:
                 await self.open(self.url, headers=headers)
         elif link := self.text("//a[@data-follow]/@href"):  # it opens a desktop or mobile app
             self.url = httpx.URL(link)
+
+    async def post_from_another_site(self, url: str, fields: dict[str, str]) -> None:
+        """Such a post carries no SameSite=Lax cookie. A page of ours that posts itself follows, as with scripts."""
+        kept = httpx.Cookies(self.cookies)
+        self.cookies.clear()
+        await self.open(url, "POST", OTHER_SITE, data=fields)
+        for each in kept.jar:
+            if each.name not in self.cookies:
+                self.cookies.jar.set_cookie(each)
+        if self.has(onward := "//form[@data-submit][starts-with(@action, '/')]//button"):
+            await self.press(onward)
 
     def has(self, path: str) -> bool:
         return bool(self._page.xpath(path))

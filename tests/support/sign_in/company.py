@@ -21,6 +21,7 @@ from cluster.state.mail.records import MAILS, USER_MAILS
 from cluster.state.members.commands import RaiseVersion, ReportMember
 from cluster.state.settings.declarations import DECLARATIONS
 from cluster.state.settings.records import Settings
+from cluster.state.users.records import USERS
 from demo.directory.entries import BASE, SERVICE_ACCOUNT
 from demo.telephones.passkey import Browser
 from tests.support.app_phone import Phone
@@ -129,7 +130,7 @@ class Company:
         if "directory" not in self.leases:
             epoch = (await org.role("connector").acquire_lease("directory", 3600)).epoch
             self.leases["directory"] = people.HeldLease(name="directory", epoch=epoch)
-        await self.synchronize(person, people.Person(mail=account.mail, pin_mode=self._pins == PIN_MODE, **details))
+        await self._synchronize(person, people.Person(mail=account.mail, pin_mode=self._pins == PIN_MODE, **details))
         for each in (method, *others):
             await self.enroll(person, each)
         if person.pin:
@@ -137,8 +138,15 @@ class Company:
         await org.operator.set_user_role(person.user, administration.ROLE_AUDITOR)
         return person
 
-    async def synchronize(self, person: Person, details: people.Person) -> None:
-        change = people.PersonChange(user_id=person.user, source_id=person.account.id, person=details)
+    async def rename(self, person: Person, name: str) -> None:
+        former, person.user = person.user, name
+        await self._synchronize(person, people.Person(), former)
+        assert self.org.node.state.packed(USERS, former.encode()) is None
+
+    async def _synchronize(self, person: Person, details: people.Person, former: str = "") -> None:
+        change = people.PersonChange(
+            user_id=person.user, source_id=person.account.id, person=details, former_user_id=former
+        )
         assert await self.org.role("connector").put_people([change], lease=self.leases["directory"]) == [None]
 
     async def enroll(self, person: Person, method: str) -> None:

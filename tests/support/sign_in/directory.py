@@ -30,6 +30,8 @@ class Account:
     chosen: str = ""  # the password, once it has been changed
     is_expired: bool = False
     has_computer_list: bool = False  # "Log On To", without the domain controller
+    password_changed: str = "20250101000000Z"
+    must_change: bool = False  # as the entry shows it
     changes: int = 0  # the requests to change it
 
     def __repr__(self) -> str:
@@ -61,6 +63,8 @@ class Account:
             "cn": [self.logon],
             "userPrincipalName": [self.name],
             "mail": [self.mail],
+            "pwdChangedTime": [self.password_changed] * bool(self.password_changed),
+            "pwdReset": ["TRUE"] * self.must_change,
             "nsAccountLock": [] if self.enabled else ["true"],
         }
 

@@ -178,7 +178,7 @@ async def with_code_first(tab: Tab, attempt: Attempt) -> None:
     await tab.press("//button[@value='code']")
 
 
-async def _through_pages(tab: Tab, attempt: Attempt) -> None:
+async def through_pages(tab: Tab, attempt: Attempt) -> None:
     """Give what the pages ask for, until they refuse or ask for nothing more."""
     method = attempt.method
     field = "other" if method in FALLBACKS else "code"
@@ -218,7 +218,7 @@ async def saml_page(application: str, attempt: Attempt) -> Tab:
 async def saml(application: str, attempt: Attempt, begin: FirstPage = with_password) -> Admitted | None:
     tab = await saml_page(application, attempt)
     await begin(tab, attempt)
-    await _through_pages(tab, attempt)
+    await through_pages(tab, attempt)
     response = etree.fromstring(base64.b64decode(tab.value("SAMLResponse")) or b"<none/>")
     if (user := response.findtext(".//{*}NameID")) is None:
         return None
@@ -240,7 +240,7 @@ async def oidc(application: str, attempt: Attempt, begin: FirstPage | None = wit
     await tab.open("/oidc/authorize", headers=OTHER_SITE, params=query)
     if begin is not None:
         await begin(tab, attempt)
-    await _through_pages(tab, attempt)
+    await through_pages(tab, attempt)
     if not (code := tab.url.params.get("code")):
         return None
     grant = {"grant_type": "authorization_code", "code_verifier": flow.VERIFIER} | back
@@ -253,7 +253,7 @@ async def entra(_application: str, attempt: Attempt) -> Admitted | None:
     tab = Tab(attempt.company, attempt.address)
     form = replace(MICROSOFT, person=attempt.name).form(hint={"oid": attempt.person.account.id})
     await tab.open("/entra/authorize", "POST", OTHER_SITE, data=form)
-    await _through_pages(tab, attempt)
+    await through_pages(tab, attempt)
     return Admitted() if tab.value("id_token") else None
 
 
@@ -270,7 +270,7 @@ async def portal_session(attempt: Attempt) -> Tab | None:
         for word, secret in (("password", attempt.password), ("PIN", attempt.pin)):
             if word in tab.text("//label[@for='secret']") and not tab.has(PROBLEM):
                 await tab.press(button, secret=secret())
-    await _through_pages(tab, attempt)
+    await through_pages(tab, attempt)
     return tab if tab.url.path == "/me" else None
 
 
@@ -283,7 +283,7 @@ async def console(_application: str, attempt: Attempt) -> Admitted | None:
     await tab.open("/console/sign-in")
     if attempt.method != PASSKEY:
         await tab.enter(user=attempt.name, code=attempt.passcode())
-    await _through_pages(tab, attempt)
+    await through_pages(tab, attempt)
     return Admitted() if tab.url.path == "/console" else None
 
 

@@ -1,0 +1,184 @@
+"""Single sign-on: a full sign-in opens a session, which is a first factor of its own at other applications.
+
+Each use is decided by the rules in effect then. Only the front end can ask the directory about the account.
+"""
+
+from hashlib import blake2b
+from hmac import compare_digest
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.state.browsers import forgetting
+from cluster.state.browsers.commands import EndSession, FinishWithSession, FirstProof, UseSession
+from cluster.state.browsers.records import (
+    APPLICATIONS_MAX,
+    METHODS,
+    WEB_SESSIONS,
+    WEB_SESSIONS_MAX,
+    WITHOUT_SESSIONS,
+    Factor,
+    WebSession,
+    WebSessions,
+)
+from cluster.state.core.context import Context, Reads
+from cluster.state.core.results import RESULT_OK, Code, Result
+from cluster.state.core.store import Transaction
+from cluster.state.core.vocabulary import handles
+from cluster.state.rules import devices, enforcement
+from cluster.state.rules.records import Rule
+from cluster.state.sessions.records import Proof
+from cluster.state.sign_in.records import Attempt
+from cluster.state.tokens import account_links
+from cluster.state.tokens.records import TOKENS
+from cluster.state.users import claims, identities, resolver
+
+_REPEAT_MS: Final = 60_000  # for so long, a form that arrives again gets the cookie too
+
+
+def find(reads: Reads, user_id: str, digest: bytes, now_ms: int) -> WebSession | None:
+    """The session, unless it has ended, or its user is no longer that of its account."""
+    own = forgetting.web_sessions(reads, user_id, now_ms)
+    session = next((each for each in own if compare_digest(each.digest, digest)), None)
+    if session is None or session.directory_id != resolver.bound_account(reads, user_id):
+        return None
+    is_known = session.directory_id or resolver.is_local(reads, user_id.encode())
+    return session if is_known and claims.is_active(reads, user_id, now_ms) else None
+
+
+def methods_of(reads: Reads, user_id: str, session: WebSession, rule: Rule | None) -> list[Proof]:
+    """The session's second factors that the rule accepts, the latest first."""
+    return [
+        each.proof
+        for each in reversed(session.factors)
+        if not enforcement.refusal(rule, each.proof) and devices.counts(reads, rule, user_id.encode(), each.token_id)
+    ]
+
+
+def is_first_factor(reads: Reads, session: WebSession, *, passwordless: bool) -> bool:
+    """Without a password, the session counts only where its passkey alone would."""
+    if session.has_password:
+        return True
+    passkey = reads.read(TOKENS, session.factors[0].token_id.encode())
+    return (
+        (passwordless or not session.directory_id) and passkey is not None and account_links.is_enough(reads, passkey)
+    )
+
+
+def index_of(session: WebSession, application: str) -> str:
+    """The session's name at one application, which no other application can guess."""
+    return blake2b(application.encode(), key=session.seed, digest_size=16).hexdigest()
+
+
+@handles(UseSession)
+def use_session(transaction: Transaction, command: UseSession, context: Context) -> Result:
+    """A cookie that doesn't count is no failure: the user signs in as usual."""
+    rule = enforcement.verdict_for(transaction, command, command.user_id, context).rule
+    session = find(transaction, command.user_id, command.digest, context.now_ms)
+    if session is None or not _names(transaction, command.user_id).issuperset(map(str.casefold, command.hints)):
+        return RESULT_OK
+    method = next(iter(methods_of(transaction, command.user_id, session, rule)), Proof.NONE)
+    return Result(Code.OK, value=command.ANSWER.encode(method))
+
+
+def _names(reads: Reads, user_id: str) -> set[str]:
+    """All by which an application may mean this user."""
+    email, permanent_id = claims.email_of(reads, user_id), identities.permanent_id(reads, user_id).hex()
+    return {each.casefold() for each in (user_id, user_id.partition("@")[0], email, permanent_id)}
+
+
+def open_session(
+    transaction: Transaction, command: FinishWithSession, factor: Attempt | None, application: str, context: Context
+) -> None:
+    """Open a session if the accepted sign-in was a full one. It takes over from the browser's earlier session."""
+    key = command.user_id.encode()
+    is_full = command.first in {FirstProof.PASSWORD, FirstProof.PASSKEY} and command.method in METHODS
+    own = transaction.read(WEB_SESSIONS, key) or WebSessions()
+    if not (command.opens and is_full) or factor is None or factor.at_ms <= own.spent_ms:
+        return
+    if not command.directory_id and not resolver.is_local(transaction, key):
+        return
+    if command.directory_id and not _shows_password_changes(transaction, command, application, context):
+        return
+    earlier = find(transaction, command.user_id, command.session, context.now_ms)
+    session = WebSession(
+        command.opens,
+        earlier.seed if earlier else blake2b(command.opens, person=b"session index", digest_size=16).digest(),
+        command.browser,
+        command.directory_id,
+        command.password_ms,
+        command.first is FirstProof.PASSWORD,
+        (Factor(command.method, factor.token_id),),
+        factor.at_ms,
+        context.now_ms,
+        factor.at_ms + command.lifetime_ms,
+        _with(earlier.applications if earlier else (), application),
+    )
+    _store(transaction, command.user_id, command.session, session, context)
+
+
+def _shows_password_changes(
+    transaction: Transaction, command: FinishWithSession, application: str, context: Context
+) -> bool:
+    """Otherwise a session would outlast a password reset. The application's page then says so."""
+    key, is_shown = application.encode(), command.password_ms > 0
+    if not is_shown and transaction.count(WITHOUT_SESSIONS) < APPLICATIONS_MAX:
+        transaction.write(WITHOUT_SESSIONS, key, context.now_ms)
+    elif is_shown and transaction.packed(WITHOUT_SESSIONS, key) is not None:
+        transaction.delete(WITHOUT_SESSIONS, key)
+    return is_shown
+
+
+def note_use(
+    transaction: Transaction,
+    command: FinishWithSession,
+    before: WebSession,
+    factor: Attempt | None,
+    application: str,
+    context: Context,
+) -> bool:
+    """Add the application, and a factor that was missing. Returns whether the session has changed."""
+    factors = before.factors
+    if factor is not None and command.method in METHODS:
+        others = (each for each in factors if each.proof is not command.method)
+        factors = (*others, Factor(command.method, factor.token_id))
+    has_password = before.has_password or command.first is FirstProof.PASSWORD
+    after = replace(
+        before, has_password=has_password, factors=factors, applications=_with(before.applications, application)
+    )
+    if after != before:
+        _store(transaction, command.user_id, before.digest, after, context)
+    return after != before
+
+
+def after_finish(reads: Reads, command: FinishWithSession, now_ms: int) -> WebSession | None:
+    """The session that an accepted sign-in has used, or has just opened."""
+    if command.uses_session:
+        return find(reads, command.user_id, command.session, now_ms)
+    opened = find(reads, command.user_id, command.opens, now_ms)
+    return opened if opened is not None and now_ms < opened.opened_ms + _REPEAT_MS else None
+
+
+def _with(applications: tuple[str, ...], application: str) -> tuple[str, ...]:
+    return applications if application in applications else (*applications, application)[-APPLICATIONS_MAX:]
+
+
+def _store(transaction: Transaction, user_id: str, replaced: bytes, session: WebSession, context: Context) -> None:
+    own = transaction.read(WEB_SESSIONS, user_id.encode()) or WebSessions()
+    others = (each for each in forgetting.web_sessions(transaction, user_id, context.now_ms) if each.digest != replaced)
+    transaction.write(WEB_SESSIONS, user_id.encode(), replace(own, sessions=(*others, session)[-WEB_SESSIONS_MAX:]))
+
+
+@handles(EndSession)
+def end_session(transaction: Transaction, command: EndSession, context: Context) -> Result:
+    """The answer is 1 if the session stays, because neither the user nor its application has asked for this."""
+    own = forgetting.web_sessions(transaction, command.user_id, context.now_ms)
+    session = next((each for each in own if compare_digest(each.digest, command.digest)), None)
+    if session is None:
+        return Result(Code.OK, value=command.ANSWER.encode(0))
+    index = index_of(session, enforcement.place_of(command, context.access).key)
+    if command.index is not None and not compare_digest(command.index.encode(), index.encode()):
+        return Result(Code.OK, value=command.ANSWER.encode(1))
+    event = forgetting.end_session(transaction, command.user_id, session, command.cause, context)
+    event = replace(event, application=command.application, address=command.address)
+    return Result(Code.OK, value=command.ANSWER.encode(0), events=(event,))

@@ -1,0 +1,37 @@
+"""What a directory shows about an account and the age of its password. It is pure."""
+
+from typing import Final, NamedTuple
+
+from connectors.directory import account_marks, active_directory
+from connectors.ldap_entries import LdapEntry
+
+_LAST_SET: Final = "pwdLastSet"  # Active Directory's; a global catalog lacks it
+# In this order: OpenLDAP's password policy, PingDS and eDirectory; FreeIPA; 389 Directory Server.
+_CHANGED: Final = ("pwdChangedTime", "krbLastPwdChange", "pwdUpdateTime")
+PASSWORD_TIMES: Final = (_LAST_SET, *_CHANGED)
+_COMPUTED, _EXPIRED_FLAG = "msDS-User-Account-Control-Computed", 0x80_0000
+_RESET: Final = "pwdReset"
+PASSWORD_STATE: Final = (*PASSWORD_TIMES, _COMPUTED, _RESET, account_marks.PASSWORD_EXPIRES)
+
+
+class AccountState(NamedTuple):
+    """`is_enabled`: it exists, and is neither disabled nor expired. `password_ms` is as in `password_ms_of`."""
+
+    is_enabled: bool
+    password_ms: int = 0
+    must_change: bool = False
+
+
+def password_ms_of(entry: LdapEntry) -> int:
+    """The last change of the password, in Unix milliseconds; 0 if the entry shows none."""
+    if last_set := active_directory.number_in(entry, _LAST_SET):
+        return max(last_set // 10_000 - active_directory.SECONDS_1601_TO_1970 * 1000, 0)
+    return max(account_marks.seconds_in(entry.text(each)) or 0 for each in _CHANGED) * 1000
+
+
+def must_change(entry: LdapEntry, now_s: float) -> bool:
+    """Whether the password has expired, or must be changed at the next sign-in. A lockout is ignored."""
+    flags = active_directory.number_in(entry, _COMPUTED) or 0
+    if active_directory.number_in(entry, _LAST_SET) == 0 or flags & _EXPIRED_FLAG:
+        return True
+    return entry.text(_RESET).lower() == "true" or account_marks.has_expired_password(entry, now_s)

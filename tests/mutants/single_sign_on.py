@@ -1,0 +1,48 @@
+"""Mutants for single sign-on and signing out."""
+
+from cluster.state.browsers import finishing, forgetting, web_sessions
+from frontends.oidc.service import OidcPages
+from frontends.oidc.sign_out import OidcSignOut
+from frontends.sign_in import web_sessions as calls
+from frontends.web import second_factor, single_sign_on
+from frontends.web.sign_out import SignOutPages
+from tests.mutants.directory import _of
+
+OWN = "a session is a first factor of its own"
+OUT = "a sign-out ends the session of the browser that asks"
+_TEST, _FORM = "sign_in/test_single_sign_on.py::test_", "got in without a form"
+
+# fmt: off
+MUTANTS = (
+    *_of(OWN, f"{_TEST}a_session_that_has_ended_admits_nobody_even_where_a_rule_exempts",
+         ("sso-after-reset", calls.survives, " and account.password_ms <= session.password_ms", "", _FORM),
+         ("sso-must-change", calls.survives, " and not account.must_change", "", _FORM),
+         ("sso-after-revocation", forgetting.forget_all, "transaction.packed(WEB_SESSIONS, key) is not None", "False",
+          _FORM)),
+    *_of(OWN, f"{_TEST}only_a_full_sign_in_at_such_an_application_opens_a_session",
+         ("sso-by-fallback", web_sessions.open_session, " and command.method in METHODS", "", _FORM),
+         ("sso-by-another-site", single_sign_on.for_finish, '== "same-origin"', '!= ""', _FORM)),
+    *_of(OWN, f"{_TEST}one_sign_in_opens_all_applications_that_have_the_option",
+         ("sso-fresh-auth-time", OidcPages._code, "found.signed_in_s or earlier_s", "0", "it is not true"),
+         ("sso-post-without-cookie", single_sign_on.start, '== "POST"', '== ""', "without a cookie")),
+    *_of(OWN, f"{_TEST}an_application_can_demand_the_whole_sign_in_which_gets_a_new_secret",
+         ("sso-any-age", single_sign_on.find, " + terms.max_age_s", " + 10**6", _FORM)),
+    *_of(OWN, f"{_TEST}each_use_is_decided_by_the_applications_own_rules_groups_and_lifetime",
+         ("sso-any-rule", web_sessions.methods_of, "not enforcement.refusal(rule, each.proof) and ", "", _FORM),
+         ("sso-site-lifetime", finishing._session_of, " + command.lifetime_ms", " + 10**9", _FORM)),
+    *_of(OWN, f"{_TEST}a_passkey_alone_counts_only_where_it_may_replace_the_password",
+         ("sso-passkey-everywhere", web_sessions.is_first_factor, "if session.has_password", "if True", _FORM)),
+    *_of(OWN, f"{_TEST}a_stricter_rule_asks_only_for_the_missing_factor_and_rings_after_a_click",
+         ("sso-rings", second_factor.start, " and not step.question.has_session_first", "", "has rung the phone")),
+    *_of(OWN, f"{_TEST}silent_uses_displace_nothing_and_are_recorded_once",
+         ("sso-recorded-always", web_sessions.note_use, "return after != before", "return True", "recorded again")),
+    *_of(OUT, f"{_TEST}a_signed_hint_signs_out_only_the_browser_that_brings_it",
+         ("sign-out-any-index", web_sessions.end_session, "if command.index is not None and", "if False and",
+          "has not asked")),
+    *_of(OUT, f"{_TEST}any_other_request_asks_first_and_returns_nowhere",
+         ("sign-out-other-client", OidcSignOut._asked, ' or client_id not in {"", claims.get("aud")}', "",
+          "has not asked")),
+    *_of(OUT, f"{_TEST}a_frame_is_not_told_that_the_session_has_ended",
+         ("sign-out-in-frame", SignOutPages.begin, '!= "document"', '== ""', "it was told so")),
+)
+# fmt: on
