@@ -13,7 +13,7 @@ from tests.support.sign_in.servers import UNRELEASED
 from watchword.methods import APP, BY_PHONE, CALL, CODE, PASSKEY, TEXT
 
 # The application gets a signed proof, which the cluster decides on and records after the factor.
-SIGNED = {"saml", "oidc", "oidc-app", "oidc-second", "entra"}
+SIGNED = {"saml", "oidc", "oidc-app", "oidc-session", "oidc-second", "entra"}
 # A passkey needs a browser, or a plug-in with origins.
 WITH_PASSKEYS = SIGNED | {"portal", "console", "adfs", "windows"}
 # Staff sign in only with a passkey or a token's code.
@@ -33,7 +33,7 @@ WITHOUT_PHONES = {"program-passcode"}
 # The factor opens a session, with this event. The password follows unless a passkey or a required PIN was given.
 SESSIONS = {"portal": "session_opened", "console": "console_opened"}
 # Neither a PIN nor a new passkey replaces the password, and the password links that passkey to the account.
-LINKS_PASSKEYS = {"saml", "oidc", "oidc-app", "portal"}
+LINKS_PASSKEYS = {"saml", "oidc", "oidc-app", "oidc-session", "portal"}
 # It starts at most three challenges for a user in 15 minutes.
 WITH_OWN_LIMIT = {"portal"}
 # Microsoft sends the user principal name, and the first sign-in binds the account to the user.
@@ -43,7 +43,7 @@ BY_BIND = {"ldap"}
 # Windows logs on the name that was typed, so the same applies.
 BY_LOGON_NAME = {"windows"}
 # An expired password is changed after the factor. Other paths that check the password refuse it.
-CHANGES_PASSWORDS = {"radius-ask", "saml", "oidc", "oidc-app", "portal"}
+CHANGES_PASSWORDS = {"radius-ask", "saml", "oidc", "oidc-app", "oidc-session", "portal"}
 # Windows has it changed after the logon.
 ACCEPTS_EXPIRED = {"windows"}
 # Roles decide who opens it, so that a group can't lock the operators out.

@@ -241,6 +241,8 @@ async def oidc(application: str, attempt: Attempt, begin: FirstPage | None = wit
     if begin is not None:
         await begin(tab, attempt)
     await through_pages(tab, attempt)
+    if application == "oidc-session" and "code" in tab.url.params and attempt.method not in FALLBACKS:
+        await tab.open("/oidc/authorize", headers=OTHER_SITE, params=query | {"prompt": "none"})  # by the session
     if not (code := tab.url.params.get("code")):
         return None
     grant = {"grant_type": "authorization_code", "code_verifier": flow.VERIFIER} | back
@@ -301,6 +303,7 @@ PATHS = {
     "saml": saml,
     "oidc": oidc,
     "oidc-app": oidc,
+    "oidc-session": oidc,
     "oidc-second": partial(oidc, begin=None),
     "entra": entra,
     "portal": portal,

@@ -29,7 +29,7 @@ _COMPLETE = {"first_factor": "directory"}
 ORIGINS = {"adfs": "https://adfs.corp.example", "windows": "TS-01"}  # at which passkeys sign
 APP_URI = "com.example.notes://app/callback"
 PROGRAMS = {"program": {"password_checked": True}, "program-passcode": {}}  # they need no service
-UNRELEASED = {"adfs", "windows", "oidc-app", *PROGRAMS}  # the last release doesn't know their options
+UNRELEASED = {"adfs", "windows", "oidc-app", "oidc-session", *PROGRAMS}  # the last release doesn't know their options
 # By service: each application's own options.
 APPLICATIONS: dict[str, dict[str, dict[str, Any]]] = {
     "radius": {
@@ -47,6 +47,7 @@ APPLICATIONS: dict[str, dict[str, dict[str, Any]]] = {
     "oidc": {
         "oidc": _COMPLETE,
         "oidc-app": _COMPLETE | {"secret": "", "redirect_uris": [APP_URI]},
+        "oidc-session": _COMPLETE | {"single_sign_on": True},
         "oidc-passwordless": _COMPLETE | {"passwordless": True},
         "oidc-second": {"first_factor": "application", "password_checked": True},
     },
