@@ -73,18 +73,20 @@ class BrowserCalls(Calls):
         with newer_call():
             return await self._call(lambda stubs: stubs.challenges.FinishSignIn, request)
 
-    async def use_session(self, sign_in: SignIn, asked: browsers.UseSessionRequest) -> browsers.UseSessionResponse:
+    async def use_web_session(
+        self, sign_in: SignIn, asked: browsers.UseWebSessionRequest
+    ) -> browsers.UseWebSessionResponse:
         """Internal: Ask what a session of single sign-on is worth. `asked` has the fields that `sign_in` lacks."""
         asked.request_id, asked.user_id = self._request_id(None), text("user_id", sign_in.user_id)
         describe_client(asked.client, sign_in.application, sign_in.address, sign_in.access)
         with newer_call():
-            return await self._call(lambda stubs: stubs.challenges.UseSession, asked)
+            return await self._call(lambda stubs: stubs.challenges.UseWebSession, asked)
 
-    async def end_session(
+    async def end_web_session(
         self, sign_in: SignIn, secret: bytes, cause: browsers.EndCause.ValueType, index: str | None = None
     ) -> bool:
         """Internal: End a session of single sign-on. Returns False if it stays open, because it has another `index`."""
-        request = browsers.EndSessionRequest(
+        request = browsers.EndWebSessionRequest(
             request_id=self._request_id(None),
             user_id=text("user_id", sign_in.user_id),
             secret=secret,
@@ -93,7 +95,7 @@ class BrowserCalls(Calls):
         )
         describe_client(request.client, sign_in.application, sign_in.address, sign_in.access)
         with newer_call():
-            return not (await self._call(lambda stubs: stubs.challenges.EndSession, request)).is_open
+            return not (await self._call(lambda stubs: stubs.challenges.EndWebSession, request)).is_open
 
     async def request_setup_link(
         self, sign_in: SignIn, *, by_email: bool, request_id: str | None = None

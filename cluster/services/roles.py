@@ -21,14 +21,14 @@ from cluster.state.app.commands import (
     SetPush,
 )
 from cluster.state.browsers.commands import (
-    EndSession,
+    EndWebSession,
     FinishSignIn,
     ForgetBrowser,
     ForgetOwnBrowser,
     RecheckSignIn,
     RememberBrowser,
     UseBrowser,
-    UseSession,
+    UseWebSession,
 )
 from cluster.state.challenges.commands import (
     BeginByLink,
@@ -324,8 +324,8 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "RememberBrowser": RememberBrowser.ACCESS,
         "RecheckSignIn": RecheckSignIn.ACCESS,
         "FinishSignIn": FinishSignIn.ACCESS,
-        "UseSession": UseSession.ACCESS,
-        "EndSession": EndSession.ACCESS,
+        "UseWebSession": UseWebSession.ACCESS,
+        "EndWebSession": EndWebSession.ACCESS,
         "UseBrowser": UseBrowser.ACCESS,
         "RequestSetupLink": RequestSetupLink.ACCESS,
         "Begin": BeginChallenge.ACCESS,

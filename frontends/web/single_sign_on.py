@@ -13,7 +13,7 @@ from frontends.web.browsers import browser_name
 from frontends.web.page_context import PageContext
 from frontends.web.sign_in_steps import AskName, AskPassword, FindSession, NextStep, SessionTerms, ShowStep
 from watchword.v1.authentication_pb2 import Proof
-from watchword.v1.browsers_pb2 import SingleSignOn, UseSessionResponse
+from watchword.v1.browsers_pb2 import SingleSignOn, UseWebSessionResponse
 
 
 def start(context: PageContext, anew: AskName, terms: SessionTerms) -> ShowStep | FindSession:
@@ -45,7 +45,7 @@ async def find(context: PageContext, step: FindSession) -> NextStep:
 
 
 async def _with_session(
-    context: PageContext, step: FindSession, named: SignInQuestion, secret: bytes, found: UseSessionResponse
+    context: PageContext, step: FindSession, named: SignInQuestion, secret: bytes, found: UseWebSessionResponse
 ) -> NextStep | None:
     """The directory is asked before any page that names the user. For an acceptance, `finishing` asks it."""
     session = UsedSession(secret, found.signed_in_ms // 1000, found.has_password, found.password_ms)

@@ -104,7 +104,7 @@ async def test_the_report_of_exemptions_counts_the_uses_in_the_audit_trail(desk:
     assert (await org.frontend.verify("anna", code, access=wiki.access, application="wiki")).accepted
     page = await desk.get("/reports?kind=exemptions")
     assert "Systems that don’t ask it are not covered" in text_of(page)
-    assert [each for each in rows_of(page) if not each.startswith("campus A code")] == [
+    assert [each for each in rows_of(page) if not each.startswith(("campus A code", "All other applications"))] == [
         "campus The password is enough during an outage 2 yes Not recorded",
         "nas A rule skips the second factor Office 2 no Networks: 192.0.2.0/24 2",
         "wiki Remembered browser Weekly 1 no Duration: 7d 1",

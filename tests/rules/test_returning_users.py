@@ -154,4 +154,4 @@ async def test_a_lost_phone_makes_no_address_familiar_any_longer(org, sync, is_d
 def test_each_table_that_a_revocation_ends_has_a_step_there():
     """To add a table here, give it a step in `revocation.follow`, and a case in tests/state/test_revocation.py."""
     ended = {each.name for each in OF_A_USER if each.revoked is ENDED}
-    assert ended == {"browsers", "revoked_sign_ins", "own_access", "user_challenges", "user_mails"}
+    assert ended == {"browsers", "revoked_sign_ins", "own_access", "user_challenges", "user_mails", "web_sessions"}

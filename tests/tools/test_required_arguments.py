@@ -92,6 +92,8 @@ REFUSALS = {
     "export open": "was sealed under",
     "group rebind": "no directory follows such a group",
     "group remove": "not in this local group",
+    "api-key add": "give either --role, or --application",
+    "client add": "give either --role, or --application",
     "group show": "there is no such group",
     "lease release": "there is no lease",
     "node accept-clock": "no node reports",

@@ -460,7 +460,7 @@ class SingleSignOn(_message.Message):
     secret: _builtins.bytes
     """Of the browser's session, if it has one of this user. A new session takes over its applications."""
     by_session: _builtins.bool
-    """`method` is that of this session, as UseSession has returned it."""
+    """`method` is that of this session, as UseWebSession has returned it."""
     new_secret: _builtins.bytes
     """Opens a session, if the sign-in is a full one."""
     lifetime_seconds: _builtins.int
@@ -488,7 +488,7 @@ class SingleSignOn(_message.Message):
 Global___SingleSignOn: _TypeAlias = SingleSignOn  # noqa: Y015
 
 @_typing.final
-class UseSessionRequest(_message.Message):
+class UseWebSessionRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     REQUEST_ID_FIELD_NUMBER: _builtins.int
@@ -524,10 +524,10 @@ class UseSessionRequest(_message.Message):
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-Global___UseSessionRequest: _TypeAlias = UseSessionRequest  # noqa: Y015
+Global___UseWebSessionRequest: _TypeAlias = UseWebSessionRequest  # noqa: Y015
 
 @_typing.final
-class UseSessionResponse(_message.Message):
+class UseWebSessionResponse(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     IS_OPEN_FIELD_NUMBER: _builtins.int
@@ -570,10 +570,10 @@ class UseSessionResponse(_message.Message):
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-Global___UseSessionResponse: _TypeAlias = UseSessionResponse  # noqa: Y015
+Global___UseWebSessionResponse: _TypeAlias = UseWebSessionResponse  # noqa: Y015
 
 @_typing.final
-class EndSessionRequest(_message.Message):
+class EndWebSessionRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     REQUEST_ID_FIELD_NUMBER: _builtins.int
@@ -608,10 +608,10 @@ class EndSessionRequest(_message.Message):
     _WhichOneofArgType__index: _TypeAlias = _typing.Literal["_index", b"_index"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType__index) -> _WhichOneofReturnType__index | None: ...
 
-Global___EndSessionRequest: _TypeAlias = EndSessionRequest  # noqa: Y015
+Global___EndWebSessionRequest: _TypeAlias = EndWebSessionRequest  # noqa: Y015
 
 @_typing.final
-class EndSessionResponse(_message.Message):
+class EndWebSessionResponse(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     IS_OPEN_FIELD_NUMBER: _builtins.int
@@ -628,7 +628,7 @@ class EndSessionResponse(_message.Message):
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-Global___EndSessionResponse: _TypeAlias = EndSessionResponse  # noqa: Y015
+Global___EndWebSessionResponse: _TypeAlias = EndWebSessionResponse  # noqa: Y015
 
 @_typing.final
 class FinishSignInResponse(_message.Message):

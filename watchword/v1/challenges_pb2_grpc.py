@@ -60,15 +60,15 @@ class ChallengesStub:
                 request_serializer=watchword_dot_v1_dot_browsers__pb2.FinishSignInRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_browsers__pb2.FinishSignInResponse.FromString,
                 _registered_method=True)
-        self.UseSession = channel.unary_unary(
-                '/watchword.v1.Challenges/UseSession',
-                request_serializer=watchword_dot_v1_dot_browsers__pb2.UseSessionRequest.SerializeToString,
-                response_deserializer=watchword_dot_v1_dot_browsers__pb2.UseSessionResponse.FromString,
+        self.UseWebSession = channel.unary_unary(
+                '/watchword.v1.Challenges/UseWebSession',
+                request_serializer=watchword_dot_v1_dot_browsers__pb2.UseWebSessionRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_browsers__pb2.UseWebSessionResponse.FromString,
                 _registered_method=True)
-        self.EndSession = channel.unary_unary(
-                '/watchword.v1.Challenges/EndSession',
-                request_serializer=watchword_dot_v1_dot_browsers__pb2.EndSessionRequest.SerializeToString,
-                response_deserializer=watchword_dot_v1_dot_browsers__pb2.EndSessionResponse.FromString,
+        self.EndWebSession = channel.unary_unary(
+                '/watchword.v1.Challenges/EndWebSession',
+                request_serializer=watchword_dot_v1_dot_browsers__pb2.EndWebSessionRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_browsers__pb2.EndWebSessionResponse.FromString,
                 _registered_method=True)
         self.RequestSetupLink = channel.unary_unary(
                 '/watchword.v1.Challenges/RequestSetupLink',
@@ -144,7 +144,7 @@ class ChallengesServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
-    def UseSession(self, request, context):
+    def UseWebSession(self, request, context):
         """Internal: Says what a session of single sign-on is worth at an application. It admits nobody: only FinishSignIn
         does. It needs command version 10.
         """
@@ -152,7 +152,7 @@ class ChallengesServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
-    def EndSession(self, request, context):
+    def EndWebSession(self, request, context):
         """Internal: Ends a session of single sign-on. It needs command version 10.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
@@ -238,15 +238,15 @@ def add_ChallengesServicer_to_server(servicer, server):
                     request_deserializer=watchword_dot_v1_dot_browsers__pb2.FinishSignInRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_browsers__pb2.FinishSignInResponse.SerializeToString,
             ),
-            'UseSession': grpc.unary_unary_rpc_method_handler(
-                    servicer.UseSession,
-                    request_deserializer=watchword_dot_v1_dot_browsers__pb2.UseSessionRequest.FromString,
-                    response_serializer=watchword_dot_v1_dot_browsers__pb2.UseSessionResponse.SerializeToString,
+            'UseWebSession': grpc.unary_unary_rpc_method_handler(
+                    servicer.UseWebSession,
+                    request_deserializer=watchword_dot_v1_dot_browsers__pb2.UseWebSessionRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_browsers__pb2.UseWebSessionResponse.SerializeToString,
             ),
-            'EndSession': grpc.unary_unary_rpc_method_handler(
-                    servicer.EndSession,
-                    request_deserializer=watchword_dot_v1_dot_browsers__pb2.EndSessionRequest.FromString,
-                    response_serializer=watchword_dot_v1_dot_browsers__pb2.EndSessionResponse.SerializeToString,
+            'EndWebSession': grpc.unary_unary_rpc_method_handler(
+                    servicer.EndWebSession,
+                    request_deserializer=watchword_dot_v1_dot_browsers__pb2.EndWebSessionRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_browsers__pb2.EndWebSessionResponse.SerializeToString,
             ),
             'RequestSetupLink': grpc.unary_unary_rpc_method_handler(
                     servicer.RequestSetupLink,
@@ -425,7 +425,7 @@ class Challenges:
             _registered_method=True)
 
     @staticmethod
-    def UseSession(request,
+    def UseWebSession(request,
             target,
             options=(),
             channel_credentials=None,
@@ -438,9 +438,9 @@ class Challenges:
         return grpc.experimental.unary_unary(
             request,
             target,
-            '/watchword.v1.Challenges/UseSession',
-            watchword_dot_v1_dot_browsers__pb2.UseSessionRequest.SerializeToString,
-            watchword_dot_v1_dot_browsers__pb2.UseSessionResponse.FromString,
+            '/watchword.v1.Challenges/UseWebSession',
+            watchword_dot_v1_dot_browsers__pb2.UseWebSessionRequest.SerializeToString,
+            watchword_dot_v1_dot_browsers__pb2.UseWebSessionResponse.FromString,
             options,
             channel_credentials,
             insecure,
@@ -452,7 +452,7 @@ class Challenges:
             _registered_method=True)
 
     @staticmethod
-    def EndSession(request,
+    def EndWebSession(request,
             target,
             options=(),
             channel_credentials=None,
@@ -465,9 +465,9 @@ class Challenges:
         return grpc.experimental.unary_unary(
             request,
             target,
-            '/watchword.v1.Challenges/EndSession',
-            watchword_dot_v1_dot_browsers__pb2.EndSessionRequest.SerializeToString,
-            watchword_dot_v1_dot_browsers__pb2.EndSessionResponse.FromString,
+            '/watchword.v1.Challenges/EndWebSession',
+            watchword_dot_v1_dot_browsers__pb2.EndWebSessionRequest.SerializeToString,
+            watchword_dot_v1_dot_browsers__pb2.EndWebSessionResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -62,11 +62,11 @@ class ChallengesStub:
     """Ends a sign-in on a page: decides it with both factors, records the outcome, and returns the claims. It replaces
     RecheckSignIn, RecheckFirstFactor and GetClaims from command version 9 on.
     """
-    UseSession: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.UseSessionRequest, _browsers_pb2.UseSessionResponse]
+    UseWebSession: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.UseWebSessionRequest, _browsers_pb2.UseWebSessionResponse]
     """Internal: Says what a session of single sign-on is worth at an application. It admits nobody: only FinishSignIn
     does. It needs command version 10.
     """
-    EndSession: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.EndSessionRequest, _browsers_pb2.EndSessionResponse]
+    EndWebSession: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.EndWebSessionRequest, _browsers_pb2.EndWebSessionResponse]
     """Internal: Ends a session of single sign-on. It needs command version 10."""
     RequestSetupLink: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.RequestSetupLinkRequest, _browsers_pb2.RequestSetupLinkResponse]
     """Gives a user the setup link that Assess has offered."""
@@ -115,11 +115,11 @@ class ChallengesAsyncStub(ChallengesStub):
     """Ends a sign-in on a page: decides it with both factors, records the outcome, and returns the claims. It replaces
     RecheckSignIn, RecheckFirstFactor and GetClaims from command version 9 on.
     """
-    UseSession: _aio.UnaryUnaryMultiCallable[_browsers_pb2.UseSessionRequest, _browsers_pb2.UseSessionResponse]  # type: ignore[assignment]
+    UseWebSession: _aio.UnaryUnaryMultiCallable[_browsers_pb2.UseWebSessionRequest, _browsers_pb2.UseWebSessionResponse]  # type: ignore[assignment]
     """Internal: Says what a session of single sign-on is worth at an application. It admits nobody: only FinishSignIn
     does. It needs command version 10.
     """
-    EndSession: _aio.UnaryUnaryMultiCallable[_browsers_pb2.EndSessionRequest, _browsers_pb2.EndSessionResponse]  # type: ignore[assignment]
+    EndWebSession: _aio.UnaryUnaryMultiCallable[_browsers_pb2.EndWebSessionRequest, _browsers_pb2.EndWebSessionResponse]  # type: ignore[assignment]
     """Internal: Ends a session of single sign-on. It needs command version 10."""
     RequestSetupLink: _aio.UnaryUnaryMultiCallable[_browsers_pb2.RequestSetupLinkRequest, _browsers_pb2.RequestSetupLinkResponse]  # type: ignore[assignment]
     """Gives a user the setup link that Assess has offered."""
@@ -197,21 +197,21 @@ class ChallengesServicer(metaclass=_abc_1.ABCMeta):
         """
 
     @_abc_1.abstractmethod
-    def UseSession(
+    def UseWebSession(
         self,
-        request: _browsers_pb2.UseSessionRequest,
+        request: _browsers_pb2.UseWebSessionRequest,
         context: _ServicerContext,
-    ) -> _typing.Union[_browsers_pb2.UseSessionResponse, _abc.Awaitable[_browsers_pb2.UseSessionResponse]]:
+    ) -> _typing.Union[_browsers_pb2.UseWebSessionResponse, _abc.Awaitable[_browsers_pb2.UseWebSessionResponse]]:
         """Internal: Says what a session of single sign-on is worth at an application. It admits nobody: only FinishSignIn
         does. It needs command version 10.
         """
 
     @_abc_1.abstractmethod
-    def EndSession(
+    def EndWebSession(
         self,
-        request: _browsers_pb2.EndSessionRequest,
+        request: _browsers_pb2.EndWebSessionRequest,
         context: _ServicerContext,
-    ) -> _typing.Union[_browsers_pb2.EndSessionResponse, _abc.Awaitable[_browsers_pb2.EndSessionResponse]]:
+    ) -> _typing.Union[_browsers_pb2.EndWebSessionResponse, _abc.Awaitable[_browsers_pb2.EndWebSessionResponse]]:
         """Internal: Ends a session of single sign-on. It needs command version 10."""
 
     @_abc_1.abstractmethod

@@ -19,14 +19,14 @@ from cluster.state.browsers import finishing, forgetting, web_sessions
 from cluster.state.browsers.commands import (
     AccountCheck,
     EndCause,
-    EndSession,
+    EndWebSession,
     FinishSignIn,
     FinishWithSession,
     FirstProof,
     RecheckSignIn,
     RememberBrowser,
     UseBrowser,
-    UseSession,
+    UseWebSession,
     WantedClaims,
 )
 from cluster.state.browsers.forgetting import remembered
@@ -132,21 +132,23 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         response.claims.CopyFrom(claims)
         return response
 
-    async def UseSession(self, request: messages.UseSessionRequest, context: Context) -> messages.UseSessionResponse:
+    async def UseWebSession(
+        self, request: messages.UseWebSessionRequest, context: Context
+    ) -> messages.UseWebSessionResponse:
         """FinishSignIn decides in the log. So this needs an entry only if this node may not have the session yet."""
         if len(request.hints) > HINTS_MAX:
             raise invalid("hints", f"must be at most {HINTS_MAX}")
         hints = tuple(fields.bounded("hints", each, limits.USER_TEXT_BYTES_MAX) for each in request.hints)
         user_id, access = fields.user_id(request.user_id), access_of(request.client)
-        command = UseSession(user_id, _digest(request.secret), hints, *client_info(request.client))
+        command = UseWebSession(user_id, _digest(request.secret), hints, *client_info(request.client))
         result = self._gateway.trial(command, access=access)
         if result.code is not Code.OK or not result.value:
             result = await self._gateway.change(command, request.request_id, context, access=access)
         state, method = self._gateway.state, command.ANSWER.of(result)
         session = web_sessions.find(state, user_id, command.digest, state.position.stamp_ms)
         if method is None or session is None:
-            return messages.UseSessionResponse()
-        return messages.UseSessionResponse(
+            return messages.UseWebSessionResponse()
+        return messages.UseWebSessionResponse(
             is_open=True,
             is_first_factor=web_sessions.is_first_factor(state, session, passwordless=request.passwordless),
             method=authentication.Proof.ValueType(method),
@@ -157,14 +159,16 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
             password_ms=session.password_ms,
         )
 
-    async def EndSession(self, request: messages.EndSessionRequest, context: Context) -> messages.EndSessionResponse:
+    async def EndWebSession(
+        self, request: messages.EndWebSessionRequest, context: Context
+    ) -> messages.EndWebSessionResponse:
         if not request.cause or request.cause not in set(map(int, EndCause)):
             raise invalid("cause", "must be a value of EndCause")
         index = fields.bounded("index", request.index, _INDEX_BYTES_MAX) if request.HasField("index") else None
         user_id, cause = fields.user_id(request.user_id), EndCause(request.cause)
-        command = EndSession(user_id, _digest(request.secret), cause, index, *client_info(request.client))
+        command = EndWebSession(user_id, _digest(request.secret), cause, index, *client_info(request.client))
         result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
-        return messages.EndSessionResponse(is_open=bool(command.ANSWER.of(result)))
+        return messages.EndWebSessionResponse(is_open=bool(command.ANSWER.of(result)))
 
     async def RequestSetupLink(
         self, request: messages.RequestSetupLinkRequest, context: Context

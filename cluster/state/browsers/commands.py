@@ -120,7 +120,7 @@ class FinishWithSession(FinishSignIn, frozen=True):
         return self.by_session or self.first is FirstProof.SESSION
 
 
-class UseSession(Command, frozen=True):
+class UseWebSession(Command, frozen=True):
     """Asks what a session is worth at an application, and changes nothing.
 
     The answer is None if the user must start again. Otherwise it is a second factor that counts here, or NONE.
@@ -146,7 +146,7 @@ class EndCause(IntEnum):
     ACCOUNT_CHANGED = 2
 
 
-class EndSession(Command, frozen=True):
+class EndWebSession(Command, frozen=True):
     """Ends a session. With `index`, it ends only if that is its index at this application."""
 
     KIND = 1167

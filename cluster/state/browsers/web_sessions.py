@@ -10,7 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.state.browsers import forgetting
-from cluster.state.browsers.commands import EndSession, FinishWithSession, FirstProof, UseSession
+from cluster.state.browsers.commands import EndWebSession, FinishWithSession, FirstProof, UseWebSession
 from cluster.state.browsers.records import (
     APPLICATIONS_MAX,
     METHODS,
@@ -70,8 +70,8 @@ def index_of(session: WebSession, application: str) -> str:
     return blake2b(application.encode(), key=session.seed, digest_size=16).hexdigest()
 
 
-@handles(UseSession)
-def use_session(transaction: Transaction, command: UseSession, context: Context) -> Result:
+@handles(UseWebSession)
+def use_session(transaction: Transaction, command: UseWebSession, context: Context) -> Result:
     """A cookie that doesn't count is no failure: the user signs in as usual."""
     rule = enforcement.verdict_for(transaction, command, command.user_id, context).rule
     session = find(transaction, command.user_id, command.digest, context.now_ms)
@@ -169,8 +169,8 @@ def _store(transaction: Transaction, user_id: str, replaced: bytes, session: Web
     transaction.write(WEB_SESSIONS, user_id.encode(), replace(own, sessions=(*others, session)[-WEB_SESSIONS_MAX:]))
 
 
-@handles(EndSession)
-def end_session(transaction: Transaction, command: EndSession, context: Context) -> Result:
+@handles(EndWebSession)
+def end_session(transaction: Transaction, command: EndWebSession, context: Context) -> Result:
     """The answer is 1 if the session stays, because neither the user nor its application has asked for this."""
     own = forgetting.web_sessions(transaction, command.user_id, context.now_ms)
     session = next((each for each in own if compare_digest(each.digest, command.digest)), None)

@@ -17,7 +17,7 @@ from connectors.ldap_entries import LdapEntry
 class WithoutIds:
     """A directory that returns people without the attribute that identifies them."""
 
-    server = "ldap://one"
+    server, is_catalog = "ldap://one", False
 
     async def read(self, name: str, _attributes: Sequence[str]) -> LdapEntry:
         return LdapEntry(name, {})

@@ -14,6 +14,7 @@ from msgspec.msgpack import encode
 
 from cluster.state.app.commands import AnswerQuestion
 from cluster.state.app.records import ACTIVATIONS, APP_DEVICES, Answer
+from cluster.state.browsers.commands import EndCause
 from cluster.state.challenges.commands import ReportFacts
 from cluster.state.challenges.records import CHALLENGES, LEASE_OF, Expected
 from cluster.state.clients.records import LEASES
@@ -79,7 +80,7 @@ INSIDE += [Kind.ADD_PASSKEY, Kind.ACTIVATE, Kind.COUNT_PASSWORD, Kind.OPEN_CONSO
 SETBACKS = {Kind.CLOSE_SESSION, Kind.CANCEL_CHALLENGE, Kind.DISABLE_USER, Kind.DELETE_USER, Kind.REPORT_LOST}
 FIELDS = {kind: msgspec.structs.fields(row.command) for kind, row in CURRENT.rows.items()}
 KINDS = {role: [kind for kind, row in CURRENT.rows.items() if role in row.roles] for role in Role}
-PLAIN = {str: "x", bytes: b"", int: 1, bool: True, tuple[Proof, ...]: (Proof.PASSKEY,)}
+PLAIN = {EndCause: EndCause.SIGNED_OUT, str: "x", bytes: b"", int: 1, bool: True, tuple[Proof, ...]: (Proof.PASSKEY,)}
 
 
 class Intrusion(Accounts):
