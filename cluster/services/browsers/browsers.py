@@ -226,7 +226,7 @@ def _finish_command(request: messages.FinishSignInRequest, command_version: int)
         opens=own.new_secret and _digest(own.new_secret),
         lifetime_ms=own.lifetime_seconds * 1000,
         password_ms=own.password_ms,
-        browser=_browser_name("single_sign_on.browser", own.browser),
+        browser_name=_browser_name("single_sign_on.browser", own.browser),
     )
 
 

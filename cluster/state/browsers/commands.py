@@ -113,7 +113,7 @@ class FinishWithSession(FinishSignIn, frozen=True):
     opens: bytes = b""
     lifetime_ms: int = 0
     password_ms: int = 0
-    browser: str = ""
+    browser_name: str = ""
 
     @property
     def uses_session(self) -> bool:

@@ -104,7 +104,7 @@ def open_session(
     session = WebSession(
         command.opens,
         earlier.seed if earlier else blake2b(command.opens, person=b"session index", digest_size=16).digest(),
-        command.browser,
+        command.browser_name,
         command.directory_id,
         command.password_ms,
         command.first is FirstProof.PASSWORD,
