@@ -18,7 +18,7 @@ _AT: Final = " at "
 
 
 def target_of(endpoint: str) -> tuple[str, str]:
-    """Where to connect, and the HOST:PORT that the certificate must have. The latter is empty if they are the same."""
+    """Return the address to connect to, and the name to verify in its certificate (empty if that is the address)."""
     named, _, address = endpoint.partition(_AT)
     if not address:
         return endpoint, ""

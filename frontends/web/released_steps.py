@@ -64,7 +64,7 @@ class _ReleasedPage(Struct, array_like=True):
 
 
 def fields_of(step: new.FirstFactorStep | new.FindSession | new.RulesStep | new.PromptStep) -> tuple[object, ...]:
-    """All released fields after the question. A step that 0.5.0 doesn't know has none, so its page expires there."""
+    """The fields that release 0.5.0 expects after the question. It treats a page without them as expired."""
     match step:
         case new.AskName() | new.AskCodeFirst():
             return step.first, step.shown_s, 0, 0, "", None, b""

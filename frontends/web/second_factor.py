@@ -112,7 +112,7 @@ def options_of(step: PromptStep) -> list[str]:
 
 
 async def start(context: PageContext, step: StartFactor) -> NextStep:
-    """If the same question has just been confirmed by phone, it is accepted at once."""
+    """Begin the second factor. A repeated request that the user has just confirmed by phone is accepted at once."""
     now_s, offered, required, last = context.now_s(), step.choice.methods, step.choice.requirement, step.last
     first = last if last in offered - FALLBACKS else next((each for each in FIRST if each in offered), FALLBACK)
     prompt = FactorPrompt(

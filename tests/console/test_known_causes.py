@@ -37,6 +37,7 @@ async def test_a_name_of_two_accounts_is_called_ambiguous(desk: Desk, tmp_path: 
         )
         async with radius(desk.cluster.frontend, tmp_path, options) as port, asyncio.timeout(20):
             assert (await asked(port, "anna", PASSWORD)).code == REJECT
+            # The refusal is recorded in the background.
             while "directory account" not in (page := text_of(await desk.get("/person?user=anna"))):  # noqa: ASYNC110
                 await asyncio.sleep(0.05)  # refusals are recorded in the background
             assert "Several directory accounts match this name." in page, "the cause is lost"

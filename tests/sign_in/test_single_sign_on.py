@@ -7,6 +7,7 @@ import time
 import zlib
 
 import jwt
+import msgspec
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric.padding import PKCS1v15
@@ -14,11 +15,13 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from lxml import etree
 
 from cluster.state.browsers.forgetting import web_sessions
+from cluster.state.browsers.records import SESSION_MS_MAX
 from cluster.state.sign_in.records import ATTEMPTS
 from frontends.errors import NoDecision
 from frontends.password.directories import Directories
 from frontends.saml.contexts import CLASSES, RESISTANT
 from frontends.web.sign_in_cookies import SESSION
+from frontends.web_applications import SessionSeconds
 from tests.support.oidc import flow
 from tests.support.rules.permitting import permit
 from tests.support.saml import documents
@@ -115,7 +118,7 @@ async def anna(firm):
 
 
 async def until_a_second_after(claims):
-    while time.time() < claims["auth_time"] + 1:  # noqa: ASYNC110
+    while time.time() < claims["auth_time"] + 1:  # noqa: ASYNC110 - it waits for the clock
         await asyncio.sleep(0.05)
 
 
@@ -208,6 +211,10 @@ async def test_a_session_that_has_ended_admits_nobody_even_where_a_rule_exempts(
     await end(anna)
     assert not await anna.is_admitted(), FORM
     assert (anna.tab.asks("password"), anna.sessions) == (True, ())
+
+
+def test_the_site_file_and_the_cluster_allow_the_same_lifetime():
+    assert msgspec.inspect.type_info(SessionSeconds).le * 1000 == SESSION_MS_MAX
 
 
 async def test_a_restore_ends_all_sessions(anna):

@@ -37,7 +37,7 @@ _REPEAT_MS: Final = 60_000  # for so long, a form that arrives again gets the co
 
 
 def find(reads: Reads, user_id: str, digest: bytes, now_ms: int) -> WebSession | None:
-    """The session, unless it has ended, or its user is no longer that of its account."""
+    """Return the session, unless it has ended, or the user is now bound to another directory account."""
     own = forgetting.web_sessions(reads, user_id, now_ms)
     session = next((each for each in own if compare_digest(each.digest, digest)), None)
     if session is None or session.directory_id != resolver.bound_account(reads, user_id):
@@ -82,7 +82,7 @@ def use_session(transaction: Transaction, command: UseWebSession, context: Conte
 
 
 def _names(reads: Reads, user_id: str) -> set[str]:
-    """All by which an application may mean this user."""
+    """The names and the ID by which an application may refer to this user."""
     email, permanent_id = claims.email_of(reads, user_id), identities.permanent_id(reads, user_id).hex()
     return {each.casefold() for each in (user_id, user_id.partition("@")[0], email, permanent_id)}
 
@@ -120,7 +120,7 @@ def open_session(
 def _shows_password_changes(
     transaction: Transaction, command: FinishWithSession, application: str, context: Context
 ) -> bool:
-    """Otherwise a session would outlast a password reset. The application's page then says so."""
+    """Whether the directory shows password changes. This is also recorded for the application's page."""
     key, is_shown = application.encode(), command.password_ms > 0
     if not is_shown and transaction.count(WITHOUT_SESSIONS) < APPLICATIONS_MAX:
         transaction.write(WITHOUT_SESSIONS, key, context.now_ms)

@@ -79,7 +79,7 @@ def awaited(reads: Reads, permission: Permission, now_ms: int) -> list[SourcedGr
 
 
 def store(transaction: Transaction, written: Mapping[str, tuple[str, ...]], context: Context) -> list[Event]:
-    """Take the groups of all applications from a new site file. Call this after the command has stored those."""
+    """Store the permitted groups of a new site file. Call this after the file's applications have been stored."""
     before, waiting = by_application(transaction), transaction.read(RULE_LISTS, WAITING)
     with_rules = (waiting and waiting.together) or ()
     after, events = {}, []

@@ -22,7 +22,7 @@ def main(profile: str, user: str, codes: str) -> None:
                 result = "accepted" if client.verify(user, code).accepted else "rejected"
             except WatchwordError as error:
                 result = str(error)
-            print(f"{time.monotonic() - began_s:.1f} {result}", flush=True)  # noqa: T201
+            print(f"{time.monotonic() - began_s:.1f} {result}", flush=True)  # noqa: T201 - the test reads it
             time.sleep(PAUSE_S)
 
 

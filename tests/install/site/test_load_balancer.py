@@ -75,7 +75,7 @@ def no_sign_in_fails(balancer: Machine) -> Iterator[None]:
     until_more_sign_ins(balancer)
     for name, count in before.items():
         seconds, outcomes = zip(*(each.split(" ", 1) for each in results(balancer, name)[count:]), strict=True)
-        print(f"{name}: {len(seconds)} sign-ins, the slowest in {max(map(float, seconds))} s")  # noqa: T201
+        print(f"{name}: {len(seconds)} sign-ins, the slowest in {max(map(float, seconds))} s")  # noqa: T201 - a figure
         assert set(outcomes) == {"accepted"}
 
 
@@ -109,7 +109,7 @@ def test_a_running_site_gets_the_names(company: Company, balancer: Machine) -> N
         first.run("watchword site apply site.toml")
         wait_for(lambda: all(has_names(balancer, each) for each in site.machines), "the names")
         waited_s, count = time.monotonic() - began_s, attempts.count
-        print(f"all nodes had the names after {waited_s:.1f} s")  # noqa: T201
+        print(f"all nodes had the names after {waited_s:.1f} s")  # noqa: T201 - a figure
         wait_for(lambda: attempts.count > count + 5, "sign-ins after the change")
     assert (waited_s < NAMES_S, processes(company)) == (True, before)
     assert "certificate" not in site.status()
