@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 from msgspec import Meta, Struct
 
-from frontends.sign_in.steps import Ask, Obstacle, Problem, Stage, Tell
+from frontends.sign_in.steps import Ask, Obstacle, RepeatReason, Stage, Tell
 from watchword.methods import ALL, APP, CALL, TEXT, spellings_of
 
 Name = Annotated[str, Meta(pattern=r"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}\Z")]
@@ -84,5 +84,5 @@ class PinPrompts(Struct, frozen=True, forbid_unknown_fields=True):
 
     def for_pin_change(self, step: Ask) -> str:
         if step.problem is not None:
-            return self.pins_differ if step.problem is Problem.PINS_DIFFER else self.pin_refused
+            return self.pins_differ if step.problem is RepeatReason.PINS_DIFFER else self.pin_refused
         return {Stage.NEW_PIN: self.new_pin, Stage.NEW_PIN_AGAIN: self.new_pin_again}.get(step.stage, self.next_code)

@@ -13,7 +13,7 @@ from frontends.addresses import parse_network
 from frontends.api import messages
 from frontends.api.options import ApiOptions
 from frontends.web.limits import RateLimit
-from frontends.web.site import Service, Site, address_of
+from frontends.web.site import WebService, WebSite, address_of
 from watchword import api_keys, errors
 from watchword.v1.administration_pb2 import GetUserRequest
 
@@ -26,11 +26,11 @@ ACCEPTED_MAX: Final = 10_000
 HEADERS: Final = {401: {"www-authenticate": "Bearer"}, 429: {"retry-after": "1"}, 503: {"retry-after": "1"}}
 
 
-def api_service(options: ApiOptions, site: Site) -> Service:
+def api_service(options: ApiOptions, site: WebSite) -> WebService:
     """Create the service for `[api]`. Raises ConfigurationError."""
     route = Route(ROOT + "{path:path}", Api(site).api_call, methods=VERBS)
     networks = tuple(parse_network(each, "api.networks") for each in options.networks)
-    return Service("api", (route,), from_programs=(ROOT,), refusal=failure, networks=networks)
+    return WebService("api", (route,), from_programs=(ROOT,), refusal=failure, networks=networks)
 
 
 def failure(status: int, reason: str, message: str, advice: str = "", field: str = "") -> Response:
@@ -39,7 +39,7 @@ def failure(status: int, reason: str, message: str, advice: str = "", field: str
 
 
 class Api:
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: WebSite) -> None:
         self._client = site.sign_ins.cluster
         self._log = site.log
         self._document = DOCUMENT.read_bytes()

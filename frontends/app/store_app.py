@@ -15,7 +15,7 @@ from starlette.routing import Route
 from frontends.app.notices import ACTIVATION_NOTICES, WRONG
 from frontends.web.forms import FormError, fields_of
 from frontends.web.languages import said, translated
-from frontends.web.site import Site
+from frontends.web.site import WebSite
 from watchword import errors
 from watchword.app_calls import AppCalls
 from watchword.v1 import app_pb2 as app
@@ -34,7 +34,7 @@ Fields = Mapping[str, str]
 
 @dataclass(frozen=True, slots=True)
 class StoreApp:
-    site: Site
+    site: WebSite
     cluster: AppCalls
 
     def routes(self) -> tuple[Route, ...]:

@@ -13,7 +13,7 @@ from connectors.typed_values import typed_search
 from frontends.console.application_names import labels_of
 from frontends.console.groups import LOCAL, source_label, spelling_of
 from frontends.console.pages import Console, Staff
-from frontends.console.visit import Visit
+from frontends.console.visit import ConsoleVisit
 from frontends.web.languages import said, translated
 from watchword import errors
 from watchword.v1.console_pb2 import FindPeopleRequest
@@ -91,7 +91,7 @@ class ChoiceLists:
     def routes(self) -> tuple[Route, ...]:
         return self.console.route("/console/choices", self.console_choices)
 
-    async def console_choices(self, request: Request, visit: Visit) -> Response:
+    async def console_choices(self, request: Request, visit: ConsoleVisit) -> Response:
         """This is not `signed_in`, which would make it the page that opens after the next sign-in."""
         if not visit.session or visit.password_due:
             return Response(status_code=403)

@@ -13,7 +13,7 @@ from starlette.responses import Response
 from frontends.console import manual
 from frontends.console.clock import Clock
 from frontends.console.notices import DONE, REFUSED, WRONG
-from frontends.console.visit import Visit
+from frontends.console.visit import ConsoleVisit
 from frontends.console.words import ROLES
 from frontends.sign_in.sessions import Passwords
 from frontends.web.form_pages import FormPages
@@ -36,7 +36,7 @@ PASSKEY_GOOD_S: Final = 420  # to open a form; the cluster allows 10 minutes, so
 class Staff:
     """The signed-in staff member. Calls through `client` are made on this user's behalf."""
 
-    visit: Visit
+    visit: ConsoleVisit
     client: Client
     clock: Clock
 
@@ -57,7 +57,7 @@ Page = Callable[[Any, Request, Staff], Awaitable[Response]]
 
 
 @dataclass(frozen=True, slots=True)
-class Console(FormPages[Visit]):
+class Console(FormPages[ConsoleVisit]):
     """The base of the console's pages. `client` has the `console` role; `passwords` is None without a directory."""
 
     service = "console"
@@ -67,14 +67,14 @@ class Console(FormPages[Visit]):
     client: Client
     passwords: Passwords | None = None
 
-    def refused(self, error: errors.WatchwordError, visit: Visit) -> Response:
+    def refused(self, error: errors.WatchwordError, visit: ConsoleVisit) -> Response:
         match error.reason:
             case "SESSION_OVER":
-                return self.go(SIGN_IN, Visit(user=visit.user, next=visit.next, notice="session_over"))
+                return self.go(SIGN_IN, ConsoleVisit(user=visit.user, next=visit.next, notice="session_over"))
             case "PASSWORD_NEEDED" if self.passwords is not None:
                 return self.go(PASSWORD, visit.but(password_due=True))
             case "PASSWORD_NEEDED":
-                return self.go(SIGN_IN, Visit(user=visit.user, next=visit.next, notice="code_alone"))
+                return self.go(SIGN_IN, ConsoleVisit(user=visit.user, next=visit.next, notice="code_alone"))
             case "PASSKEY_NEEDED":
                 return self.go(SIGN_IN, visit.but(notice="passkey_needed"))
         if notice := REFUSED.get(error.reason):
@@ -83,7 +83,7 @@ class Console(FormPages[Visit]):
         text = said("Reload this page in a minute. If the problem persists, contact an operator.")
         return self.site.pages.problem(503, said("The servers are not responding"), text)
 
-    def back(self, visit: Visit, notice: str) -> Response:
+    def back(self, visit: ConsoleVisit, notice: str) -> Response:
         """Redirect back to the form's page, and show a notice there."""
         return self.go(visit.next or START, visit.but(next="", notice=notice))
 
@@ -96,7 +96,7 @@ class Console(FormPages[Visit]):
             page, staff.visit, clock=staff.clock, roles=ROLES, manual=manual, page_name=page, **rights, **values
         )
 
-    def has_passkey(self, visit: Visit) -> bool:
+    def has_passkey(self, visit: ConsoleVisit) -> bool:
         """Whether the session's passkey is recent enough to begin a change that needs one."""
         return visit.by_passkey and self.site.now_s() - visit.proved_s <= PASSKEY_GOOD_S
 
@@ -104,24 +104,24 @@ class Console(FormPages[Visit]):
         """Whether an operator must use a passkey before changing local groups or security settings."""
         return staff.is_operator and staff.visit.access_needs_passkey and not self.has_passkey(staff.visit)
 
-    def staff(self, request: Request, visit: Visit) -> Staff:
+    def staff(self, request: Request, visit: ConsoleVisit) -> Staff:
         unattended = request.headers.get("x-unattended") == "1"
         client = self.client.with_session(visit.session, unattended=unattended)
         return Staff(visit, client, Clock.of(request, self.site.now_s()))
 
 
-def signed_in(page: Page) -> Callable[[Any, Request, Visit], Awaitable[Response]]:
+def signed_in(page: Page) -> Callable[[Any, Request, ConsoleVisit], Awaitable[Response]]:
     """Decorate a page that requires a session.
 
     A user who must sign in again returns to the requested page, or to the form's page after a form submission.
     """
 
     @functools.wraps(page)
-    async def checked(self: Any, request: Request, visit: Visit) -> Response:
+    async def checked(self: Any, request: Request, visit: ConsoleVisit) -> Response:
         console = cast("Console", self.console)
         visit = visit.but(next=await own_address(request))
         if not visit.session:
-            return console.go(SIGN_IN, Visit(next=visit.next, notice=visit.notice))
+            return console.go(SIGN_IN, ConsoleVisit(next=visit.next, notice=visit.notice))
         if visit.password_due:
             return console.go(PASSWORD, visit)
         try:

@@ -38,9 +38,9 @@ from frontends.console.user_forms import UserForms
 from frontends.console.user_import import IMPORT, ImportPages
 from frontends.console.user_list import UserListPages
 from frontends.console.user_page import UserPage
-from frontends.console.visit import VISIT_S, CookieSealer, Visit
+from frontends.console.visit import VISIT_S, ConsoleVisit, CookieSealer
 from frontends.sign_in.sessions import Passwords
-from frontends.web.site import Service, Site
+from frontends.web.site import WebService, WebSite
 from frontends.web.visits import Visits
 
 PARTS: Final = (
@@ -74,18 +74,18 @@ PARTS: Final = (
 )
 
 
-def console_service(options: ConsoleOptions, site: Site) -> Service:
+def console_service(options: ConsoleOptions, site: WebSite) -> WebService:
     """Build the console's routes. Raises ConfigurationError."""
     manual.guides()  # read now, so that no page waits for the disk
     client = site.sign_ins.cluster
     passwords = None if options.ldap is None else Passwords.of(options.ldap, site.directory, site.sign_ins, APPLICATION)
     keys = [read_secret_bytes(each, site.directory, "console.cookie_keys") for each in options.cookie_keys]
     forms = CookieSealer(keys, site) if keys else site.forms
-    visits = Visits(forms, Console.service, Visit, VISIT_S, "/" if options.own_host_name else "/console")
+    visits = Visits(forms, Console.service, ConsoleVisit, VISIT_S, "/" if options.own_host_name else "/console")
     console = Console(site, visits, client, passwords)
     pages = (route for part in PARTS for route in part(console).routes())
     networks = tuple(parse_network(each, "console.networks") for each in options.networks or ()) or None
-    return Service(
+    return WebService(
         "console", (*pages, Route("/", console_start)), uploads=(IMPORT, TOKEN_IMPORT, BRANDING), networks=networks
     )
 

@@ -9,7 +9,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.console.pages import APPLICATION, PASSWORD, SIGN_IN, START, Console, Staff, signed_in
-from frontends.console.visit import Visit
+from frontends.console.visit import ConsoleVisit
 from frontends.errors import NoDecision
 from frontends.password.results import NO_ACCOUNT
 from frontends.pins import without_separators
@@ -33,7 +33,7 @@ class ConsoleSignIn:
             self.console.form("/console/sign-out", self.console_sign_out),
         )
 
-    async def console_sign_in(self, _: Request, visit: Visit) -> Response:
+    async def console_sign_in(self, _: Request, visit: ConsoleVisit) -> Response:
         """Show the sign-in page, which signed-in users also use to reauthenticate."""
         try:
             await self.console.client.begin_passkey()  # writes nothing
@@ -42,7 +42,7 @@ class ConsoleSignIn:
             has_passkeys = False
         return self.console.show("sign-in", visit, has_passkeys=has_passkeys)
 
-    async def console_code_sent(self, request: Request, visit: Visit) -> Response:
+    async def console_code_sent(self, request: Request, visit: ConsoleVisit) -> Response:
         form = await form_of(request)
         user, code = form.get("user", "").strip(), without_separators(form.get("code", ""))
         if not user or not code:
@@ -62,11 +62,11 @@ class ConsoleSignIn:
                 return self.console.go(SIGN_IN, visit.but(notice="try_again"))
         return await self.open(opened, visit, "try_again")
 
-    async def console_passkey_options(self, _: Request, _visit: Visit) -> Response:
+    async def console_passkey_options(self, _: Request, _visit: ConsoleVisit) -> Response:
         """Serve the WebAuthn request options to the page's script."""
         return Response(await self.console.client.begin_passkey(), media_type="application/json")
 
-    async def console_passkey_sent(self, request: Request, visit: Visit) -> Response:
+    async def console_passkey_sent(self, request: Request, visit: ConsoleVisit) -> Response:
         form = await form_of(request)
         answer = form.get("passkey", "")
         if origin_of(answer) != self.console.site.base:  # another origin could relay an assertion
@@ -81,7 +81,7 @@ class ConsoleSignIn:
             return self.console.go(SIGN_IN, visit.but(notice="passkey_failed"))
         return await self.open(opened, visit, "passkey_failed")
 
-    async def open(self, opened: StaffSignInResponse, visit: Visit, problem: str) -> Response:
+    async def open(self, opened: StaffSignInResponse, visit: ConsoleVisit, problem: str) -> Response:
         """Continue after a sign-in attempt. A new session replaces any earlier one."""
         if opened.decision != DECISION_ACCEPT:
             notice = "no_role" if opened.no_role else "not_approved" if opened.not_approved else problem
@@ -91,8 +91,8 @@ class ConsoleSignIn:
             await self.console.client.close_session(visit.session)
         if not opened.confirmed and (self.console.passwords is None or opened.local):
             await self.console.client.close_session(opened.session)
-            return self.console.go(SIGN_IN, Visit(next=visit.next, notice="code_alone"))
-        begun = Visit(
+            return self.console.go(SIGN_IN, ConsoleVisit(next=visit.next, notice="code_alone"))
+        begun = ConsoleVisit(
             session=opened.session,
             user=opened.user_id,
             role=opened.role,
@@ -105,13 +105,13 @@ class ConsoleSignIn:
         )
         return self.console.go(PASSWORD, begun) if begun.password_due else self.arrived(begun)
 
-    def arrived(self, visit: Visit) -> Response:
+    def arrived(self, visit: ConsoleVisit) -> Response:
         return self.console.go(visit.next or START, visit.but(next="", password_due=False))
 
-    async def console_password(self, _: Request, visit: Visit) -> Response:
+    async def console_password(self, _: Request, visit: ConsoleVisit) -> Response:
         return self.console.show("password", visit) if visit.session else self.console.go(SIGN_IN, visit)
 
-    async def console_password_sent(self, request: Request, visit: Visit) -> Response:
+    async def console_password_sent(self, request: Request, visit: ConsoleVisit) -> Response:
         form = await form_of(request)
         if not visit.session or self.console.passwords is None:
             return self.console.go(SIGN_IN, visit)
@@ -133,10 +133,10 @@ class ConsoleSignIn:
         """Ask for a passkey, and then return to the page that has offered this."""
         return self.console.go(SIGN_IN, staff.visit.but(notice="passkey_needed"))
 
-    async def console_sign_out(self, _: Request, visit: Visit) -> Response:
+    async def console_sign_out(self, _: Request, visit: ConsoleVisit) -> Response:
         if visit.session:
             await self.console.client.close_session(visit.session)
-        return self.console.go(SIGN_IN, Visit(notice="signed_out"))
+        return self.console.go(SIGN_IN, ConsoleVisit(notice="signed_out"))
 
 
 class _Response(msgspec.Struct, frozen=True):

@@ -5,12 +5,12 @@ from collections.abc import Sequence
 import msgspec
 
 from frontends.web.forms import FormSealer, T
-from frontends.web.site import Site
+from frontends.web.site import WebSite
 
 VISIT_S = 8 * 3600  # the cluster ends the session after this time, or after 15 minutes without use
 
 
-class Visit(msgspec.Struct, frozen=True, array_like=True):
+class ConsoleVisit(msgspec.Struct, frozen=True, array_like=True):
     """A staff member's state, sealed in a cookie that lasts for the browser session.
 
     - `session`: the cluster's session. `user`: its user. `role`: that user's `administration.Role`.
@@ -32,9 +32,9 @@ class Visit(msgspec.Struct, frozen=True, array_like=True):
     is_limited: bool = False
 
     def __repr__(self) -> str:
-        return "Visit()"  # without names and secrets
+        return "ConsoleVisit()"  # without names and secrets
 
-    def but(self, **changes: object) -> "Visit":
+    def but(self, **changes: object) -> "ConsoleVisit":
         return msgspec.structs.replace(self, **changes)
 
 
@@ -44,7 +44,7 @@ class CookieSealer(FormSealer):
     A server of release 0.4.0 knows only the program's keys.
     """
 
-    def __init__(self, keys: Sequence[bytes], site: Site) -> None:
+    def __init__(self, keys: Sequence[bytes], site: WebSite) -> None:
         super().__init__(keys, site.now_s)
         self._site = site
 

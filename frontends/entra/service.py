@@ -22,7 +22,7 @@ from frontends.web.forms import form_of
 from frontends.web.languages import said
 from frontends.web.sign_in_flow import NewSignIn, PageExchange, SignInFlow
 from frontends.web.signing import SigningKeys
-from frontends.web.site import Service, Site, sign_in_address
+from frontends.web.site import WebService, WebSite, sign_in_address
 from watchword.errors import Unavailable
 
 DISCOVERY = "/entra/.well-known/openid-configuration"
@@ -31,7 +31,7 @@ ANSWER = "/entra/answer"
 TOKEN_S = VALID_S + 300  # counted from the moment when the page was shown
 
 
-def entra_service(options: EntraOptions, site: Site) -> Service:
+def entra_service(options: EntraOptions, site: WebSite) -> WebService:
     """Build the routes. Raises ConfigurationError."""
     cloud = cloud_of(options)
     stand_in, access = options.stand_in, http_access(options, site.directory, "entra.")
@@ -46,7 +46,7 @@ def entra_service(options: EntraOptions, site: Site) -> Service:
         signing_keys=SigningKeys.load(options.signing_keys, site.directory, "entra.signing_keys", site.now_s),
         people=UsersFile(site.directory / options.people_file if options.people_file else None, site.log),
     )
-    return Service(
+    return WebService(
         "entra",
         (
             Route(DISCOVERY, pages.entra_discovery),
@@ -65,7 +65,7 @@ class EntraPages:
     """The route handlers for Microsoft Entra ID sign-ins."""
 
     options: EntraOptions
-    site: Site
+    site: WebSite
     cloud: Cloud
     hint_keys: HintKeys
     signing_keys: SigningKeys

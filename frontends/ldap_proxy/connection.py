@@ -62,7 +62,7 @@ class Context:
         by_phone = {APP, CALL, TEXT} if options.method_in_password else {APP, CALL}
         methods = FALLBACKS | {CODE} | (by_phone if options.phones else set())
         name = options.application or options.name
-        return sign_in.SignInApplication(options.name, name, methods, sign_in.Screen.NOTHING, needs_factor=False)
+        return sign_in.SignInApplication(options.name, name, methods, sign_in.WaitingScreen.NOTHING, needs_factor=False)
 
 
 async def serve(context: Context, accepted: socket.socket) -> None:

@@ -17,7 +17,7 @@ from starlette.routing import Route
 
 from frontends.errors import ConfigurationError
 from frontends.mailbox.options import MailboxOptions
-from frontends.web.site import Service, Site
+from frontends.web.site import WebService, WebSite
 
 HOSTS = {"localhost", "127.0.0.1"}
 SHOWN = 50
@@ -34,7 +34,7 @@ class Mail:
     parts: list[str]
 
 
-def mailbox_service(options: MailboxOptions, site: Site) -> Service:
+def mailbox_service(options: MailboxOptions, site: WebSite) -> WebService:
     """Build the routes. Raises ConfigurationError if other machines could read the email."""
     if urlsplit(site.base).hostname not in HOSTS:
         raise ConfigurationError(f"mailbox: {site.base} is not this machine, and this is for development; remove it")
@@ -57,7 +57,7 @@ def mailbox_service(options: MailboxOptions, site: Site) -> Service:
     if options.demo_port:
         site.pages.share(demo_url=f"http://127.0.0.1:{options.demo_port}", has_samples=options.samples)
         routes.append(Route("/mailbox/passkey", mailbox_passkey))
-    return Service("mailbox", tuple(routes))
+    return WebService("mailbox", tuple(routes))
 
 
 def codes_of(apps: Path) -> dict[str, str]:

@@ -16,7 +16,7 @@ from frontends.oidc.clients import OidcClient, authenticated, credentials_in, wh
 from frontends.oidc.refusals import OidcRefusalLog
 from frontends.web.forms import FormError, form_of
 from frontends.web.languages import said
-from frontends.web.site import Site
+from frontends.web.site import WebSite
 
 VALID_S = 60
 PURPOSE = "watchword openid pushed 1"
@@ -26,7 +26,7 @@ PREFIX = "urn:ietf:params:oauth:request_uri:"
 class PushedRequests:
     """Pushed requests are sealed into their `request_uri`, so that any web server can continue the sign-in."""
 
-    def __init__(self, site: Site, clients: Mapping[str, OidcClient], acr_values: Sequence[str]) -> None:
+    def __init__(self, site: WebSite, clients: Mapping[str, OidcClient], acr_values: Sequence[str]) -> None:
         self._site = site
         self._clients = clients
         self._refusals = OidcRefusalLog(site.log, clients)

@@ -28,7 +28,7 @@ from frontends.web.returning import back_to
 from frontends.web.sign_in_flow import NewSignIn, PageExchange, SignInFlow
 from frontends.web.sign_in_steps import SessionTerms
 from frontends.web.signing import SigningKeys
-from frontends.web.site import Service, Site, expired
+from frontends.web.site import WebService, WebSite, expired
 from frontends.web_applications import has_own_scheme
 from watchword.errors import InvalidArgument
 from watchword.methods import CODE, FALLBACKS, methods_of
@@ -43,7 +43,7 @@ CLAIMS = ("iss", "sub", "aud", "exp", "iat", "auth_time", "nonce", "acr", "amr",
 UNMET = "unmet_authentication_requirements"
 
 
-def oidc_service(options: OidcOptions, site: Site) -> Service:
+def oidc_service(options: OidcOptions, site: WebSite) -> WebService:
     """Build the routes. Raises ConfigurationError."""
     options.check()
     pages = OidcPages(options, site)
@@ -53,7 +53,7 @@ def oidc_service(options: OidcOptions, site: Site) -> Service:
             CORSMiddleware, allow_origins=pages.origins, allow_methods=["GET", "POST"], allow_headers=["authorization"]
         )
     ]
-    return Service(
+    return WebService(
         "oidc",
         (
             Route(f"{ISSUER}/.well-known/openid-configuration", pages.oidc_discovery, middleware=public),
@@ -76,7 +76,7 @@ def oidc_service(options: OidcOptions, site: Site) -> Service:
 class OidcPages:
     """The route handlers of the OpenID Connect provider."""
 
-    def __init__(self, options: OidcOptions, site: Site) -> None:
+    def __init__(self, options: OidcOptions, site: WebSite) -> None:
         self._site = site
         self._issuer = f"{site.base}{ISSUER}"
         self._clients = load_clients(options.clients, site.directory)

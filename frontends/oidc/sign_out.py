@@ -12,7 +12,7 @@ from frontends.oidc.refusals import OidcRefusalLog
 from frontends.web.returning import back_to
 from frontends.web.sign_out import SignOutPages, SignOutRequest
 from frontends.web.signing import SigningKeys
-from frontends.web.site import Site
+from frontends.web.site import WebSite
 from frontends.web_applications import STATE_CHARACTERS_MAX
 
 ANSWER: Final = "/oidc/leave"
@@ -21,7 +21,9 @@ ANSWER: Final = "/oidc/leave"
 class OidcSignOut:
     """A faulty request still lets the user sign out, after a confirmation, but doesn't return to the application."""
 
-    def __init__(self, site: Site, issuer: str, clients: Mapping[str, OidcClient], signing_keys: SigningKeys) -> None:
+    def __init__(
+        self, site: WebSite, issuer: str, clients: Mapping[str, OidcClient], signing_keys: SigningKeys
+    ) -> None:
         self._site, self._issuer, self._clients, self._signing_keys = site, issuer, clients, signing_keys
         self._refusals = OidcRefusalLog(site.log, clients)
         self._pages = SignOutPages(site, ANSWER, self._go_back)

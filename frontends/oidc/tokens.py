@@ -13,7 +13,7 @@ from frontends.oidc.refusals import OidcRefusalLog, error_answer
 from frontends.oidc.user_claims import NAMES, UserClaims, scopes_of
 from frontends.web.forms import FormError, form_of
 from frontends.web.signing import SigningKeys
-from frontends.web.site import Site
+from frontends.web.site import WebSite
 from watchword.errors import WatchwordError
 from watchword.methods import AMR
 
@@ -34,7 +34,7 @@ class Access(Struct, frozen=True, array_like=True):
 
 class Tokens:
     def __init__(
-        self, issuer: str, clients: Mapping[str, OidcClient], codes: Codes, signing_keys: SigningKeys, site: Site
+        self, issuer: str, clients: Mapping[str, OidcClient], codes: Codes, signing_keys: SigningKeys, site: WebSite
     ) -> None:
         self._issuer = issuer
         self._clients = clients

@@ -14,7 +14,7 @@ _RESET: Final = "pwdReset"
 PASSWORD_STATE: Final = (*PASSWORD_TIMES, _COMPUTED, _RESET, account_marks.PASSWORD_EXPIRES)
 
 
-class AccountState(NamedTuple):
+class AccountStatus(NamedTuple):
     """`is_enabled`: it exists, and is neither disabled nor expired. `password_ms` is as in `password_ms_of`."""
 
     is_enabled: bool

@@ -8,7 +8,7 @@ from structlog.typing import FilteringBoundLogger
 
 from frontends.errors import AmbiguousName, NameOutsideDomains, NoDecision
 from frontends.password.access import LdapAccess
-from frontends.password.account_state import AccountState
+from frontends.password.account_state import AccountStatus
 from frontends.password.directory import Directory
 from frontends.password.domains import responsible
 from frontends.password.options import LdapOptions
@@ -80,7 +80,7 @@ class Directories:
             return True
         return bool(found.directory_id or found.others)
 
-    async def state_of(self, user: str, directory_id: str, now_s: float) -> AccountState:
+    async def state_of(self, user: str, directory_id: str, now_s: float) -> AccountStatus:
         index = responsible(self._tables, user)
         if index is None:
             raise NoDecision("no directory checks the passwords of this domain")

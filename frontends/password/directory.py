@@ -33,7 +33,7 @@ from frontends.errors import AmbiguousName, BindNotChecked, BindUnanswered, NoDe
 from frontends.names import spelt
 from frontends.password import account_state
 from frontends.password.access import LdapAccess
-from frontends.password.account_state import AccountState
+from frontends.password.account_state import AccountStatus
 from frontends.password.connections import AccountRefused, Connections
 from frontends.password.domains import split_domain
 from frontends.password.options import BIND_ATTRIBUTES, BIND_S, LdapOptions
@@ -169,7 +169,7 @@ class Directory:
 
         return await self._ask(find) if name else []
 
-    async def state_of(self, directory_id: str, now_s: float) -> AccountState:
+    async def state_of(self, directory_id: str, now_s: float) -> AccountStatus:
         """The state of the account with this permanent ID.
 
         Raises NoDecision if no server answers, or if the service account may not read whether it is enabled.
@@ -180,11 +180,11 @@ class Directory:
             *account_state.PASSWORD_STATE,
         )
 
-        async def read(server: str) -> AccountState | None:
+        async def read(server: str) -> AccountStatus | None:
             async with self._service_session(server) as session:
                 entries = await session.find(self._options.base, Scope.SUBTREE, condition, wanted)
             if len(entries) != 1:
-                return AccountState(is_enabled=False)
+                return AccountStatus(is_enabled=False)
             entry, is_catalog = entries[0], endpoint_of(server)[2] in GLOBAL_CATALOG_PORTS
             if not is_guid:
                 enabled = account_marks.is_enabled(entry, now_s)
@@ -192,7 +192,7 @@ class Directory:
                 return None
             else:
                 enabled = known
-            return AccountState(enabled, account_state.password_ms_of(entry), account_state.must_change(entry, now_s))
+            return AccountStatus(enabled, account_state.password_ms_of(entry), account_state.must_change(entry, now_s))
 
         state = await self._ask(read) if self._options.bind_name else None
         if state is None:

@@ -17,7 +17,7 @@ from frontends.plugins.fields import WINDOWS_PASSKEY, address_of_user, decoded, 
 from frontends.plugins.options import RELATED_ORIGINS, PluginsOptions
 from frontends.plugins.sign_in import Attempt, PluginRequests
 from frontends.sign_in.sign_in import SignInAddress
-from frontends.web.site import Service, Site, address_of
+from frontends.web.site import WebService, WebSite, address_of
 from watchword import errors
 
 PREFIX = "/v/"
@@ -27,7 +27,7 @@ NOT_OFFERED = "Watchword does not have this call; see docs/plugins in its manual
 NO_ENROLLMENT = "Watchword enrolls devices itself; turn off enrollment in this plug-in"
 
 
-def plugins_service(options: PluginsOptions, site: Site) -> Service:
+def plugins_service(options: PluginsOptions, site: WebSite) -> WebService:
     """Create the service for `[plugins]`. Raises ConfigurationError."""
     calls = Calls(options, site)
     routes = [Route(PREFIX + "{secret}/{call:path}", calls.answer, methods=["GET", "POST"])]
@@ -38,13 +38,13 @@ def plugins_service(options: PluginsOptions, site: Site) -> Service:
 
     if origins:
         routes.append(Route(RELATED_ORIGINS, related_origins))
-    return Service("plugins", tuple(routes), (), (PREFIX,))
+    return WebService("plugins", tuple(routes), (), (PREFIX,))
 
 
 class Calls:
     """Finds the client by its secret, and answers its call."""
 
-    def __init__(self, options: PluginsOptions, site: Site) -> None:
+    def __init__(self, options: PluginsOptions, site: WebSite) -> None:
         self._clients = load_clients(options.clients, site.directory)
         self._domains = Domains(options.domains, options.domain_aliases)
         self._sign_in = PluginRequests(site, options)

@@ -18,19 +18,19 @@ from frontends.plugins.options import PluginsOptions
 from frontends.plugins.transactions import VALID_S, Progress, Transactions
 from frontends.sign_in import steps
 from frontends.sign_in.admission import WAIT_S, Arrival, within
-from frontends.sign_in.dialog import Dialog, Phones
+from frontends.sign_in.dialog import Dialog, PhoneOffer
 from frontends.sign_in.logons import Logons, NoOfflineKey, OfflineKey
 from frontends.sign_in.sign_in import (
     ProtocolTurn,
     Proved,
-    Screen,
     SignIn,
     SignInAddress,
     SignInApplication,
     StepOutcome,
+    WaitingScreen,
 )
 from frontends.sign_in.steps import Stage
-from frontends.web.site import Site
+from frontends.web.site import WebSite
 from watchword import errors
 from watchword.challenge_calls import SESSION_BYTES
 from watchword.methods import ALL, BY_PHONE, FALLBACKS, PASSKEY
@@ -54,7 +54,7 @@ class Attempt:
 class PluginRequests:
     """Answers the requests of sign-ins. All methods raise the errors of `watchword.errors`."""
 
-    def __init__(self, site: Site, options: PluginsOptions) -> None:
+    def __init__(self, site: WebSite, options: PluginsOptions) -> None:
         self._shared, self._now_s = site.sign_ins, site.now_s
         self._transactions = Transactions(site.forms, site.cluster)
         self._logons = Logons(options.ldap, site.directory, site.sign_ins)
@@ -117,10 +117,12 @@ class PluginRequests:
         if stage is Stage.PIN and not without_separators(typed).isdigit():  # a recovery code, a bypass or a method
             stage = Stage.CODE
         asked = steps.Ask(stage, None, progress.passcode, progress.new_pin, progress.method)
-        step = steps.after_answer(asked, steps.Entered(typed, typed, method, dialog.change_pin))
+        step = steps.after_answer(asked, steps.UserAnswer(typed, typed, method, dialog.change_pin))
         if attempt.passkey:
-            step = steps.Verify("", passkey=attempt.passkey)
-        elif isinstance(step, steps.Verify) and not may_be_passcode(typed):  # this must not count as a failed attempt
+            step = steps.VerifyFactor("", passkey=attempt.passkey)
+        elif isinstance(step, steps.VerifyFactor) and not may_be_passcode(
+            typed
+        ):  # this must not count as a failed attempt
             return await self._reject(attempt, dialog, progress)
         outcome, is_poll = await dialog.go_on(step, progress.challenge_id, 0), isinstance(step, steps.Poll)
         if isinstance(outcome.step, steps.Reject):
@@ -186,9 +188,13 @@ class PluginRequests:
         options = client.options
         name, proved = options.name, Proved.PASSWORD if options.password_checked else Proved.NOTHING
         methods = ALL if options.has_passkeys else ALL - {PASSKEY}
-        application = SignInApplication(name, options.application or name, methods, Screen.PROMPT, needs_factor=False)
+        application = SignInApplication(
+            name, options.application or name, methods, WaitingScreen.PROMPT, needs_factor=False
+        )
         turn = ProtocolTurn(session=os.urandom(SESSION_BYTES))
-        return Dialog(SignIn(self._shared, user, application, address, proved, turn), Phones.START, options.change_pin)
+        return Dialog(
+            SignIn(self._shared, user, application, address, proved, turn), PhoneOffer.START, options.change_pin
+        )
 
     async def _render(
         self, attempt: Attempt, dialog: Dialog, outcome: StepOutcome, before: Progress, problem: str = ""

@@ -10,7 +10,7 @@ from starlette.routing import Route
 from frontends.password.results import NO_ACCOUNT
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
-from frontends.portal.visit import Visit
+from frontends.portal.visit import PortalVisit
 from frontends.sign_in.cluster import until_upgraded
 from frontends.web.forms import form_of
 from frontends.web.site import origin_at
@@ -31,16 +31,16 @@ class CallerProof:
             *self.portal.route(f"{VERIFY}/passkey", self.portal_verify_options, self.portal_verify_sent),
         )
 
-    async def portal_verify(self, _: Request, visit: Visit) -> Response:
+    async def portal_verify(self, _: Request, visit: PortalVisit) -> Response:
         return self.portal.show("verify", visit, has_passkeys=await self.portal.passkey_domain.is_set())
 
-    async def portal_verify_options(self, request: Request, visit: Visit) -> Response:
+    async def portal_verify_options(self, request: Request, visit: PortalVisit) -> Response:
         """Serve the WebAuthn request options to the page's script. A link to another language returns to the page."""
         if request.headers.get("accept") != "application/json":
             return self.portal.go(VERIFY, visit)
         return Response(await self.portal.cluster.begin_passkey(), media_type="application/json")
 
-    async def portal_verify_sent(self, request: Request, visit: Visit) -> Response:
+    async def portal_verify_sent(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
         user, code = form.get("user", "").strip(), without_separators(form.get("code", ""))
         passkey = form.get("passkey", "")

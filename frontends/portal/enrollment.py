@@ -11,7 +11,7 @@ from starlette.routing import Route
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal, signed_in
 from frontends.portal.sign_in import PortalSignIn
-from frontends.portal.visit import Visit, browser_of, new_browser
+from frontends.portal.visit import PortalVisit, browser_of, new_browser
 from frontends.web import languages
 from frontends.web.browsers import system_of
 from frontends.web.form_pages import language_set
@@ -43,7 +43,7 @@ class Enrollment:
             self.portal.form("/done", self.portal_done),
         )
 
-    async def portal_link(self, request: Request, visit: Visit) -> Response:
+    async def portal_link(self, request: Request, visit: PortalVisit) -> Response:
         """Show the link's page without using up the link, since email scanners open links.
 
         The secret is first moved from the URL into the cookie.
@@ -51,7 +51,9 @@ class Enrollment:
         if secret := request.query_params.get("t", "")[:LINK_MAX]:
             then, methods = request.query_params.get("then", ""), request.query_params.get("methods", "").split()
             wanted = tuple(each for each in METHODS if each in methods)
-            answer = self.portal.go("/enrol", Visit(link=secret, then=then if then in RETURNS else "", methods=wanted))
+            answer = self.portal.go(
+                "/enrol", PortalVisit(link=secret, then=then if then in RETURNS else "", methods=wanted)
+            )
             if not browser_of(request):
                 new_browser(answer)
             return answer
@@ -69,7 +71,7 @@ class Enrollment:
             return self.portal.show("first-pin", visit, user=found.user_id, ways=ways)
         return self.portal.show("enroll", visit, user=found.user_id)
 
-    async def portal_link_pressed(self, request: Request, visit: Visit) -> Response:
+    async def portal_link_pressed(self, request: Request, visit: PortalVisit) -> Response:
         form, browser = await form_of(request), browser_of(request)
         if not visit.link or not browser:
             return self.portal.go("/enrol", visit)
@@ -81,13 +83,13 @@ class Enrollment:
         return await self.sign_in.open(opened, from_link=visit) or self.portal.go("/enrol", visit)
 
     @signed_in
-    async def portal_add(self, _: Request, visit: Visit) -> Response:
+    async def portal_add(self, _: Request, visit: PortalVisit) -> Response:
         own = await self.portal.cluster.get_self(visit.session)
         wanted = visit.methods if visit.methods and not visit.has_first else METHODS
         return self.portal.show("add", visit, own=own, wanted=wanted)
 
     @signed_in
-    async def portal_app(self, _: Request, visit: Visit) -> Response:
+    async def portal_app(self, _: Request, visit: PortalVisit) -> Response:
         added = await self.portal.cluster.add_device(visit.session, self_service.DEVICE_TYPE_APP)
         picture = segno.make(added.uri, error="m", micro=False)
         return self.portal.show(
@@ -100,7 +102,7 @@ class Enrollment:
         )
 
     @signed_in
-    async def portal_app_sent(self, request: Request, visit: Visit) -> Response:
+    async def portal_app_sent(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
         code = without_separators(form.get("code", ""))
         if not code:
@@ -115,13 +117,13 @@ class Enrollment:
         return await self.after_device(visit, "app_added")
 
     @signed_in
-    async def portal_new_passkey_options(self, _: Request, visit: Visit) -> Response:
+    async def portal_new_passkey_options(self, _: Request, visit: PortalVisit) -> Response:
         """Serve the WebAuthn creation options to the page's script."""
         added = await self.portal.cluster.add_device(visit.session, self_service.DEVICE_TYPE_PASSKEY)
         return Response(added.passkey_options, media_type="application/json")
 
     @signed_in
-    async def portal_new_passkey_sent(self, request: Request, visit: Visit) -> Response:
+    async def portal_new_passkey_sent(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
         answer = form.get("passkey", "")
         confirmed = await self.portal.cluster.confirm_device(
@@ -134,7 +136,7 @@ class Enrollment:
             return self.portal.go("/add", visit.but(notice="passkey_not_added"))
         return await self.after_device(visit, "passkey_added")
 
-    async def after_device(self, visit: Visit, notice: str) -> Response:
+    async def after_device(self, visit: PortalVisit, notice: str) -> Response:
         """Send a new user on to a PIN if one is required, and then to a backup method. Others return to `/me`."""
         if not visit.is_new:
             return self.portal.go("/me", visit.but(notice=notice))
@@ -143,19 +145,19 @@ class Enrollment:
         return self.portal.go(page, visit.but(notice=notice, has_first=True))
 
     @signed_in
-    async def portal_second(self, _: Request, visit: Visit) -> Response:
+    async def portal_second(self, _: Request, visit: PortalVisit) -> Response:
         own = await self.portal.cluster.get_self(visit.session)
         return self.portal.show("second", visit, own=own, advice=self.portal.advice(own, visit))
 
     @signed_in
-    async def portal_codes(self, _: Request, visit: Visit) -> Response:
+    async def portal_codes(self, _: Request, visit: PortalVisit) -> Response:
         """Ask for confirmation before the codes are replaced. Codes are shown only in response to the button."""
         if visit.is_new:
             return self.portal.go("/add/second", visit)
         return self.portal.show("sure", visit, device=None, field="", action="/recovery-codes")
 
     @signed_in
-    async def portal_codes_issued(self, request: Request, visit: Visit) -> Response:
+    async def portal_codes_issued(self, request: Request, visit: PortalVisit) -> Response:
         """Issue recovery codes. There is no redirect, so no cookie or URL has them. Reloading shows the same codes."""
         form = await form_of(request)
         codes = await self.portal.cluster.issue_own_recovery_codes(
@@ -164,12 +166,12 @@ class Enrollment:
         return self.portal.show("recovery-codes", visit, codes=[in_fours(each, "-") for each in codes])
 
     @signed_in
-    async def portal_done(self, _: Request, visit: Visit) -> Response:
+    async def portal_done(self, _: Request, visit: PortalVisit) -> Response:
         if visit.is_new and self.portal.advice(await self.portal.cluster.get_self(visit.session), visit).cannot_return:
             return self.portal.go("/add/second", visit)
         if visit.then:
             await self.portal.cluster.close_session(visit.session)
-            return self.portal.go(RETURNS[visit.then], Visit())
+            return self.portal.go(RETURNS[visit.then], PortalVisit())
         notice = "all_set" if visit.is_new else "saved"
         return self.portal.go("/me", visit.but(is_new=False, has_first=False, notice=notice))
 

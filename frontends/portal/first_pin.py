@@ -14,7 +14,7 @@ from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
 from frontends.portal.phones import AWAITED_S
 from frontends.portal.sign_in import PortalSignIn
-from frontends.portal.visit import Visit, browser_of
+from frontends.portal.visit import PortalVisit, browser_of
 from frontends.web import languages
 from frontends.web.forms import form_of
 from frontends.web.site import origin_at
@@ -33,13 +33,13 @@ class FirstPin:
     def routes(self) -> tuple[Route, ...]:
         return self.portal.route("/enrol/confirm", self.portal_confirm, self.portal_confirmed)
 
-    async def portal_confirm(self, _: Request, visit: Visit) -> Response:
+    async def portal_confirm(self, _: Request, visit: PortalVisit) -> Response:
         """Show the page for a pending call, text message or app request."""
         if not visit.call:
             return self.portal.go("/enrol", visit)
         return self.portal.show("phone-test", visit, action="/enrol/confirm", back="/enrol")
 
-    async def portal_confirmed(self, request: Request, visit: Visit) -> Response:
+    async def portal_confirmed(self, request: Request, visit: PortalVisit) -> Response:
         """Handle a code, a button that selects a phone method, or a poll from the waiting page."""
         form, browser = await form_of(request), browser_of(request)
         if not visit.link or not browser:
@@ -69,7 +69,9 @@ class FirstPin:
             return self.portal.go(again, visit.but(notice="text_wrong"))
         return self.portal.go(again, visit.but(call="", notice="try_again" if code else "no_answer"))
 
-    async def _reach(self, request: Request, form: Mapping[str, str], visit: Visit, link: Link, way: str) -> Response:
+    async def _reach(
+        self, request: Request, form: Mapping[str, str], visit: PortalVisit, link: Link, way: str
+    ) -> Response:
         begun = await self.portal.cluster.begin_by_link(
             link,
             method=way,

@@ -10,7 +10,7 @@ from starlette.routing import Route
 from frontends.pins import without_separators
 from frontends.portal.notices import PIN_NOTICES
 from frontends.portal.pages import Portal, signed_in
-from frontends.portal.visit import Visit
+from frontends.portal.visit import PortalVisit
 from frontends.web import languages, method_labels
 from frontends.web.form_pages import language_set
 from frontends.web.forms import form_of
@@ -42,7 +42,7 @@ class OwnPage:
         )
 
     @signed_in
-    async def portal_me(self, request: Request, visit: Visit) -> Response:
+    async def portal_me(self, request: Request, visit: PortalVisit) -> Response:
         own = await self.portal.cluster.get_self(visit.session)
         known = languages.supported([own.language])
         if known and known != languages.current() and languages.COOKIE not in request.cookies:
@@ -61,12 +61,12 @@ class OwnPage:
         )
 
     @signed_in
-    async def portal_rename(self, request: Request, visit: Visit) -> Response:
+    async def portal_rename(self, request: Request, visit: PortalVisit) -> Response:
         device = _device_in(request, await self.portal.cluster.get_self(visit.session))
         return self.portal.show("rename", visit, device=device) if device else self.portal.go("/me", visit)
 
     @signed_in
-    async def portal_remove(self, request: Request, visit: Visit) -> Response:
+    async def portal_remove(self, request: Request, visit: PortalVisit) -> Response:
         """Ask for confirmation before a device or a phone is removed."""
         own, place = await self.portal.cluster.get_self(visit.session), request.query_params.get("phone", "")
         if device := _device_in(request, own):
@@ -78,7 +78,7 @@ class OwnPage:
         return self.portal.go("/me", visit)
 
     @signed_in
-    async def portal_device(self, request: Request, visit: Visit) -> Response:
+    async def portal_device(self, request: Request, visit: PortalVisit) -> Response:
         """Renames or removes a device."""
         form = await form_of(request)
         token_id, name = form.get("token_id", ""), form.get("name", "").strip()
@@ -94,7 +94,7 @@ class OwnPage:
         return self.portal.go("/me", visit.but(notice="renamed"))
 
     @signed_in
-    async def portal_settings(self, request: Request, visit: Visit) -> Response:
+    async def portal_settings(self, request: Request, visit: PortalVisit) -> Response:
         """Changes the language or the preferred method, or removes a phone."""
         form = await form_of(request)
         language = languages.supported([form.get("language", "")])
@@ -113,7 +113,7 @@ class OwnPage:
         return language_set(answer, language) if language else answer
 
     @signed_in
-    async def portal_forget_browser(self, request: Request, visit: Visit) -> Response:
+    async def portal_forget_browser(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
         browser_id = form.get("browser_id", "")
         try:
@@ -125,7 +125,7 @@ class OwnPage:
         return self.portal.go("/me", visit.but(notice="session_ended" if "is_session" in form else "browser_forgotten"))
 
     @signed_in
-    async def portal_not_me(self, request: Request, visit: Visit) -> Response:
+    async def portal_not_me(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
         at_ms = form.get("at_ms", "")
         if at_ms.isdecimal() and len(at_ms) < 16:  # milliseconds until the year 33,658
@@ -135,12 +135,12 @@ class OwnPage:
         return self.portal.go("/me", visit.but(notice="reported"))
 
     @signed_in
-    async def portal_pin(self, _: Request, visit: Visit) -> Response:
+    async def portal_pin(self, _: Request, visit: PortalVisit) -> Response:
         own = await self.portal.cluster.get_self(visit.session)
         return self.portal.show("pin", visit, own=own)
 
     @signed_in
-    async def portal_pin_sent(self, request: Request, visit: Visit) -> Response:
+    async def portal_pin_sent(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
         old, new, again = (without_separators(form.get(name, "")) for name in ("old_pin", "new_pin", "new_pin_again"))
         if new != again:
@@ -154,7 +154,7 @@ class OwnPage:
         if outcome != self_service.SetOwnPinResponse.OUTCOME_SET:
             return self.portal.go("/pin", visit.but(notice=PIN_NOTICES.get(outcome, "pin_wrong")))
         if visit.for_pin:
-            return self.portal.go("/", Visit(notice="first_pin_set"))
+            return self.portal.go("/", PortalVisit(notice="first_pin_set"))
         return self.portal.go("/add/second" if visit.is_new else "/me", visit.but(notice="pin_set"))
 
 

@@ -10,7 +10,7 @@ from starlette.responses import Response
 
 from frontends.portal.advice import Advice, advice_for, needs_approval
 from frontends.portal.notices import DONE, WRONG
-from frontends.portal.visit import Visit
+from frontends.portal.visit import PortalVisit
 from frontends.sign_in.sessions import Passwords
 from frontends.web.form_pages import FormPages, shown_time
 from frontends.web.languages import said
@@ -29,7 +29,7 @@ KINDS: Final[Mapping[int, tuple[str, str]]] = {
 
 
 @dataclass(frozen=True, slots=True)
-class Portal(FormPages[Visit]):
+class Portal(FormPages[PortalVisit]):
     """The base of the portal's pages. `cluster` has the `portal` role; `passwords` is None without a directory."""
 
     service = "portal"
@@ -41,27 +41,27 @@ class Portal(FormPages[Visit]):
     passwords: Passwords | None = None
     phones: bool = False
 
-    def asks_password(self, visit: Visit) -> bool:
+    def asks_password(self, visit: PortalVisit) -> bool:
         return self.passwords is not None and not visit.is_local
 
-    def needs_first_pin(self, own: Self, visit: Visit) -> bool:
+    def needs_first_pin(self, own: Self, visit: PortalVisit) -> bool:
         """Whether the user should choose a PIN now: for signing in, or as the second proof in this portal."""
         return not own.has_pin and (own.needs_pin or (own.needs_portal_pin and not self.asks_password(visit)))
 
-    def advice(self, own: Self, visit: Visit) -> Advice:
+    def advice(self, own: Self, visit: PortalVisit) -> Advice:
         """A phone opens this portal only after a password or a PIN."""
         has_secret = own.has_pin if self.passwords is None else not visit.is_local
         return advice_for(own, phones_open_portal=self.phones and has_secret)
 
-    def show(self, page: str, visit: Visit, **values: Any) -> Response:
+    def show(self, page: str, visit: PortalVisit, **values: Any) -> Response:
         return FormPages.show(
             self, page, visit, time=shown_time, kind_of=kind_of, needs_approval=needs_approval, **values
         )
 
-    def refused(self, error: errors.WatchwordError, visit: Visit) -> Response:
+    def refused(self, error: errors.WatchwordError, visit: PortalVisit) -> Response:
         match error.reason:
             case "SESSION_OVER":
-                return self.go("/", Visit(notice="session_over"))
+                return self.go("/", PortalVisit(notice="session_over"))
             case "PASSWORD_NEEDED" if self.asks_password(visit):
                 return self.go("/password", visit.but(password_due=True))
             case "PASSWORD_NEEDED":
@@ -76,13 +76,15 @@ def kind_of(device: self_service.Device) -> tuple[str, str]:
     return ("APP", said("Watchword app")) if device.HasField("app") else KINDS.get(device.type, ("CODE", said("Code")))
 
 
-def signed_in(page: Callable[[Any, Request, Visit], Awaitable[Response]]) -> Callable[[Any, Request, Visit], Any]:
+def signed_in(
+    page: Callable[[Any, Request, PortalVisit], Awaitable[Response]],
+) -> Callable[[Any, Request, PortalVisit], Any]:
     """Decorate a page that requires a session, and the password if one is due."""
 
     @functools.wraps(page)
-    async def checked(self: Any, request: Request, visit: Visit) -> Response:
+    async def checked(self: Any, request: Request, visit: PortalVisit) -> Response:
         if not visit.session:
-            return self.portal.go("/", Visit(notice=visit.notice))  # type: ignore[no-any-return]
+            return self.portal.go("/", PortalVisit(notice=visit.notice))  # type: ignore[no-any-return]
         if visit.password_due:
             return self.portal.go("/password", visit)  # type: ignore[no-any-return]
         if visit.for_pin and request.url.path != "/pin":

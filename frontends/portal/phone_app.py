@@ -10,7 +10,7 @@ from starlette.routing import Route
 
 from frontends.portal.enrollment import Enrollment
 from frontends.portal.pages import Portal, signed_in
-from frontends.portal.visit import Visit
+from frontends.portal.visit import PortalVisit
 from watchword.v1 import self_service_pb2 as self_service
 
 LOOKS = 4  # the maximum number of checks during one long poll
@@ -30,7 +30,7 @@ class PhoneApp:
         )
 
     @signed_in
-    async def portal_phone_app(self, _: Request, visit: Visit) -> Response:
+    async def portal_phone_app(self, _: Request, visit: PortalVisit) -> Response:
         have = _apps(await self.portal.cluster.get_self(visit.session))
         # While the code is fresh, reloading the page shows the same one.
         request_id = self.portal.request_id({}, "activation", visit.session.hex(), str(have))
@@ -46,7 +46,7 @@ class PhoneApp:
         )
 
     @signed_in
-    async def portal_phone_app_done(self, request: Request, visit: Visit) -> Response:
+    async def portal_phone_app_done(self, request: Request, visit: PortalVisit) -> Response:
         """Long-poll for the script, and redirect to the next page once the user has activated another phone."""
         have = request.query_params.get("have", "")
         for look in range(LOOKS):

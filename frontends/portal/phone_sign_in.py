@@ -16,9 +16,9 @@ from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
 from frontends.portal.phones import AWAITED_S
 from frontends.portal.sign_in import PortalSignIn
-from frontends.portal.visit import Visit
-from frontends.sign_in.sign_in import ProtocolTurn, Proved, Screen, SignIn, SignInApplication
-from frontends.sign_in.steps import Ask, Begin, Stage
+from frontends.portal.visit import PortalVisit
+from frontends.sign_in.sign_in import ProtocolTurn, Proved, SignIn, SignInApplication, WaitingScreen
+from frontends.sign_in.steps import Ask, BeginByPhone, Stage
 from frontends.sign_in.tries import Pace
 from frontends.web.forms import form_of
 from frontends.web.site import origin_at, sign_in_address
@@ -26,7 +26,7 @@ from watchword import errors
 from watchword.challenge_calls import SESSION_BYTES
 from watchword.methods import APP, BY_PHONE, CALL, TEXT
 
-_APPLICATION = SignInApplication(APPLICATION, APPLICATION, BY_PHONE, Screen.PAGE, needs_factor=True)
+_APPLICATION = SignInApplication(APPLICATION, APPLICATION, BY_PHONE, WaitingScreen.PAGE, needs_factor=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,16 +45,16 @@ class PhoneSignIn:
             *self.portal.route("/phone/answer", self.portal_answer, self.portal_answered),
         )
 
-    async def portal_by_phone(self, _: Request, visit: Visit) -> Response:
+    async def portal_by_phone(self, _: Request, visit: PortalVisit) -> Response:
         if not visit.user:
             return self.portal.go("/", visit)
         return self.portal.show("phone-sign-in", visit, by_pin=self._by_pin(visit))
 
-    def _by_pin(self, visit: Visit) -> bool:
+    def _by_pin(self, visit: PortalVisit) -> bool:
         """Whether the PIN is asked for: there is no directory, or the PIN is required in addition to the password."""
         return self.portal.passwords is None or visit.pin_due
 
-    async def portal_by_phone_sent(self, request: Request, visit: Visit) -> Response:
+    async def portal_by_phone_sent(self, request: Request, visit: PortalVisit) -> Response:
         """Start the challenge. Unknown users and users without a phone get the same response as a wrong password."""
         form = await form_of(request)
         if not visit.user:
@@ -66,7 +66,7 @@ class PhoneSignIn:
             await self.pace.wait(began_s, self.portal.site.sign_ins.admission)
         return self.portal.go("/phone", visit.but(notice="not_reached"))
 
-    async def _call(self, request: Request, form: Mapping[str, str], visit: Visit) -> Visit | None:
+    async def _call(self, request: Request, form: Mapping[str, str], visit: PortalVisit) -> PortalVisit | None:
         """Start a challenge after a correct PIN or password. Returns None if that is wrong or no challenge starts.
 
         If the returned visit has no `call`, the password has expired, or the PIN is required in addition.
@@ -84,7 +84,7 @@ class PhoneSignIn:
                     return visit.but(call="", notice="password_expired") if refusal.is_expired else None
                 has_password, visit = True, visit.but(expired=refusal.account.directory_id if refusal else "")
             sign_in = self._sign_in(request, visit, bytes.fromhex(request_id)[:SESSION_BYTES])
-            step = (await sign_in.take(Begin(method, without_separators(secret) if by_pin else ""))).step
+            step = (await sign_in.take(BeginByPhone(method, without_separators(secret) if by_pin else ""))).step
         except NoDecision as error:
             self.portal.site.log.warning("no_directory", why=str(error))
             return None
@@ -104,18 +104,18 @@ class PhoneSignIn:
             pin_due=False,
         )
 
-    def _sign_in(self, request: Request, visit: Visit, session: bytes = b"") -> SignIn:
+    def _sign_in(self, request: Request, visit: PortalVisit, session: bytes = b"") -> SignIn:
         """Nothing counts as proved, even after a password: no rule may exempt a user at the portal."""
         shared, address = self.portal.site.sign_ins, sign_in_address(request)
         return SignIn(shared, visit.user, _APPLICATION, address, Proved.NOTHING, ProtocolTurn(session=session))
 
-    async def portal_answer(self, _: Request, visit: Visit) -> Response:
+    async def portal_answer(self, _: Request, visit: PortalVisit) -> Response:
         if not visit.call:
             return self.portal.go("/phone", visit)
         action = "/code" if visit.by_text else "/phone/answer"  # a code from a text message is verified like any other
         return self.portal.show("phone-test", visit, action=action, back="/phone")
 
-    async def portal_answered(self, request: Request, visit: Visit) -> Response:
+    async def portal_answered(self, request: Request, visit: PortalVisit) -> Response:
         """Wait for the end of the challenge. A script submits this form as soon as the page loads."""
         form = await form_of(request)
         if not visit.call:
@@ -129,4 +129,4 @@ class PhoneSignIn:
         )
         return await self.sign_in.open(
             opened, has_password=visit.has_password, expired=visit.expired
-        ) or self.portal.go("/phone", Visit(user=visit.user, notice="no_answer"))
+        ) or self.portal.go("/phone", PortalVisit(user=visit.user, notice="no_answer"))

@@ -9,7 +9,7 @@ from starlette.routing import Route
 from frontends.pins import without_separators
 from frontends.portal.enrollment import Enrollment
 from frontends.portal.pages import Portal, signed_in
-from frontends.portal.visit import Visit
+from frontends.portal.visit import PortalVisit
 from frontends.web import languages
 from frontends.web.forms import form_of
 from watchword import errors
@@ -30,7 +30,7 @@ class Phones:
         )
 
     @signed_in
-    async def portal_phone(self, request: Request, visit: Visit) -> Response:
+    async def portal_phone(self, request: Request, visit: PortalVisit) -> Response:
         own = await self.portal.cluster.get_self(visit.session)
         is_backup = request.query_params.get("place") == "backup"
         ways = [
@@ -41,7 +41,7 @@ class Phones:
         return self.portal.show("phone", visit, own=own, is_backup=is_backup, ways=ways)
 
     @signed_in
-    async def portal_phone_sent(self, request: Request, visit: Visit) -> Response:
+    async def portal_phone_sent(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
         number, is_backup, by_text = form.get("number", "").strip(), form.get("place") == "backup", "text" in form
         back = "/add/phone?place=backup" if is_backup else "/add/phone"
@@ -62,13 +62,13 @@ class Phones:
         return self.portal.go("/add/phone/test", tested)
 
     @signed_in
-    async def portal_phone_test(self, _: Request, visit: Visit) -> Response:
+    async def portal_phone_test(self, _: Request, visit: PortalVisit) -> Response:
         if not visit.call:
             return self.portal.go("/add/phone", visit)
         return self.portal.show("phone-test", visit, action="/add/phone/test", back="/add/phone")
 
     @signed_in
-    async def portal_phone_tested(self, request: Request, visit: Visit) -> Response:
+    async def portal_phone_tested(self, request: Request, visit: PortalVisit) -> Response:
         """Verify the number. For a call, a script submits this form immediately, and it waits for the user."""
         form = await form_of(request)
         code = without_separators(form.get("code", "")) if visit.by_text else ""

@@ -9,7 +9,7 @@ from starlette.routing import Route
 
 from frontends.pins import without_separators
 from frontends.portal.pages import Portal, signed_in
-from frontends.portal.visit import Visit
+from frontends.portal.visit import PortalVisit
 from frontends.web.forms import form_of
 from watchword import errors
 from watchword.v1 import self_service_pb2 as self_service
@@ -34,7 +34,7 @@ class SecondProof:
         )
 
     @signed_in
-    async def portal_second_proof(self, _: Request, visit: Visit) -> Response:
+    async def portal_second_proof(self, _: Request, visit: PortalVisit) -> Response:
         own = await self.portal.cluster.get_self(visit.session)
         if own.confirmed:
             return self.portal.go("/me", visit)
@@ -42,14 +42,14 @@ class SecondProof:
         return self.portal.show("confirm", visit, proofs=proofs)
 
     @signed_in
-    async def portal_send_code(self, request: Request, visit: Visit) -> Response:
+    async def portal_send_code(self, request: Request, visit: PortalVisit) -> Response:
         request_id = self.portal.request_id(await form_of(request), "email", visit.session.hex())
         if await self.portal.cluster.mail_confirmation(visit.session, request_id=request_id):
             return self.portal.go("/confirm", visit.but(is_mailed=True, notice="code_mailed"))
         return self.portal.go("/confirm", visit.but(notice="not_mailed"))
 
     @signed_in
-    async def portal_second_proof_sent(self, request: Request, visit: Visit) -> Response:
+    async def portal_second_proof_sent(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
         pin, code = (without_separators(form.get(name, "")) for name in ("pin", "code"))
         request_id = self.portal.request_id(form, visit.session.hex(), pin, code)

@@ -11,18 +11,21 @@ from frontends.portal.phone_sign_in import PhoneSignIn
 from frontends.portal.phones import Phones
 from frontends.portal.second_proof import SecondProof
 from frontends.portal.sign_in import PortalSignIn
-from frontends.portal.visit import VISIT_S, Visit
+from frontends.portal.visit import VISIT_S, PortalVisit
 from frontends.sign_in.sessions import Passwords
 from frontends.web.passkeys import PasskeyDomain
-from frontends.web.site import Service, Site
+from frontends.web.site import WebService, WebSite
 from frontends.web.visits import Visits
 
 
-def portal_service(options: PortalOptions, site: Site) -> Service:
+def portal_service(options: PortalOptions, site: WebSite) -> WebService:
     """Build the portal's routes. Raises ConfigurationError."""
     cluster = site.sign_ins.cluster
     passwords = None if options.ldap is None else Passwords.of(options.ldap, site.directory, site.sign_ins, APPLICATION)
-    visits, passkey_domain = Visits(site.forms, Portal.service, Visit, VISIT_S), PasskeyDomain(cluster.begin_passkey)
+    visits, passkey_domain = (
+        Visits(site.forms, Portal.service, PortalVisit, VISIT_S),
+        PasskeyDomain(cluster.begin_passkey),
+    )
     portal = Portal(site, visits, cluster, passkey_domain, passwords, options.phones)
     sign_in = PortalSignIn(portal)
     enrollment = Enrollment(portal, sign_in)
@@ -37,4 +40,4 @@ def portal_service(options: PortalOptions, site: Site) -> Service:
         PhoneSignIn(portal, sign_in),
         PhoneApp(portal, enrollment),
     )
-    return Service("portal", tuple(route for each in parts for route in each.routes()))
+    return WebService("portal", tuple(route for each in parts for route in each.routes()))

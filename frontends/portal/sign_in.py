@@ -11,7 +11,7 @@ from frontends.errors import NoDecision
 from frontends.password.results import NO_ACCOUNT
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
-from frontends.portal.visit import Visit
+from frontends.portal.visit import PortalVisit
 from frontends.web import new_password
 from frontends.web.forms import form_of
 from frontends.web.site import origin_at, sign_in_address
@@ -38,21 +38,25 @@ class PortalSignIn:
             self.portal.form("/sign-out", self.portal_sign_out),
         )
 
-    async def portal_start(self, _: Request, visit: Visit) -> Response:
+    async def portal_start(self, _: Request, visit: PortalVisit) -> Response:
         if visit.session:
             return self.portal.go("/password" if visit.password_due else next_page(visit), visit)
         return self.portal.show("sign-in", visit, has_passkeys=await self.portal.passkey_domain.is_set())
 
-    async def portal_name(self, request: Request, _: Visit) -> Response:
+    async def portal_name(self, request: Request, _: PortalVisit) -> Response:
         user = (await form_of(request)).get("user", "").strip()[:256]
-        return self.portal.go("/code", Visit(user=user)) if user else self.portal.go("/", Visit(notice="no_user"))
+        return (
+            self.portal.go("/code", PortalVisit(user=user))
+            if user
+            else self.portal.go("/", PortalVisit(notice="no_user"))
+        )
 
-    async def portal_code(self, request: Request, visit: Visit) -> Response:
+    async def portal_code(self, request: Request, visit: PortalVisit) -> Response:
         if use := request.query_params.get("use"):
             return self.portal.go("/code", visit.but(by_fallback=use == "fallback"))
         return self.portal.show("code", visit, phones=self.portal.phones) if visit.user else self.portal.go("/", visit)
 
-    async def portal_code_sent(self, request: Request, visit: Visit) -> Response:
+    async def portal_code_sent(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
         code = without_separators(form.get("code", "") or form.get("other", ""))
         if not code or not visit.user:
@@ -76,11 +80,11 @@ class PortalSignIn:
             again, visit.but(notice=notice)
         )
 
-    async def portal_passkey_options(self, _: Request, _visit: Visit) -> Response:
+    async def portal_passkey_options(self, _: Request, _visit: PortalVisit) -> Response:
         """Serve the WebAuthn request options to the page's script."""
         return Response(await self.portal.cluster.begin_passkey(), media_type="application/json")
 
-    async def portal_passkey_sent(self, request: Request, _: Visit) -> Response:
+    async def portal_passkey_sent(self, request: Request, _: PortalVisit) -> Response:
         form = await form_of(request)
         answer = form.get("passkey", "")
         try:
@@ -90,14 +94,14 @@ class PortalSignIn:
                 request_id=self.portal.request_id(form, answer),
             )
         except errors.InvalidArgument:
-            return self.portal.go("/", Visit(notice="passkey_failed"))
-        return await self.open(opened) or self.portal.go("/", Visit(notice="passkey_failed"))
+            return self.portal.go("/", PortalVisit(notice="passkey_failed"))
+        return await self.open(opened) or self.portal.go("/", PortalVisit(notice="passkey_failed"))
 
     async def open(
         self,
         opened: OpenSessionResponse,
         *,
-        from_link: Visit | None = None,
+        from_link: PortalVisit | None = None,
         has_password: bool = False,
         for_pin: bool = False,
         expired: str = "",
@@ -109,7 +113,7 @@ class PortalSignIn:
         due = self.portal.passwords is not None and not opened.local and (opened.needs_password or not opened.confirmed)
         if due and has_password and not expired and self.portal.passwords is not None:
             due = not await self.portal.passwords.confirm(opened.session)
-        visit = Visit(
+        visit = PortalVisit(
             session=opened.session, user=opened.user_id, password_due=due, for_pin=for_pin, is_local=opened.local
         )
         if expired:
@@ -118,10 +122,10 @@ class PortalSignIn:
             visit = visit.but(is_new=True, then=from_link.then, methods=from_link.methods)
         return self.portal.go("/password" if due else next_page(visit), visit)
 
-    async def portal_password(self, _: Request, visit: Visit) -> Response:
+    async def portal_password(self, _: Request, visit: PortalVisit) -> Response:
         return self.portal.show("password", visit) if visit.session else self.portal.go("/", visit)
 
-    async def portal_password_sent(self, request: Request, visit: Visit) -> Response:
+    async def portal_password_sent(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
         if not visit.session or self.portal.passwords is None:
             return self.portal.go("/", visit)
@@ -140,12 +144,12 @@ class PortalSignIn:
         visit = visit.but(password_due=False, expired="")
         return self.portal.go(next_page(visit), visit)
 
-    async def portal_new_password(self, _: Request, visit: Visit) -> Response:
+    async def portal_new_password(self, _: Request, visit: PortalVisit) -> Response:
         if not (visit.session and visit.expired):
             return self.portal.go("/", visit)
         return self.portal.show("new-password", visit, shown=visit.user)
 
-    async def portal_new_password_sent(self, request: Request, visit: Visit) -> Response:
+    async def portal_new_password_sent(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
         if not (visit.session and visit.expired) or self.portal.passwords is None:
             return self.portal.go("/", visit)
@@ -160,11 +164,11 @@ class PortalSignIn:
             return self.portal.go("/password", visit.but(expired="", notice=outcome.name))
         return self.portal.go(next_page(visit), visit.but(expired="", password_due=False, notice="password_changed"))
 
-    async def portal_sign_out(self, _: Request, visit: Visit) -> Response:
+    async def portal_sign_out(self, _: Request, visit: PortalVisit) -> Response:
         if visit.session:
             await self.portal.cluster.close_session(visit.session)
-        return self.portal.go("/", Visit(notice="signed_out"))
+        return self.portal.go("/", PortalVisit(notice="signed_out"))
 
 
-def next_page(visit: Visit) -> str:
+def next_page(visit: PortalVisit) -> str:
     return "/pin" if visit.for_pin else "/add" if visit.is_new else "/me"

@@ -14,7 +14,7 @@ BROWSER_COOKIE = "__Host-browser"
 BROWSER_S = 30 * 86_400  # the maximum lifetime of a link
 
 
-class Visit(msgspec.Struct, frozen=True, array_like=True):
+class PortalVisit(msgspec.Struct, frozen=True, array_like=True):
     """A user's state, sealed in a cookie that lasts for the browser session.
 
     - `session`: the cluster's session. `user`: the name that was entered, or the session's user.
@@ -57,9 +57,9 @@ class Visit(msgspec.Struct, frozen=True, array_like=True):
     expired: str = ""
 
     def __repr__(self) -> str:
-        return "Visit()"  # without names and secrets
+        return "PortalVisit()"  # without names and secrets
 
-    def but(self, **changes: object) -> "Visit":
+    def but(self, **changes: object) -> "PortalVisit":
         return msgspec.structs.replace(self, **changes)
 
 

@@ -16,11 +16,11 @@ from frontends.sign_in.sign_in import (
     ProtocolTurn,
     Proved,
     Purpose,
-    Screen,
     SharedSignIns,
     SignIn,
     SignInAddress,
     SignInApplication,
+    WaitingScreen,
 )
 from watchword.challenge_calls import SESSION_BYTES
 from watchword.methods import ALL, APP, PASSKEY
@@ -88,7 +88,7 @@ class Attempt:
     def sign_in(self, shared: SharedSignIns, key: bytes) -> SignIn:
         """The sign-in as it stands after the password, if the client has one. Sessions are derived with `key`."""
         options = self.client.options
-        screen = Screen.PROMPT if options.phones == "ask" else Screen.NOTHING
+        screen = WaitingScreen.PROMPT if options.phones == "ask" else WaitingScreen.NOTHING
         is_trusted = options.trust_address and is_real_address(self.user_address)
         is_passcode_only = options.password == "passcode"  # noqa: S105  # the option's value
         return SignIn(

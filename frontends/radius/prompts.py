@@ -27,7 +27,7 @@ from frontends.radius.state import Expired, Progress
 from frontends.radius.typed import DUO_WORDS
 from frontends.sign_in import password_changes, steps
 from frontends.sign_in.cluster import Storage, await_until, claim
-from frontends.sign_in.dialog import NOT_POSSIBLE, Dialog, Phones
+from frontends.sign_in.dialog import NOT_POSSIBLE, Dialog, PhoneOffer
 from frontends.sign_in.finishing import ENDED
 from frontends.sign_in.gateways import GatewayDialog
 from frontends.sign_in.sign_in import StepOutcome
@@ -54,7 +54,7 @@ class Prompter:
         self._prompts = prompts
         self.held = 0
 
-    def chosen(self, attempt: Attempt) -> steps.Begin | None:
+    def chosen(self, attempt: Attempt) -> steps.BeginByPhone | None:
         """Parse a method that the user typed, such as `phone`, and the PIN before it. None for any other input."""
         if attempt.client.options.phones == "none":
             return None
@@ -62,7 +62,7 @@ class Prompter:
         further = DUO_WORDS if attempt.client.options.method_in_password else {}
         for word, method in (*self._prompts.words.items(), *further.items()):
             if words.endswith(word):
-                return steps.Begin(method, words.removesuffix(word).strip(" ,;"))
+                return steps.BeginByPhone(method, words.removesuffix(word).strip(" ,;"))
         return None
 
     async def go_on(self, attempt: Attempt, dialog: Dialog, progress: Progress) -> Answer:
@@ -73,16 +73,16 @@ class Prompter:
         method = progress.method or (TEXT if stage is Stage.PIN else CALL)  # States of older releases have none
         asked = steps.Ask(stage, None, progress.passcode, progress.new_pin, method)
         word = chosen.method if chosen is not None and not chosen.pin else ""
-        step = steps.after_answer(asked, steps.Entered(attempt.typed.digits, passcode, word, dialog.change_pin))
+        step = steps.after_answer(asked, steps.UserAnswer(attempt.typed.digits, passcode, word, dialog.change_pin))
         challenge_id = "" if stage is Stage.PIN else progress.challenge.hex()
-        if isinstance(step, steps.Begin) and stage is not Stage.PIN:
+        if isinstance(step, steps.BeginByPhone) and stage is not Stage.PIN:
             if progress.choices >= CHOICES_MAX:
                 await dialog.sign_in.cancel(challenge_id)
                 return Rejected(dialog.sign_in.refuse("too_many_choices").because)
             progress = replace(progress, choices=progress.choices + 1)
         outcome = await dialog.go_on(step, challenge_id, WAIT_S)
         answer = await self.render(attempt, dialog, progress, outcome, again=isinstance(step, steps.Poll))
-        if isinstance(step, steps.Verify) and isinstance(answer, Rejected):
+        if isinstance(step, steps.VerifyFactor) and isinstance(answer, Rejected):
             await dialog.sign_in.cancel(challenge_id)
         return answer
 
@@ -117,7 +117,7 @@ class Prompter:
         self, attempt: Attempt, dialog: Dialog, progress: Progress, outcome: StepOutcome, *, again: bool = False
     ) -> Answer:
         """The answer to the packet. `again`: the user has been prompted for this challenge before."""
-        if isinstance(outcome.answer, Challenge) and dialog.phones is Phones.HOLD:
+        if isinstance(outcome.answer, Challenge) and dialog.phones is PhoneOffer.HOLD:
             outcome = _without_prompt(outcome)
         if outcome.answer is not None and outcome.answer.accepted and progress.stage is not Stage.NEXT_CODE:
             progress = replace(progress, group=groups_of(outcome.answer))
@@ -159,7 +159,11 @@ class Prompter:
 
     async def _accept(self, attempt: Attempt, dialog: Dialog, progress: Progress, outcome: StepOutcome) -> Answer:
         """The cluster remembers the claim's request ID for as long as it reports a challenge's acceptance."""
-        if isinstance(outcome.answer, Challenge) and outcome.because == "decided" and dialog.phones is not Phones.HOLD:
+        if (
+            isinstance(outcome.answer, Challenge)
+            and outcome.because == "decided"
+            and dialog.phones is not PhoneOffer.HOLD
+        ):
             mark = derived_id("claim", outcome.answer.challenge_id)
             claiming = claim(self._storage, dialog.sign_in.user, mark, attempt.request_id.encode(), seconds=1)
             if not await await_until(attempt.deadline, claiming):
@@ -220,7 +224,7 @@ def _without_prompt(outcome: StepOutcome) -> StepOutcome:
 
 
 async def _offers(dialog: Dialog) -> tuple[str, ...]:
-    if dialog.phones is Phones.ASK:
+    if dialog.phones is PhoneOffer.ASK:
         with suppress(NoDecision, errors.WatchwordError):  # an older or slow node; a code may still work
             return await await_until(asyncio.get_running_loop().time() + LOOK_S, dialog.offers())
     return ()

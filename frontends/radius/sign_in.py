@@ -37,7 +37,7 @@ from frontends.radius.typed import (
 from frontends.radius.user_address import user_address, written_address
 from frontends.sign_in.admission import Admission
 from frontends.sign_in.cluster import await_until
-from frontends.sign_in.dialog import Phones
+from frontends.sign_in.dialog import PhoneOffer
 from frontends.sign_in.gateways import CheckedBy, GatewayDialog, Gateways, status_s
 from frontends.sign_in.steps import Stage
 from watchword import errors
@@ -122,7 +122,9 @@ class AccessRequests:
     def dialog(self, attempt: Attempt) -> GatewayDialog:
         options = attempt.client.options
         sign_in = attempt.sign_in(self._shared, self._state_key)
-        dialog = self._shared.dialog(sign_in, attempt.gateway, Phones(options.phones), change_pin=options.change_pin)
+        dialog = self._shared.dialog(
+            sign_in, attempt.gateway, PhoneOffer(options.phones), change_pin=options.change_pin
+        )
         return dialog.after_expired_password() if attempt.expired else dialog
 
     def has_begun(self, request: Request, client: RadiusClient) -> bool:

@@ -31,7 +31,7 @@ from frontends.web.sign_in_flow import NewSignIn, PageExchange, SignInFlow
 from frontends.web.sign_in_steps import SessionTerms
 from frontends.web.sign_out import SignOutPages, SignOutRequest
 from frontends.web.signing import read_key_file
-from frontends.web.site import Service, Site, expired
+from frontends.web.site import WebService, WebSite, expired
 from frontends.web_applications import STATE_CHARACTERS_MAX
 from watchword.methods import methods_of
 from watchword.v1.browsers_pb2 import WantedClaims
@@ -64,11 +64,11 @@ class SamlRequest(msgspec.Struct, frozen=True, array_like=True):
         return self.audience in options.entity_ids and self.acs_url in options.acs_urls
 
 
-def saml_service(options: SamlOptions, site: Site) -> Service:
+def saml_service(options: SamlOptions, site: WebSite) -> WebService:
     """Build the routes. Raises ConfigurationError."""
     options.check()
     pages, paths = SamlPages(options, site), urls_of("", "{application}")
-    return Service(
+    return WebService(
         "saml",
         (
             Route(ANSWER, pages.saml_answer, methods=["GET", "POST"]),
@@ -88,7 +88,7 @@ def saml_service(options: SamlOptions, site: Site) -> Service:
     )
 
 
-def _provider(options: SamlClientOptions, site: Site) -> SamlProvider:
+def _provider(options: SamlClientOptions, site: WebSite) -> SamlProvider:
     """An expired certificate is used all the same: the gateway decides whether it still trusts it."""
     where = f"saml.clients: {options.application_key}"
     key, certificates = read_key_file(options.signing_key, site.directory, where)
@@ -99,7 +99,7 @@ def _provider(options: SamlClientOptions, site: Site) -> SamlProvider:
 class SamlPages:
     """The route handlers."""
 
-    def __init__(self, options: SamlOptions, site: Site) -> None:
+    def __init__(self, options: SamlOptions, site: WebSite) -> None:
         self._site = site
         self._providers = {each.application_key: _provider(each, site) for each in options.clients}
         if len(self._providers) < len(options.clients):

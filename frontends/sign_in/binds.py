@@ -28,7 +28,7 @@ from frontends.password.own_accounts import OWN_ACCOUNT, OwnAccounts
 from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPassword
 from frontends.sign_in import steps
 from frontends.sign_in.admission import Admission
-from frontends.sign_in.dialog import NOT_POSSIBLE, Dialog, Phones
+from frontends.sign_in.dialog import NOT_POSSIBLE, Dialog, PhoneOffer
 from frontends.sign_in.sign_in import (
     ProtocolTurn,
     Proved,
@@ -152,7 +152,7 @@ class Binds:
 
     async def _check(self, attempt: Attempt) -> StepOutcome:
         account = replace(attempt.account, others=attempt.account.others[:OTHER_NAMES_MAX])
-        dialog = Dialog(self._of(attempt.application, account.name, Proved.PASSWORD), Phones.HOLD, change_pin=False)
+        dialog = Dialog(self._of(attempt.application, account.name, Proved.PASSWORD), PhoneOffer.HOLD, change_pin=False)
         if decided := dialog.apply(required := await dialog.sign_in.assess(account)):
             return decided._replace(because="rule") if required.accepted else decided
         attempt = replace(attempt, account=replace(account, name=dialog.sign_in.user))

@@ -12,13 +12,13 @@ from frontends.sign_in.questions import SignInQuestion
 from frontends.sign_in.sign_in import (
     ProtocolTurn,
     Proved,
-    Screen,
     SharedSignIns,
     SignIn,
     SignInAddress,
     SignInApplication,
+    WaitingScreen,
 )
-from frontends.sign_in.steps import Accept, Choose, Obstacle, Tell, Verify
+from frontends.sign_in.steps import Accept, Choose, Obstacle, Tell, VerifyFactor
 from watchword import browser_calls, errors
 from watchword.access import AccessContext, Requirement
 from watchword.client import Client
@@ -44,7 +44,7 @@ class WebSignIns(SharedSignIns):
         """The sign-in for one request, with that request's address. `offered` narrows the question's methods."""
         key, methods = question.key or question.application, frozenset(question.methods) if offered is None else offered
         needs_factor = question.needs_factor or question.has_expired_password
-        application = SignInApplication(key, question.application, methods, Screen.PAGE, needs_factor)
+        application = SignInApplication(key, question.application, methods, WaitingScreen.PAGE, needs_factor)
         proved = Proved.NOTHING if question.without_password else Proved.PASSWORD
         return BrowserSignIn(self, question.user, application, address, proved, turn, question)
 
@@ -114,7 +114,7 @@ class BrowserSignIn(SignIn):
         step = await self.required(after_failure=False)
         if isinstance(step, Tell) and step.obstacle in {Obstacle.DISABLED, Obstacle.BLOCKED}:
             with suppress(errors.WatchwordError):
-                await self.take(Verify("-"))
+                await self.take(VerifyFactor("-"))
         return step
 
     async def report_fraud(self) -> bool:

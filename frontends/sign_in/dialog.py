@@ -7,7 +7,19 @@ from typing import Final, assert_never
 
 from frontends.password.results import RightPassword
 from frontends.sign_in.sign_in import Proved, SignIn, StepOutcome, exempted
-from frontends.sign_in.steps import Accept, Ask, Begin, ChangePin, Choose, Poll, Problem, Reject, Stage, Tell, Verify
+from frontends.sign_in.steps import (
+    Accept,
+    Ask,
+    BeginByPhone,
+    Choose,
+    Poll,
+    Reject,
+    RepeatReason,
+    SendNewPin,
+    Stage,
+    Tell,
+    VerifyFactor,
+)
 from watchword import errors
 from watchword.access import Requirement
 from watchword.challenge import Challenge
@@ -19,7 +31,7 @@ NOT_POSSIBLE: Final = frozenset(
 )  # the advice for a method that can't start without a prompt
 
 
-class Phones(StrEnum):
+class PhoneOffer(StrEnum):
     """How a front end offers calls, text messages and approval requests."""
 
     NONE = "none"
@@ -36,7 +48,7 @@ class Dialog:
     """
 
     sign_in: SignIn
-    phones: Phones
+    phones: PhoneOffer
     change_pin: bool
     choice: Choose | None = None
 
@@ -63,28 +75,30 @@ class Dialog:
     async def second_factor(self, passcode: str | None, method: str) -> StepOutcome:
         """Verify the passcode, or start the named method and never another one, or else ask."""
         if passcode is not None:
-            return await self._verify(Verify(passcode, self.change_pin))
+            return await self._verify(VerifyFactor(passcode, self.change_pin))
         if self.choice and not self.choice.requirement.disputed and (accepted := await self._exempt()):
             return accepted
-        if self.phones is Phones.HOLD:
+        if self.phones is PhoneOffer.HOLD:
             return await self._ring(method)
-        if self.phones is Phones.START or (self.phones is Phones.ASK and method and method in await self.offers()):
-            return await self._begin(Begin(method))
-        return StepOutcome(Ask(Stage.CODE, Problem.UNANSWERED)) if method else ASK_FOR_CODE
+        if self.phones is PhoneOffer.START or (
+            self.phones is PhoneOffer.ASK and method and method in await self.offers()
+        ):
+            return await self._begin(BeginByPhone(method))
+        return StepOutcome(Ask(Stage.CODE, RepeatReason.UNANSWERED)) if method else ASK_FOR_CODE
 
     async def go_on(
-        self, step: Verify | Begin | Poll | ChangePin | Ask | Reject, challenge_id: str, wait_s: float
+        self, step: VerifyFactor | BeginByPhone | Poll | SendNewPin | Ask | Reject, challenge_id: str, wait_s: float
     ) -> StepOutcome:
         """Take the step that follows the user's answer to a prompt. `challenge_id` is that of the open challenge."""
         match step:
-            case Verify():
+            case VerifyFactor():
                 return await self._verify(step)
-            case Begin():
+            case BeginByPhone():
                 await self.sign_in.cancel(challenge_id)
                 return await self._begin(step)
             case Poll():
                 return await self.sign_in.poll(challenge_id, wait_s)
-            case ChangePin():
+            case SendNewPin():
                 try:
                     return await self.sign_in.take(step)
                 except errors.FailedPrecondition:
@@ -99,17 +113,17 @@ class Dialog:
         listed = self.choice.requirement.others if self.choice else None
         return await self.sign_in.phone_methods() if listed is None else listed
 
-    async def _verify(self, step: Verify) -> StepOutcome:
+    async def _verify(self, step: VerifyFactor) -> StepOutcome:
         return await self.sign_in.take(step)
 
     async def _exempt(self) -> StepOutcome | None:
         """A user who can't enter a code may have a bypass that needs none."""
-        if self.phones is not Phones.HOLD:
+        if self.phones is not PhoneOffer.HOLD:
             return None
         return await self.sign_in.exempt(network=False, remembered_s=0, bypass=True)
 
-    async def _begin(self, step: Begin) -> StepOutcome:
-        if self.phones is not Phones.START:
+    async def _begin(self, step: BeginByPhone) -> StepOutcome:
+        if self.phones is not PhoneOffer.START:
             return await self.sign_in.take(step)
         if self.sign_in.proved is Proved.PASSWORD:
             with suppress(errors.WatchwordError):  # for example from an older node; a code may still work
@@ -131,7 +145,7 @@ class Dialog:
             return self.sign_in.refuse("method_not_possible" if named else "no_code")
         usable = [] if named else [each for each in await self.offers() if each in methods]
         for method in usable or [max(methods)]:  # if none works, the attempt shows the helpdesk why
-            outcome = await self.sign_in.take(Begin(method))
+            outcome = await self.sign_in.take(BeginByPhone(method))
             if outcome.challenge.is_open or outcome.challenge.advice not in NOT_POSSIBLE:
                 break
         return outcome

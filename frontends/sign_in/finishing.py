@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from frontends.errors import AmbiguousName, NoDecision
-from frontends.password.account_state import AccountState
+from frontends.password.account_state import AccountStatus
 from frontends.password.directories import Directories
 from frontends.sign_in import web_sessions
 from frontends.sign_in.browser import BrowserSignIn, WebSignIns
@@ -112,17 +112,17 @@ def _skips_password(answered: SignInResult) -> bool:
 
 async def _account_of(
     sign_in: BrowserSignIn, directory_id: str, directories: Directories, now_s: float
-) -> AccountState | None:
+) -> AccountStatus | None:
     """Read the account with this ID, or without an ID, the one with the user's name. None if there is no answer."""
     try:
         account = directory_id or (await directories.look_up(sign_in.user)).directory_id
-        return await directories.state_of(sign_in.user, account, now_s) if account else AccountState(is_enabled=True)
+        return await directories.state_of(sign_in.user, account, now_s) if account else AccountStatus(is_enabled=True)
     except (AmbiguousName, NoDecision) as error:
         sign_in.shared.log.warning("no_directory", why=str(error))
         return None
 
 
-def _check_of(account: AccountState | None) -> browsers.AccountCheck.ValueType:
+def _check_of(account: AccountStatus | None) -> browsers.AccountCheck.ValueType:
     if account is None:
         return browsers.ACCOUNT_CHECK_NO_ANSWER
     return browsers.ACCOUNT_CHECK_PASSED if account.is_enabled else browsers.ACCOUNT_CHECK_DISABLED

@@ -31,9 +31,9 @@ from frontends.pins import may_be_passcode, without_separators
 from frontends.sign_in.accounts import Accounts, PasswordCheck
 from frontends.sign_in.admission import Admission
 from frontends.sign_in.cluster import EnrollmentStatus, WatchwordCluster
-from frontends.sign_in.dialog import Dialog, Phones
+from frontends.sign_in.dialog import Dialog, PhoneOffer
 from frontends.sign_in.sign_in import Proved, Purpose, SharedSignIns, SignIn, StepOutcome
-from frontends.sign_in.steps import Accept, Begin, Verify
+from frontends.sign_in.steps import Accept, BeginByPhone, VerifyFactor
 from watchword import errors
 from watchword.access import Requirement
 from watchword.methods import BY_PHONE, OATH_TOKEN, TEXT
@@ -149,7 +149,7 @@ class Gateways(SharedSignIns):
             cluster, Accounts(domains, directories if looks_up else None, own), directories, log, Admission(log, tables)
         )
 
-    def dialog(self, sign_in: SignIn, gateway: Gateway, phones: Phones, *, change_pin: bool) -> "GatewayDialog":
+    def dialog(self, sign_in: SignIn, gateway: Gateway, phones: PhoneOffer, *, change_pin: bool) -> "GatewayDialog":
         return GatewayDialog(
             sign_in,
             phones,
@@ -213,12 +213,12 @@ class GatewayDialog(Dialog):
             call = self.cluster.assess(self.sign_in.user, directory_id=found.directory_id, **origin)
             self.sign_in = self.sign_in.named((await self.sign_in.in_time(call)).user_id)
 
-    async def without_password(self, passcode: str, chosen: Begin | None) -> StepOutcome:
+    async def without_password(self, passcode: str, chosen: BeginByPhone | None) -> StepOutcome:
         """Begin with a passcode, a PIN alone, or a PIN and a method. The cluster checks the PIN before it calls."""
-        step = chosen or Begin("", "" if may_be_passcode(passcode) else passcode)
-        if self.phones is not Phones.NONE and (pin := without_separators(step.pin)).isdigit():
+        step = chosen or BeginByPhone("", "" if may_be_passcode(passcode) else passcode)
+        if self.phones is not PhoneOffer.NONE and (pin := without_separators(step.pin)).isdigit():
             with suppress(errors.FailedPrecondition, errors.Unexpected):  # an older node
-                outcome = await self.sign_in.take(Begin(step.method, pin))
+                outcome = await self.sign_in.take(BeginByPhone(step.method, pin))
                 if step.method or outcome.challenge.method != OATH_TOKEN:
                     return outcome
         return await self.second_factor(passcode, "")
@@ -342,7 +342,7 @@ class GatewayDialog(Dialog):
             return ""  # the next call to the cluster fails too, and `on_unavailable` applies there
         return EXEMPT[standing]
 
-    async def _verify(self, step: Verify) -> StepOutcome:
+    async def _verify(self, step: VerifyFactor) -> StepOutcome:
         try:
             outcome = await self.sign_in.take(step)
         except NoDecision as why:
@@ -352,7 +352,7 @@ class GatewayDialog(Dialog):
 
     async def _exempt(self) -> StepOutcome | None:
         in_network, remembered_s = self.gateway.is_exempt_network, self.gateway.remember_call_s
-        holds = self.phones is Phones.HOLD
+        holds = self.phones is PhoneOffer.HOLD
         if not (in_network or remembered_s or holds):
             return None
         try:

@@ -13,7 +13,7 @@ from frontends.password.options import LdapTables, tables_of
 from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPassword
 from frontends.sign_in import password_changes
 from frontends.sign_in.browser import WebSignIns
-from frontends.sign_in.sign_in import ProtocolTurn, Proved, Screen, SignIn, SignInAddress, SignInApplication
+from frontends.sign_in.sign_in import ProtocolTurn, Proved, SignIn, SignInAddress, SignInApplication, WaitingScreen
 from frontends.sign_in.tries import try_password
 from watchword import errors
 from watchword.first_factor_calls import ChangeProof
@@ -31,7 +31,7 @@ class Passwords:
     def __init__(self, directory: Directories, shared: WebSignIns, application: str) -> None:
         self._directory = directory
         self._shared = shared
-        self._application = SignInApplication(application, application, ALL, Screen.PAGE, needs_factor=True)
+        self._application = SignInApplication(application, application, ALL, WaitingScreen.PAGE, needs_factor=True)
 
     @classmethod
     def of(cls, option: LdapTables, place: Path, shared: WebSignIns, application: str) -> "Passwords":

@@ -15,16 +15,16 @@ from frontends.sign_in.refusals import Refusals
 from frontends.sign_in.steps import (
     Accept,
     Ask,
-    Assess,
-    Begin,
-    ChangePin,
+    AssessUser,
+    BeginByPhone,
     Choose,
     Poll,
-    Problem,
     Reject,
+    RepeatReason,
+    SendNewPin,
     Step,
     Tell,
-    Verify,
+    VerifyFactor,
     next_step,
 )
 from watchword import browser_calls, errors
@@ -47,7 +47,7 @@ class Proved(Enum):
     PASSWORD = auto()
 
 
-class Screen(Enum):
+class WaitingScreen(Enum):
     """What a front end can show while it waits for the second factor."""
 
     NOTHING = auto()
@@ -64,7 +64,7 @@ class SignInApplication(NamedTuple):
     key: str
     name: str
     methods: frozenset[str]
-    screen: Screen
+    screen: WaitingScreen
     needs_factor: bool
 
 
@@ -97,7 +97,7 @@ class StepOutcome(NamedTuple):
 
     @property
     def challenge(self) -> Challenge:
-        """The answer to `Begin`, or to a poll."""
+        """The answer to `BeginByPhone`, or to a poll."""
         assert isinstance(self.answer, Challenge)
         return self.answer
 
@@ -186,7 +186,8 @@ class SignIn:
             other_names=account.others,
             directory_id=account.directory_id,
             needs_factor=self.application.needs_factor,
-            without_passkeys=self.application.screen is not Screen.PAGE and PASSKEY not in self.application.methods,
+            without_passkeys=self.application.screen is not WaitingScreen.PAGE
+            and PASSKEY not in self.application.methods,
             only_by_rule=only_by_rule,
             after_failure=after_failure,
             **self.origin("assess"),
@@ -195,7 +196,7 @@ class SignIn:
 
     def decide(self, required: Requirement) -> Accept | Tell | Choose:
         """Compare a requirement with the methods that the application can offer."""
-        step = next_step(Assess(self.application.methods), required)
+        step = next_step(AssessUser(self.application.methods), required)
         assert isinstance(step, Accept | Tell | Choose)
         if isinstance(step, Tell) and required.kind == "SECOND_FACTOR":
             self.refuse(step.obstacle.name.lower())
@@ -209,14 +210,14 @@ class SignIn:
         found = await self.in_time(call)
         return exempted(Accept(found)) if found.accepted else None
 
-    async def take(self, step: Verify | Begin | ChangePin) -> StepOutcome:
+    async def take(self, step: VerifyFactor | BeginByPhone | SendNewPin) -> StepOutcome:
         """Have the cluster decide a step."""
         match step:
-            case Verify():
+            case VerifyFactor():
                 return _outcome(step, await self._verify(step), "decided", "passcode_refused")
-            case Begin():
+            case BeginByPhone():
                 return _outcome(step, await self._begin(step, self.turn.session), "decided", "phone_not_possible")
-            case ChangePin():
+            case SendNewPin():
                 return _outcome(step, await self._change_pin(step), "pin_changed", "pin_change_refused")
             case _:
                 assert_never(step)
@@ -234,28 +235,28 @@ class SignIn:
 
     async def phone_methods(self) -> tuple[str, ...]:
         """List the user's methods other than codes, the preferred one first. This starts and writes nothing."""
-        return (await self._begin(Begin(OATH_TOKEN), bytes(SESSION_BYTES))).others
+        return (await self._begin(BeginByPhone(OATH_TOKEN), bytes(SESSION_BYTES))).others
 
-    async def _verify(self, step: Verify) -> Verification:
+    async def _verify(self, step: VerifyFactor) -> Verification:
         details = self.origin("verify") | ({"passkey": step.passkey} if step.passkey else {})
         apart = self.proved is Proved.NOTHING
         return await self.in_time(
             self.shared.cluster.verify(self.user, step.passcode, without_password=apart, **details)
         )
 
-    async def _begin(self, step: Begin, session: bytes) -> Challenge:
+    async def _begin(self, step: BeginByPhone, session: bytes) -> Challenge:
         call = self.shared.cluster.begin(
             self.user,
             session,
             method=step.method,
             pin=step.pin,
-            shows_number=self.application.screen is not Screen.NOTHING,
+            shows_number=self.application.screen is not WaitingScreen.NOTHING,
             passkeys=PASSKEY in self.application.methods,
             **self.origin("begin app" if step.method == APP else "begin"),  # one turn may try the app and a call
         )
         return await self.in_time(call)
 
-    async def _change_pin(self, step: ChangePin) -> Verification | Problem:
+    async def _change_pin(self, step: SendNewPin) -> Verification | RepeatReason:
         call = self.shared.cluster.change_pin(self.user, step.old_pin, step.code, step.new_pin, **self.origin("pin"))
         try:
             return await self.in_time(call)
@@ -265,7 +266,7 @@ class SignIn:
         except errors.FailedPrecondition as error:
             if error.reason != "PIN_USED_BEFORE":
                 raise
-        return Problem.PIN_REFUSED
+        return RepeatReason.PIN_REFUSED
 
 
 def outage_of(error: NoDecision) -> str:
@@ -278,8 +279,10 @@ def exempted(step: Accept) -> StepOutcome:
     return StepOutcome(step, step.result.token_id.replace("-", "_"), step.result)
 
 
-def _outcome(taken: Step, answer: Verification | Challenge | Problem, if_accepted: str, otherwise: str) -> StepOutcome:
+def _outcome(
+    taken: Step, answer: Verification | Challenge | RepeatReason, if_accepted: str, otherwise: str
+) -> StepOutcome:
     step = next_step(taken, answer)
     assert isinstance(step, Ask | Accept | Reject)
     because = if_accepted if isinstance(step, Accept) else otherwise
-    return StepOutcome(step, because, None if isinstance(answer, Problem) else answer)
+    return StepOutcome(step, because, None if isinstance(answer, RepeatReason) else answer)

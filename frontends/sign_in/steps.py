@@ -1,11 +1,11 @@
 """The steps of a sign-in after the first factor, and the function that chooses the next one. There is no I/O here.
 
 `SignIn` sends a step's request to the cluster, and passes the response to `next_step`. A front end shows an `Ask`, and
-passes what the user `Entered` to `after_answer`. `Accept` and `Reject` end the sign-in. Between two requests, each
+passes the `UserAnswer` to `after_answer`. `Accept` and `Reject` end the sign-in. Between two requests, each
 protocol stores the last `Ask` in its own sealed format.
 
-After a checked password, the first step is `Assess`. The cluster enforces the access rules in every later request, and
-`Challenge.others` lists only the methods that they allow.
+After a checked password, the first step is `AssessUser`. The cluster enforces the access rules in every later request,
+and `Challenge.others` lists only the methods that they allow.
 """
 
 from enum import Enum, IntEnum, auto
@@ -34,7 +34,7 @@ class Stage(IntEnum):
     NEW_PASSWORD = 8  # after the second factor; the protocol reads this answer itself
 
 
-class Problem(Enum):
+class RepeatReason(Enum):
     """Why a question is asked again."""
 
     PINS_DIFFER = auto()
@@ -63,14 +63,14 @@ class Ask(_Value, frozen=True):
     """Ask the user. `passcode` is the accepted one, whose PIN must be changed. `challenge` is set if one is open."""
 
     stage: Stage
-    problem: Problem | None = None
+    problem: RepeatReason | None = None
     passcode: str = ""
     new_pin: str = ""
     method: str = ""
     challenge: Challenge | None = None
 
 
-class Assess(_Value, frozen=True):
+class AssessUser(_Value, frozen=True):
     """Ask the cluster what the user must do here. `methods` are those that this front end can offer."""
 
     methods: frozenset[str] = ALL
@@ -95,7 +95,7 @@ class Tell(_Value, frozen=True):
     locked_until_ms: int = 0
 
 
-class Verify(_Value, frozen=True):
+class VerifyFactor(_Value, frozen=True):
     """Have the cluster verify a passcode or a passkey. `change_pin`: the front end can ask for a new PIN."""
 
     passcode: str
@@ -103,7 +103,7 @@ class Verify(_Value, frozen=True):
     passkey: str = ""
 
 
-class Begin(_Value, frozen=True):
+class BeginByPhone(_Value, frozen=True):
     """Have the cluster start a call, a text message or an approval request. No method means the preferred one."""
 
     method: str
@@ -114,7 +114,7 @@ class Poll(_Value, frozen=True):
     """Ask the cluster for the state of the open challenge."""
 
 
-class ChangePin(_Value, frozen=True):
+class SendNewPin(_Value, frozen=True):
     """Have the cluster change the PIN that `passcode` starts with."""
 
     passcode: str
@@ -136,8 +136,8 @@ class Reject(_Value, frozen=True):
     """The cluster has rejected the user."""
 
 
-class Entered(_Value, frozen=True):
-    """The user's answer, as typed and as a passcode. `method` is set if it names one. `change_pin`: see `Verify`."""
+class UserAnswer(_Value, frozen=True):
+    """The answer, as typed and as a passcode. `method` is set if it names one. `change_pin`: see `VerifyFactor`."""
 
     text: str = ""
     passcode: str = ""
@@ -145,23 +145,23 @@ class Entered(_Value, frozen=True):
     change_pin: bool = True
 
 
-Step = Assess | Choose | Tell | Ask | Verify | Begin | Poll | ChangePin | Accept | Reject
+Step = AssessUser | Choose | Tell | Ask | VerifyFactor | BeginByPhone | Poll | SendNewPin | Accept | Reject
 
 
-def next_step(step: Step, result: Entered | Answer | Problem) -> Step:
+def next_step(step: Step, result: UserAnswer | Answer | RepeatReason) -> Step:
     """Return the step that follows `step` and its result. Only an acceptance by the cluster leads to `Accept`."""
     match step, result:
-        case Assess(methods), Requirement() as required:
+        case AssessUser(methods), Requirement() as required:
             return _after_assessment(methods, required)
-        case Ask() as asked, Entered() as entered:
+        case Ask() as asked, UserAnswer() as entered:
             return after_answer(asked, entered)
-        case Verify(passcode, change_pin=True, passkey=""), Verification(accepted=True, advice="CHANGE_PIN"):
+        case VerifyFactor(passcode, change_pin=True, passkey=""), Verification(accepted=True, advice="CHANGE_PIN"):
             return Ask(Stage.NEW_PIN, passcode=without_separators(passcode))
-        case Verify() | ChangePin(), Verification(accepted=True) as accepted:
+        case VerifyFactor() | SendNewPin(), Verification(accepted=True) as accepted:
             return Accept(accepted)
-        case ChangePin(passcode), Problem.PIN_REFUSED:
-            return Ask(Stage.NEW_PIN, Problem.PIN_REFUSED, passcode)
-        case Begin() | Poll(), Challenge() as challenge:
+        case SendNewPin(passcode), RepeatReason.PIN_REFUSED:
+            return Ask(Stage.NEW_PIN, RepeatReason.PIN_REFUSED, passcode)
+        case BeginByPhone() | Poll(), Challenge() as challenge:
             return _after_challenge(challenge)
     return Reject()
 
@@ -177,30 +177,30 @@ def _after_assessment(offered: frozenset[str], required: Requirement) -> Step:
 
 
 def after_answer(  # noqa: PLR0911  # one case for each stage
-    asked: Ask, entered: Entered
-) -> Verify | Begin | Poll | ChangePin | Ask | Reject:
+    asked: Ask, entered: UserAnswer
+) -> VerifyFactor | BeginByPhone | Poll | SendNewPin | Ask | Reject:
     pin = without_separators(entered.text)
     match asked.stage:
         case Stage.CODE | Stage.RINGING:
             # Choosing the method that is ringing changes nothing, but a text message can be sent again.
             rings = asked.stage is Stage.RINGING
             if entered.method and not (rings and entered.method == asked.method != TEXT):
-                return Begin(entered.method)
+                return BeginByPhone(entered.method)
             if rings and not may_be_passcode(entered.passcode):
                 return Poll()
-            return Verify(entered.passcode, entered.change_pin)
+            return VerifyFactor(entered.passcode, entered.change_pin)
         case Stage.PIN:
-            return Begin(asked.method, pin)
+            return BeginByPhone(asked.method, pin)
         case Stage.NEW_PIN:
             if not 0 < len(pin) <= PIN_LENGTH_MAX:
-                return Ask(Stage.NEW_PIN, Problem.PIN_REFUSED, asked.passcode)
+                return Ask(Stage.NEW_PIN, RepeatReason.PIN_REFUSED, asked.passcode)
             return Ask(Stage.NEW_PIN_AGAIN, None, asked.passcode, pin)
         case Stage.NEW_PIN_AGAIN:
             if pin != asked.new_pin:
-                return Ask(Stage.NEW_PIN, Problem.PINS_DIFFER, asked.passcode)
+                return Ask(Stage.NEW_PIN, RepeatReason.PINS_DIFFER, asked.passcode)
             return Ask(Stage.NEXT_CODE, None, asked.passcode, pin)
         case Stage.NEXT_CODE:
-            return ChangePin(asked.passcode, entered.passcode, asked.new_pin)
+            return SendNewPin(asked.passcode, entered.passcode, asked.new_pin)
         case Stage.UPSTREAM | Stage.NEW_PASSWORD:
             return Reject()
 
@@ -213,4 +213,4 @@ def _after_challenge(challenge: Challenge) -> Step:
         return Ask(stage, method=challenge.method, challenge=challenge)
     if challenge.advice == "ASK_PIN":
         return Ask(Stage.PIN, method=challenge.method)
-    return Ask(Stage.CODE, Problem.UNANSWERED) if challenge.advice in {"OTHER_METHOD", "BEGIN_AGAIN"} else Reject()
+    return Ask(Stage.CODE, RepeatReason.UNANSWERED) if challenge.advice in {"OTHER_METHOD", "BEGIN_AGAIN"} else Reject()

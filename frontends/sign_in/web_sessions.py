@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from frontends.password.account_state import AccountState
+from frontends.password.account_state import AccountStatus
 from frontends.sign_in.browser import BrowserSignIn
 from frontends.sign_in.questions import UsedSession
 from watchword.v1 import browsers_pb2 as browsers
@@ -16,7 +16,7 @@ async def use(
     return await sign_in.shared.cluster.use_web_session(sign_in.described, asked)
 
 
-async def survives(sign_in: BrowserSignIn, session: UsedSession, account: AccountState) -> bool:
+async def survives(sign_in: BrowserSignIn, session: UsedSession, account: AccountStatus) -> bool:
     """End the session if its account has changed. An earlier time comes from a server that lags, and ends nothing."""
     if account.is_enabled and not account.must_change and account.password_ms <= session.password_ms:
         return account.password_ms > 0

@@ -16,7 +16,7 @@ from starlette.responses import RedirectResponse, Response
 from starlette.routing import Route
 
 from frontends.web import languages
-from frontends.web.site import Site, to_base
+from frontends.web.site import WebSite, to_base
 from frontends.web.visits import AVisit, Visits, put
 from watchword import errors
 
@@ -35,7 +35,7 @@ class FormPages(ABC, Generic[AVisit]):
     done: ClassVar[Mapping[str, str]]
     wrong: ClassVar[Mapping[str, str]]
 
-    site: Site
+    site: WebSite
     visits: Visits[AVisit]
 
     @abstractmethod

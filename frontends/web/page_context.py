@@ -11,14 +11,14 @@ from frontends.sign_in.passwords import PagePasswords
 from frontends.sign_in.questions import SignInQuestion
 from frontends.sign_in.sign_in import ProtocolTurn
 from frontends.web.passkeys import PasskeyDomain
-from frontends.web.site import Site, sign_in_address
+from frontends.web.site import WebSite, sign_in_address
 
 
 @dataclass(frozen=True, slots=True)
 class PageContext:
     """Forms post to `action`, and `purpose` keeps services' forms apart. `cookies` collects those of the response."""
 
-    site: Site
+    site: WebSite
     purpose: str
     action: str
     passwords: PagePasswords

@@ -42,7 +42,7 @@ from frontends.web.sign_in_steps import (
     ShowStep,
     StartFactor,
 )
-from frontends.web.site import Site, expired
+from frontends.web.site import WebSite, expired
 from watchword import errors
 from watchword.challenge import Challenge
 from watchword.challenge_calls import SESSION_BYTES
@@ -188,7 +188,9 @@ async def _verify(context: PageContext, step: PromptStep, *, code: str = "", pas
     outcome = await _earlier_outcome(site, prompt, request_id)
     proved_ms = 0 if outcome is None else prompt.shown_s * 1000
     if outcome is None:
-        decided, _, verification = await _sign_in(context, step, request_id).take(steps.Verify(code, passkey=passkey))
+        decided, _, verification = await _sign_in(context, step, request_id).take(
+            steps.VerifyFactor(code, passkey=passkey)
+        )
         assert isinstance(verification, Verification)
         if isinstance(decided, steps.Reject):
             problem = NOT_BY_PASSKEY if passkey else CHECK_ENTRY if prompt.view == FALLBACK else TRY_AGAIN
@@ -241,7 +243,7 @@ async def _reach(context: PageContext, step: PromptStep, method: str, pin: str =
     asked = question.context + (question.first.nonce if question.first else b"")
     session = context.site.forms.request_id("phone", context.purpose, question.user, asked.hex(), str(step.prompt.turn))
     sign_in = _sign_in(context, step, session=bytes.fromhex(session)[:SESSION_BYTES])
-    outcome = await sign_in.take(steps.Begin(method, pin))
+    outcome = await sign_in.take(steps.BeginByPhone(method, pin))
     challenge = outcome.challenge
     if challenge.is_open and challenge.method not in BY_PHONE:  # the default method needs no phone
         view = PASSKEY if challenge.method == PASSKEY else step.prompt.view
@@ -296,7 +298,7 @@ async def _stop(context: PageContext, step: PromptStep, *methods: str) -> None:
 async def _change_pin(context: PageContext, step: AskNewPin, form: Mapping[str, str]) -> NextStep:
     """Change the PIN. One form answers all the questions that other protocols ask one by one."""
     code, new_pin = without_separators(form.get("code", "")), without_separators(form.get("new_pin", ""))
-    repeated = steps.Entered(form.get("new_pin_again", ""))
+    repeated = steps.UserAnswer(form.get("new_pin_again", ""))
     compared = next_step(steps.Ask(Stage.NEW_PIN_AGAIN, None, step.passcode, new_pin), repeated)
     if isinstance(compared, steps.Ask) and compared.problem is not None:
         return _again(context, step, PINS_DIFFER)
@@ -304,7 +306,7 @@ async def _change_pin(context: PageContext, step: AskNewPin, form: Mapping[str, 
         return _again(context, step, said("Enter your new PIN twice, and the next code."))
     request_id = context.site.forms.request_id("pin", step.prompt.attempt.hex(), code, new_pin)
     if await _earlier_outcome(context.site, step.prompt, request_id) is None:
-        decided = (await _sign_in(context, step, request_id).take(steps.ChangePin(step.passcode, code, new_pin))).step
+        decided = (await _sign_in(context, step, request_id).take(steps.SendNewPin(step.passcode, code, new_pin))).step
         if not isinstance(decided, steps.Accept):
             return _again(context, step, PIN_REFUSED if isinstance(decided, steps.Ask) else TRY_AGAIN)
         _keep_outcome(context.site, ACCEPTED.encode(), request_id)
@@ -329,7 +331,7 @@ def _by_phone(*methods: str) -> tuple[str, ...]:
     return tuple(each for each in methods if each in BY_PHONE)
 
 
-def _keep_outcome(site: Site, outcome: bytes, request_id: str) -> None:
+def _keep_outcome(site: WebSite, outcome: bytes, request_id: str) -> None:
     """Store the outcome in the background. It is needed only once the cluster has forgotten the request id."""
     kept_id = site.forms.request_id("kept", request_id)
 
@@ -341,7 +343,7 @@ def _keep_outcome(site: Site, outcome: bytes, request_id: str) -> None:
     task.add_done_callback(_keeping.discard)
 
 
-async def _earlier_outcome(site: Site, prompt: FactorPrompt, request_id: str) -> bytes | None:
+async def _earlier_outcome(site: WebSite, prompt: FactorPrompt, request_id: str) -> bytes | None:
     """Look up the stored outcome of the same form, for example if the user went back and submitted it again."""
     if site.now_s() < prompt.shown_s + REMEMBERED_S:
         return None  # the cluster still knows the request id

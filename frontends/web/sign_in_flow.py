@@ -46,7 +46,7 @@ from frontends.web.sign_in_steps import (
     ShowStep,
     StartFactor,
 )
-from frontends.web.site import Site, expired, sign_in_address
+from frontends.web.site import WebSite, expired, sign_in_address
 from watchword import errors
 
 
@@ -66,7 +66,7 @@ class SignInFlow:
     """The sign-in pages of one service. `purpose` and `action` are as in `PageContext`. Raises ConfigurationError."""
 
     def __init__(
-        self, site: Site, purpose: str, action: str, ldap: LdapTables = None, domains: Domains | None = None
+        self, site: WebSite, purpose: str, action: str, ldap: LdapTables = None, domains: Domains | None = None
     ) -> None:
         self._passkey_domain = PasskeyDomain(site.sign_ins.passkey_options)
         passwords, domains = PagePasswords(ldap, site.directory, site.sign_ins), domains or Domains({}, {})

@@ -13,7 +13,7 @@ from frontends.web import sign_in_cookies as cookies
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from frontends.web.pages import leading_to
-from frontends.web.site import Site, expired, sign_in_address
+from frontends.web.site import WebSite, expired, sign_in_address
 
 INDEX_CHARACTERS_MAX: Final = 64
 
@@ -30,7 +30,7 @@ class SignOutRequest(Struct, frozen=True, array_like=True):
 class SignOutPages:
     """Forms post to `action`. `go_back` answers the application, or returns None if that is no longer possible."""
 
-    def __init__(self, site: Site, action: str, go_back: Callable[[SignOutRequest], Response | None]) -> None:
+    def __init__(self, site: WebSite, action: str, go_back: Callable[[SignOutRequest], Response | None]) -> None:
         self._site, self._action, self._go_back = site, action, go_back
 
     async def begin(self, request: Request, asked: SignOutRequest) -> Response:

@@ -1,7 +1,7 @@
 """The interface between `watchword web` and its services.
 
 A service is a package beside this one. It defines the options of its table in the configuration, and a function that
-builds a `Service` from them and the `Site`.
+builds a `WebService` from them and the `WebSite`.
 """
 
 import time
@@ -33,7 +33,7 @@ IS_OWN_ADDRESS: Final = "watchword.is_own_address"  # the guard sets this in the
 
 
 @dataclass(frozen=True, slots=True)
-class Site:
+class WebSite:
     """What all services share.
 
     - `base`: the public URL of the site, such as `https://mfa.example.org`.
@@ -67,7 +67,7 @@ class Site:
 
 
 @dataclass(frozen=True, slots=True)
-class Service:
+class WebService:
     """The routes of a service. `name` is the name of its table in the configuration.
 
     Browsers may post to the routes only from this site's own pages. The exceptions are given as path prefixes:
@@ -95,7 +95,7 @@ class Service:
     networks: tuple[Network, ...] | None = None
 
 
-def expired(site: Site) -> Response:
+def expired(site: WebSite) -> Response:
     return site.pages.problem(410, said("This page has expired"), said("Go back to the application and sign in again."))
 
 
@@ -113,7 +113,7 @@ def sign_in_address(request: Request) -> SignInAddress:
     return SignInAddress(address_of(request), trusted_address_of(request))
 
 
-class Origin(TypedDict):
+class OriginArguments(TypedDict):
     """The arguments that tell the cluster where a user signs in."""
 
     application: str
@@ -121,10 +121,10 @@ class Origin(TypedDict):
     access: AccessContext
 
 
-def origin_at(application: str, request: Request) -> Origin:
+def origin_at(application: str, request: Request) -> OriginArguments:
     """Describe a sign-in at the portal or the console."""
     access = AccessContext(application, trusted_address_of(request))
-    return Origin(application=application, address=address_of(request), access=access)
+    return OriginArguments(application=application, address=address_of(request), access=access)
 
 
 def to_base(request: Request, base: str) -> Response | None:

@@ -8,7 +8,7 @@ from starlette.responses import Response
 from frontends.web.forms import FormSealer
 
 
-class Visit(Protocol):
+class SealedVisit(Protocol):
     """A service's `msgspec.Struct` in which every field has a default.
 
     `notice` is the key of the message at the top of the next page. `but` returns a copy with changes.
@@ -20,7 +20,7 @@ class Visit(Protocol):
     def but(self, **changes: object) -> Self: ...
 
 
-AVisit = TypeVar("AVisit", bound=Visit)
+AVisit = TypeVar("AVisit", bound=SealedVisit)
 
 
 class Visits(Generic[AVisit]):

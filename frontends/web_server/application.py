@@ -15,7 +15,7 @@ from frontends.errors import ConfigurationError
 from frontends.web.forms import FormError
 from frontends.web.languages import said
 from frontends.web.look import look_routes
-from frontends.web.site import Service, Site
+from frontends.web.site import WebService, WebSite
 from frontends.web_server.configuration import Configuration
 from frontends.web_server.guard import Guard
 from watchword.errors import WatchwordError
@@ -27,7 +27,7 @@ STATIC_FILES = {each.name: each for each in STATIC.iterdir()}
 CACHED = {"cache-control": "public, max-age=3600"}
 
 
-def services_of(configuration: Configuration, site: Site) -> tuple[Service, ...]:
+def services_of(configuration: Configuration, site: WebSite) -> tuple[WebService, ...]:
     """Build a service for each table of the configuration. Raises ConfigurationError.
 
     Only these services are imported. Behind HAProxy each one has a process, which the others would only make larger.
@@ -79,7 +79,7 @@ def services_of(configuration: Configuration, site: Site) -> tuple[Service, ...]
 
 
 def application(
-    configuration: Configuration, site: Site, services: Sequence[Service], serves: Callable[[], Awaitable[bool]]
+    configuration: Configuration, site: WebSite, services: Sequence[WebService], serves: Callable[[], Awaitable[bool]]
 ) -> ASGIApp:
     """Build the ASGI application. `serves` tells the health check whether the cluster can decide on sign-ins now."""
 

@@ -20,7 +20,7 @@ from frontends.web import languages
 from frontends.web.languages import said
 from frontends.web.limits import RateLimit
 from frontends.web.pages import POLICY, Pages
-from frontends.web.site import IS_OWN_ADDRESS, Service
+from frontends.web.site import IS_OWN_ADDRESS, WebService
 
 BODY_BYTES_MAX = 64 << 10
 UPLOAD_BYTES_MAX = 1 << 20
@@ -61,7 +61,7 @@ class Guard:
         app: ASGIApp,
         *,
         base: str,
-        services: Sequence[Service],
+        services: Sequence[WebService],
         pages: Pages,
         proxies: Iterable[Network],
         posts_per_second: int,
@@ -157,7 +157,7 @@ class Guard:
     def _is_listed(self, host: Host | None) -> bool:
         return host is not None and any(host in network for network in self._proxies)
 
-    def _service_of(self, scope: Scope) -> Service | None:
+    def _service_of(self, scope: Scope) -> WebService | None:
         return next((service for pattern, service in self._routes if pattern.match(scope["path"])), None)
 
     def _check_network(self, scope: Scope, host: Host | None, *, is_proxy: bool) -> None:

@@ -22,7 +22,7 @@ from frontends.web.forms import FormSealer
 from frontends.web.limits import ConnectionLimit
 from frontends.web.look import template_values
 from frontends.web.pages import Pages
-from frontends.web.site import Site
+from frontends.web.site import WebSite
 from frontends.web_server.application import application, services_of
 from frontends.web_server.configuration import Configuration
 from frontends.web_server.connections import Connection
@@ -102,9 +102,9 @@ async def checked_services(configuration: Configuration, log: FilteringBoundLogg
         return [service.name for service in services_of(configuration, site_of(configuration, client, log))]
 
 
-def site_of(configuration: Configuration, client: Client, log: FilteringBoundLogger) -> Site:
+def site_of(configuration: Configuration, client: Client, log: FilteringBoundLogger) -> WebSite:
     options = configuration.options
-    return Site(
+    return WebSite(
         base=options.base.removesuffix(":443"),
         directory=configuration.directory,
         cluster=client,
@@ -123,7 +123,7 @@ def pages_of(configuration: Configuration) -> Pages:
     return Pages(**template_values(configuration.look), pins=options.pins, has_home=has_home, has_portal=has_portal)
 
 
-async def follow_status(client: Client, site: Site) -> None:
+async def follow_status(client: Client, site: WebSite) -> None:
     """Poll the cluster's version and PIN setting for the pages. If a poll fails, the previous values are kept."""
     while True:
         with suppress(WatchwordError):

@@ -98,7 +98,7 @@ GATEWAYS: tuple[Mutant, ...] = (
     _row(
         "take_any_method_word",
         OWN_RULES,
-        editing(Dialog.second_factor, "self.phones is Phones.ASK and", ""),
+        editing(Dialog.second_factor, "self.phones is PhoneOffer.ASK and", ""),
         "radius/test_gateways.py::test_a_word_starts_only_a_method_that_is_offered",
         "not offered",
     ),

@@ -16,7 +16,7 @@ from starlette.routing import Route
 from frontends.addresses import Address, listen
 from frontends.web.forms import FIELDS_MAX, form_of
 from frontends.web.limits import ADDRESSES_MAX, RateLimit
-from frontends.web.site import Service, address_of
+from frontends.web.site import WebService, address_of
 from frontends.web_server.guard import BODY_BYTES_MAX, HEADERS, Guard
 from tests.support.web.in_process import BASE, OTHER_SITE, OWN, Browser, web
 
@@ -31,7 +31,7 @@ async def fails(_: Request) -> PlainTextResponse:
     raise RuntimeError("with a passcode 755224")
 
 
-SERVICE = Service(
+SERVICE = WebService(
     "test",
     tuple(
         Route(path, page, methods=["POST"])
@@ -89,7 +89,10 @@ def test_a_service_with_networks_answers_only_users_there(
     tmp_path: Path, proxies: str, headers: dict[str, str], status: int
 ) -> None:
     networks = (ip_network("10.0.0.0/8"), ip_network("127.0.0.0/8"))
-    services = (Service("all", (Route("/all", staff),)), Service("staff", (Route("/staff", staff),), networks=networks))
+    services = (
+        WebService("all", (Route("/all", staff),)),
+        WebService("staff", (Route("/staff", staff),), networks=networks),
+    )
     site = web(tmp_path, f"proxies = {json.dumps(proxies.split())}", services=services)
     assert site.client.get("/staff", headers=headers).status_code == status, "the networks decide wrongly"
     assert site.client.get("/all", headers=headers).status_code == 200

@@ -17,7 +17,7 @@ from starlette.types import ASGIApp
 from cluster.node.logs import make_logger
 from frontends.sign_in.browser import WebSignIns
 from frontends.web.forms import FormSealer
-from frontends.web.site import Service, Site
+from frontends.web.site import WebService, WebSite
 from frontends.web_server.application import application, services_of
 from frontends.web_server.configuration import load_configuration
 from frontends.web_server.running import pages_of
@@ -267,7 +267,7 @@ class Web:
 
     client: Browser
     cluster: FakeCluster
-    site: Site
+    site: WebSite
     log: io.StringIO
 
     def post(self, path: str, fields: Mapping[str, str], headers: Mapping[str, str] = OWN) -> httpx.Response:
@@ -278,7 +278,7 @@ def web(
     directory: Path,
     tables: str = "",
     cluster: FakeCluster | None = None,
-    services: tuple[Service, ...] | None = None,
+    services: tuple[WebService, ...] | None = None,
     now_s: Callable[[], float] = time.time,
 ) -> Web:
     """Start a web program. `tables`: what its configuration has besides what it must have. `services`: instead of those
@@ -294,7 +294,7 @@ def web(
     configuration = load_configuration(file)
     log = io.StringIO()
     cluster, logger = cluster or FakeCluster(), make_logger(log, "info")
-    site = Site(
+    site = WebSite(
         base=BASE,
         directory=directory,
         cluster=cluster,
