@@ -38,6 +38,8 @@ denied; 3 no response from the cluster; 4 unexpected error."""
 # The garbage collector's threshold. With Python's default, collections during imports took a tenth of the run time of a
 # short command.
 NEW_OBJECTS = 20_000
+# httpx and structlog import these if they can, for a command line and for colored tracebacks that no program here uses.
+UNUSED_MODULES: Final = ("httpx._main", "rich.console", "rich.pretty")
 
 HOW: Final = "see --help for usage"
 # Synonyms that users type, with the commands to suggest for them.
@@ -283,11 +285,14 @@ def run(arguments: Sequence[str]) -> int:
 
 def main() -> NoReturn:
     gc.set_threshold(NEW_OBJECTS)
+    sys.modules.update(dict.fromkeys(UNUSED_MODULES))  # type: ignore[arg-type]  # None makes an import fail
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, TextIOWrapper):
             # Escape characters that the terminal cannot display, instead of failing.
             stream.reconfigure(errors="backslashreplace")
-    sys.exit(run(sys.argv[1:]))
+    code = run(sys.argv[1:])
+    gc.freeze()  # otherwise the interpreter searches all objects for garbage several times before it exits
+    sys.exit(code)
 
 
 if __name__ == "__main__":

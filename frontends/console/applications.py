@@ -37,9 +37,9 @@ from frontends.errors import ConfigurationError
 from frontends.saml import importing
 from frontends.saml.reading import Unreadable, provider_in
 from frontends.site import editable, services, texts
+from frontends.site.connection_details import connection_details
 from frontends.site.credentials import valid_credentials
 from frontends.site.reading import SiteError, Tables, parsed
-from frontends.site.running import connection_details
 from frontends.web.forms import form_of
 from frontends.web.languages import said, translated
 from frontends.web_applications import check_groups

@@ -310,7 +310,7 @@ async def _details(
     client: "Client", name: str, tables: dict[str, Any], found: "ListMachinesResponse | None", secret: str | None
 ) -> dict[str, Any]:
     """What the other side needs to know."""
-    from frontends.site.running import connection_details
+    from frontends.site.connection_details import connection_details
 
     certificates = await client.get_saml_certificates(name) if _options_of(name, tables)["kind"] == "saml" else ()
     return connection_details(name, tables, found, secret, certificates)
