@@ -30,3 +30,11 @@ def prepare() -> None:
     gc.collect()
     gc.freeze()
     gc.set_threshold(YOUNG_OBJECTS, *gc.get_threshold()[1:])
+
+
+def release_memory() -> None:
+    """Return the memory of unused objects to the system. This stops all threads, so a serving node never calls it."""
+    gc.collect()
+    trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
+    if trim is not None:  # only glibc has it
+        trim(0)

@@ -4,22 +4,25 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import gc
 import os
 import signal
 import subprocess
 import sys
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Self
 
 import pytest
 
-from cluster.node.backup.file_check import check_backup
 from cluster.node.restore.source import recover_source
+from cluster.state.apply import State
+from cluster.state.users.records import USERS
 from datastore.backup_files import BackupFiles
 from datastore.errors import Damaged
 from datastore.files import RealFiles
 from datastore.keys import key_text, new_kek, write_kek_file
-from tests.support.node.stopped import KEK, KEYS, Stopped, flip
+from tests.support.node.stopped import KEYS, Stopped, flip
 from tests.tools.drills import Run, node, place, reached, watchword
 from tools.restore import drill_canary, drill_node, drill_place, drill_run
 from tools.restore.drill_node import IsolatedNode
@@ -180,8 +183,9 @@ def test_a_node_that_does_not_start_is_reported_with_its_last_line(
     node: Stopped, watchword: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def spoiled(*arguments: Any) -> Any:
-        compare(*arguments)
+        state = compare(*arguments)
         flip(arguments[0]._place / "node" / "mfa.data")
+        return state
 
     compare = drill_run.Drill.compare
     monkeypatch.setattr(drill_run.Drill, "compare", spoiled)
@@ -199,22 +203,35 @@ def test_a_node_that_does_not_start_is_reported_with_its_last_line(
 def test_different_data_at_the_same_entry_is_noticed(
     node: Stopped, watchword: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    other = node.backup(tmp_path / "other", 6)
-    checked = check_backup(BackupFiles(), str(node.backup(tmp_path / "b", 5)), KEYS)
-    drill_run._same_state(checked, recover_source(BackupFiles(), tmp_path / "b", KEYS))
-    with pytest.raises(RestoreDiffers, match="entry 5"):
-        drill_run._same_state(checked, recover_source(BackupFiles(), other, KEYS))
-    # One record more or less, at the same entry and with the same running digest.
-    recovered = recover_source(BackupFiles(), tmp_path / "b", KEYS)
-    records = [record for record in recovered.state.records() if record[1] != b"user-3"]
-    monkeypatch.setattr(type(recovered.state), "records", lambda _: iter(records))
-    with pytest.raises(RestoreDiffers, match="differs from the source"):
-        drill_run._same_state(checked, recovered)
-    monkeypatch.undo()
-    monkeypatch.setattr(drill_run, "recover_source", lambda *_: recover_source(BackupFiles(), other, KEYS))
-    write_kek_file(RealFiles(), str(tmp_path / "kek-again"), key_text(KEK))
-    drilled = watchword("--from", tmp_path / "b", "--kek", tmp_path / "kek-again")[1]
-    assert (drilled["ok"], drilled["digest_equal"]) == (False, False)
+    backup, other = node.backup(tmp_path / "b", 5), node.backup(tmp_path / "other", 6)
+    same = recover_source(BackupFiles(), backup, KEYS)
+    records = [record for record in same.state.records() if record[1] != b"user-3"]
+    fewer = replace(same, state=State.load(same.state.position, records))
+    for recovered in (recover_source(BackupFiles(), other, KEYS), fewer):
+        monkeypatch.setattr(drill_run, "recover_source", lambda *_, recovered=recovered: recovered)
+        drilled = watchword("--from", backup)[1]
+        assert (drilled["ok"], drilled["digest_equal"]) == (False, False)
+        assert "differs from the source at entry 5" in drilled["message"]
+
+
+def test_the_restored_node_starts_with_no_key_on_disk_and_no_users_in_the_drill(
+    node: Stopped, watchword: Run, tmp_path: Path, place: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def states() -> list[State]:
+        gc.collect()
+        return [each for each in gc.get_objects() if type(each) is State]
+
+    def start(isolated: IsolatedNode, _operator: object) -> None:
+        assert not any(each.count(USERS) for each in states() if each not in earlier), "the drill holds the users"
+        stored = b"".join(each.read_bytes() for each in place.rglob("*") if each.is_file())
+        assert b"BEGIN ENCRYPTED PRIVATE KEY" in stored
+        for secret in (b"BEGIN PRIVATE KEY", isolated.plan.kek.key.hex().encode(), b"user-3"):
+            assert secret not in stored
+        raise RestoreDiffers("checked")
+
+    backup, earlier = node.backup(tmp_path / "b", 5), states()
+    monkeypatch.setattr(IsolatedNode, "start", start)
+    assert watchword("--from", backup)[1]["message"].startswith("checked")
 
 
 # The sign-in

@@ -1,4 +1,7 @@
-"""Runs the restored node of a drill on loopback, in a separate process that exits when the drill exits."""
+"""Runs the restored node of a drill on loopback, in a separate process that exits when the drill exits.
+
+Its key-encryption key is in no file. So its data and its private key can be on any disk, and are useless afterward.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,9 @@ import time
 from pathlib import Path
 
 from cluster.node.bootstrap import NewNode
+from cluster.node.restore.plan import Plan
 from cluster.state.core.names import Address
+from datastore.keys import key_text, new_kek
 from tools.nodes.node_process import load_node, serve
 from tools.restore.drill_place import awaited, interrupted_after
 from tools.restore.drill_steps import RestoreDiffers
@@ -24,6 +29,7 @@ from watchword.errors import WatchwordError
 from watchword.profile import Profile
 
 NAME = "drill"
+KEK_VARIABLE = "WATCHWORD_DRILL_KEK"
 READY_S = 600.0
 POLL_S = 0.05
 END_S = 90.0
@@ -41,17 +47,19 @@ def new_node() -> NewNode:
 
 
 class IsolatedNode:
-    """Manages the node's process, and creates clients that connect only to that node."""
+    """Manages the node's process, and creates clients that connect only to that node. `plan` restores it."""
 
     def __init__(self, directory: Path, node: NewNode, output: Path) -> None:
         self._directory = directory
         self._node = node
         self._output = output
+        self.plan = Plan(directory, node, new_kek(os.urandom), f"environment:{KEK_VARIABLE}", seals_key=True)
         self._process: subprocess.Popen[bytes] | None = None
 
     def start(self, operator: Credentials) -> None:
         """Start the node and wait until it serves clients. Raises RestoreDiffers if it does not."""
         environment = {name: value for name, value in os.environ.items() if not name.startswith(_NOT_PASSED_ON)}
+        environment[KEK_VARIABLE] = key_text(self.plan.kek)
         with self._output.open("wb") as output, interrupted_after():
             self._process = subprocess.Popen(  # noqa: S603 - runs this program, with a path that the drill created
                 [sys.executable, "-P", "-m", "tools.restore.drill_node", str(os.getpid()), str(self._configuration)],

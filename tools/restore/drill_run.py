@@ -4,6 +4,8 @@
 |---|---|
 | a failed step, or a signal | nothing: the node is stopped, and the directory removed |
 | `kill -9` | the directory, which only its user can read; the next drill removes it |
+
+Each step that loads the users lets go of them at its end, so that they are never in memory twice.
 """
 
 from __future__ import annotations
@@ -17,20 +19,22 @@ from pathlib import Path
 from typing import Any
 
 from agent.machine import host as hosts
-from cluster.node.backup.file_check import CheckedBackup, check_backup
+from cluster.node.backup.file_check import check_backup
 from cluster.node.clock import system_wall_ms
 from cluster.node.directory import DATA_FILE
-from cluster.node.restore.plan import Plan
-from cluster.node.restore.restored_node import KEK_FILE, Restoration, restore
+from cluster.node.interpreter import release_memory
+from cluster.node.restore.restored_node import restore
 from cluster.node.restore.source import recover_source
 from cluster.node.restore.state_copy import Recovered
-from cluster.state.apply import At
+from cluster.state.app.records import APP_DEVICES
+from cluster.state.apply import Position, State
 from cluster.state.core import digest
 from cluster.state.core.records import SCHEMA_VERSION
+from cluster.state.core.store import LARGE_IN_ORDER, OF_A_USER, TABLES
+from cluster.state.tokens.records import PASSKEYS, TOKENS
 from datastore.backup_files import BackupFiles
-from datastore.datafile import DataFileSummary, state_digest
+from datastore.datafile import DataFileSummary, Identity, state_digest
 from datastore.files import RealFiles
-from datastore.keys import KeyEncryptionKey, new_kek
 from datastore.recipients import OpeningKeys, RecoveryKey, recipient_text
 from tools.backup import creation
 from tools.backup.receiving import target_of
@@ -83,6 +87,17 @@ class Findings:
     digest_equal: bool | None = None
 
 
+@dataclass(frozen=True, slots=True)
+class Restored:
+    """What a restore has read and made. The digests are those of all records."""
+
+    source: Position
+    source_digest: bytes
+    identity: Identity
+    digest: bytes
+    has_site: bool
+
+
 def drill_command(session: Session, asked: Asked) -> ExitCode:
     names = [VERIFY, RESTORE, COMPARE, START, SIGN_IN, TEAR_DOWN]
     asks_cluster = asked.is_stored or asked.source is None
@@ -128,24 +143,20 @@ def _restore_and_sign_in(drill: Drill, steps: Steps, findings: Findings) -> None
     began_ms = system_wall_ms()
     if BACKUP in steps.all:
         steps.run(BACKUP, drill.take_backup)
-    checked = steps.run(VERIFY, drill.verify)
-    if isinstance(checked, Recovered):
-        as_of_ms = checked.state.position.stamp_ms
-    else:  # changes made during a new backup may be missing from it, so measure from its start
-        as_of_ms = began_ms if BACKUP in steps.all else checked.summary.created_ms
+    as_of_ms = steps.run(VERIFY, lambda: drill.verify(began_ms))
     findings.recovery_point_s = max(0, system_wall_ms() - as_of_ms) / 1000
     began = time.monotonic()
-    recovered, made = steps.run(RESTORE, lambda: drill.restore(checked))
-    if has_site(made.state):
+    restored = steps.run(RESTORE, drill.restore)
+    if restored.has_site:
         steps.add_before_last(SITE)
     findings.digest_equal = False
-    steps.run(COMPARE, lambda: drill.compare(checked, recovered, made))
+    rest = steps.run(COMPARE, lambda: drill.compare(restored))
     findings.digest_equal = True
-    steps.run(START, lambda: drill.start(made))
-    steps.run(SIGN_IN, lambda: drill.sign_in(made))
+    steps.run(START, lambda: drill.start(rest))
+    steps.run(SIGN_IN, lambda: drill.sign_in(rest))
     findings.recovery_time_s = round(time.monotonic() - began, 3)
     if SITE in steps.all:
-        steps.run(SITE, lambda: check_site(made.state))
+        steps.run(SITE, lambda: check_site(rest))
 
 
 class Drill:
@@ -157,7 +168,8 @@ class Drill:
         self._place = place
         self._backup = asked.source
         self._isolated: IsolatedNode | None = None
-        self._kek: KeyEncryptionKey | None = None  # used only by the restored node
+        self._recovered: Recovered | None = None  # from the stored copies, until it is restored
+        self._verified: tuple[Position, bytes] | None = None  # of a single file, with the digest of its records
         self._reported: bytes | None = None  # the digest that the node reported with the backup
         self._stored: drill_stored.Stored | None = None
         self._downloads = contextlib.ExitStack()
@@ -202,62 +214,72 @@ class Drill:
         async with self._session.client(endpoint=self._asked.endpoint) as client:
             return await creation.create(client, target_of(str(self._place / "backup")), recipients, keys)
 
-    def verify(self) -> CheckedBackup | Recovered:
+    def verify(self, began_ms: int) -> int:
+        """Returns the time of the data."""
         if self._stored is not None:
-            return drill_stored.recovered_from(self._stored, self._asked.keys)
+            self._recovered = drill_stored.recovered_from(self._stored, self._asked.keys)
+            return self._recovered.state.position.stamp_ms
         assert self._backup is not None, "it was named, or made"
         with Progress("verifying") as progress:
             checked = check_backup(BackupFiles(), str(self._backup), self._asked.keys, progress.count)
-        if self._reported is not None and checked.summary.digest != self._reported:
+        summary = checked.summary
+        if self._reported is not None and summary.digest != self._reported:
             raise RestoreDiffers("the backup differs from what the node reported")
-        return checked
+        # A backup with an older schema is converted while it is read, after its own digest was checked.
+        records = summary.digest if summary.schema == SCHEMA_VERSION else state_digest(checked.state.records())
+        at = summary.position
+        self._verified = Position(at.index, at.term, at.stamp_ms, at.running_digest), records
+        # Changes made during a new backup may be missing from it, so measure from its start.
+        return summary.created_ms if self._reported is None else began_ms
 
-    def restore(self, checked: CheckedBackup | Recovered) -> tuple[Recovered, Restoration]:
-        if isinstance(checked, Recovered):
-            recovered = checked
-        else:
+    def restore(self) -> Restored:
+        recovered, self._recovered = self._recovered, None
+        if recovered is None:
             assert self._backup is not None, "it was verified"
+            release_memory()
             recovered = recover_source(BackupFiles(), self._backup, self._asked.keys)
-        node = new_node()
-        self._isolated = IsolatedNode(self._place / "node", node, self._place / "output")
-        plan = Plan(
-            directory=self._place / "node",
-            node=node,
-            kek=new_kek(os.urandom),
-            kek_spec=f"file:{KEK_FILE}",
-            writes_kek=True,
-        )
-        self._kek = plan.kek
-        return recovered, restore(RealFiles(), recovered, plan, os.urandom, system_wall_ms())
+        self._isolated = IsolatedNode(self._place / "node", new_node(), self._place / "output")
+        made = restore(RealFiles(), recovered, self._isolated.plan, os.urandom, system_wall_ms())
+        source, state = recovered.state, made.state
+        source_digest = state_digest(source.records()) if self._verified else b""
+        return Restored(source.position, source_digest, made.identity, state_digest(state.records()), has_site(state))
 
-    def compare(self, checked: CheckedBackup | Recovered, recovered: Recovered, made: Restoration) -> None:
-        """Compare the source with the restored state, the new node's data file and, if possible, the live nodes."""
-        assert self._kek is not None, "it was restored"
-        if isinstance(checked, CheckedBackup):  # an archive is compared with its digests while it is read
-            _same_state(checked, recovered)
-        written = check_backup(RealFiles(), str(self._place / "node" / DATA_FILE), OpeningKeys((self._kek,)))
-        _goes_on_from(recovered.state.position, written.summary, made)
+    def compare(self, restored: Restored) -> State:
+        """Compare the source with the restored state, the new node's data file and, if possible, the live nodes.
+
+        Returns the state in that file, without its users.
+        """
+        assert self._isolated is not None, "it was restored"
+        # An archive is compared with its digests while it is read.
+        if self._verified is not None and self._verified != (restored.source, restored.source_digest):
+            raise RestoreDiffers(f"the restored data differs from the source at entry {self._verified[0].index}")
+        release_memory()
+        plan = self._isolated.plan
+        written = check_backup(RealFiles(), str(plan.directory / DATA_FILE), OpeningKeys((plan.kek,)))
+        _goes_on_from(restored, written.summary)
         if self._reported is not None or self._stored is not None:
-            awaited(self._compare_with_nodes(recovered))
+            awaited(self._compare_with_nodes(restored))
+        return _without_users(written.state)
 
-    async def _compare_with_nodes(self, recovered: Recovered) -> None:
+    async def _compare_with_nodes(self, restored: Restored) -> None:
         """Compare the backup's digest with that of each live node that reports a digest for the same log index."""
         async with self._session.client() as client:
             answers = await client.get_statuses()
         for endpoint, answer in answers.items():
-            if isinstance(answer, WatchwordError) or answer.cluster_id != recovered.identity.cluster_id:
+            if isinstance(answer, WatchwordError) or answer.cluster_id != restored.identity.cluster_id:
                 continue
-            node, at = answer.node, recovered.state.position
+            node, at = answer.node, restored.source
             if node.HasField("digest_index") and node.digest_index == at.index and node.digest != at.running_digest:
                 raise RestoreDiffers(f"the data of {endpoint} at entry {at.index} differs from the backup")
 
-    def start(self, made: Restoration) -> None:
+    def start(self, state: State) -> None:
         assert self._isolated is not None, "it was restored"
-        self._isolated.start(operator_of(made.state, system_wall_ms()))
+        release_memory()
+        self._isolated.start(operator_of(state, system_wall_ms()))
 
-    def sign_in(self, made: Restoration) -> None:
+    def sign_in(self, state: State) -> None:
         assert self._isolated is not None, "it was started"
-        awaited(sign_in(self._isolated, operator_of(made.state, system_wall_ms()), made.state))
+        awaited(sign_in(self._isolated, operator_of(state, system_wall_ms()), state))
 
     def tear_down(self) -> None:
         try:
@@ -268,26 +290,22 @@ class Drill:
             self._downloads.close()
 
 
-def _same_state(checked: CheckedBackup, recovered: Recovered) -> None:
-    summary = checked.summary
-    # A backup with an older schema is converted while it is read, after its own digest was checked.
-    of_source = summary.digest if summary.schema == SCHEMA_VERSION else state_digest(checked.state.records())
-    found = recovered.state.position
-    own = (found.index, found.running_digest, state_digest(recovered.state.records()))
-    if own != (summary.position.index, summary.position.running_digest, of_source):
-        raise RestoreDiffers(f"the restored data differs from the source at entry {summary.position.index}")
-
-
-def _goes_on_from(source: At, written: DataFileSummary, made: Restoration) -> None:
+def _goes_on_from(restored: Restored, written: DataFileSummary) -> None:
     """Check that the new node's data file continues from the source's last entry, with the new incarnation."""
-    running = digest.reincarnated(
-        source.running_digest, made.identity.incarnation_counter, made.identity.incarnation_id
-    )
-    found = written.position
+    source, identity, found = restored.source, restored.identity, written.position
+    running = digest.reincarnated(source.running_digest, identity.incarnation_counter, identity.incarnation_id)
     if (found.index, found.term, found.running_digest) != (source.index, source.term, running):
         raise RestoreDiffers(f"the restored node does not continue from entry {source.index} of the source")
-    if written.digest != state_digest(made.state.records()):
+    if written.digest != restored.digest:
         raise RestoreDiffers("the restored node's data file differs from the restored data")
+
+
+def _without_users(state: State) -> State:
+    """The settings, the rules, the clients and the site, which the later steps read beside the running node."""
+    large = {*OF_A_USER, *LARGE_IN_ORDER, TOKENS, PASSKEYS, APP_DEVICES}
+    tables = (each for each in TABLES.values() if each not in large)
+    records = ((each.name, *item) for each in tables for piece in state.pieces(each) for item in piece.items())
+    return State.load(state.position, records)
 
 
 def document_of(steps: Steps, findings: Findings) -> dict[str, Any]:

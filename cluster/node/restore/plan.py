@@ -18,6 +18,7 @@ class Plan:
 
     - `directory` is absolute, and empty or missing.
     - `kek_spec` is the key's name in the configuration. `writes_kek`: the key is new, and is written to the directory.
+    - `seals_key`: the node's private key is encrypted from the beginning, and not only once the node runs.
     - `operator` is the client that gets a new certificate and a profile in the directory.
     - `incarnation` is the lowest number that the new incarnation may have.
     - `tables` are further options of the configuration.
@@ -29,6 +30,7 @@ class Plan:
     kek: KeyEncryptionKey
     kek_spec: str
     writes_kek: bool = False
+    seals_key: bool = False
     operator: str | None = None
     incarnation: int = 0
     options: Options = field(default_factory=Options)

@@ -18,6 +18,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from cluster.node import bootstrap
+from cluster.node.certificates.key_file import sealed_key
 from cluster.node.certificates.x509 import Credential, issue_client, issue_node, node_identity
 from cluster.node.errors import ClockError
 from cluster.node.restore.checks import check_restore
@@ -144,7 +145,8 @@ def _write_node(
     own = issue_node(authority, node, plan.node.hosts, now_ms, site_names_in(file_with_names(made.state)))
     write_file(files, directory / bootstrap.CA_FILE, issuing.root_certificate)
     write_file(files, directory / bootstrap.CERTIFICATE_FILE, own.chain_pem)
-    write_file(files, directory / bootstrap.KEY_FILE, own.key_pem)
+    key = sealed_key(own.key_pem, plan.kek) if plan.seals_key else own.key_pem
+    write_file(files, directory / bootstrap.KEY_FILE, key)
     if plan.operator is not None:
         identity = parse_identity(operators(made.state)[plan.operator])
         assert identity is not None, "the state holds valid identities only"
