@@ -3,17 +3,23 @@
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections.abc import AsyncIterator
 from pathlib import Path
+from random import Random
+from typing import Any
 
 import pytest
 
+from cluster.node.events.addresses import AddressKey
+from cluster.node.events.blocks import Block
 from cluster.services.audit.event_source import EventBatch, SourceClosed, Wanted
 from cluster.state.core.pseudonyms import Pseudonyms
 from cluster.state.core.records import REQUEST_KEY_BYTES
+from cluster.state.core.results import Reason
 from cluster.state.users.commands import AddUser, DeleteUser, ForgetUser
-from tests.node.written_trail import Written
-from tests.support.node.trails import NOW_MS, sign_in
+from tests.node.written_trail import FILES, Written
+from tests.support.node.trails import NOW_MS, lines_in, locked, sign_in
 
 
 @pytest.fixture
@@ -65,6 +71,95 @@ async def test_gaps_are_in_order_and_not_in_a_search_for_a_user(written: Written
     ]
     pseudonym = written.driver.state.pseudonyms.of("alice")
     assert await written.past(Wanted(pseudonym=pseudonym)) == [2, 10]
+
+
+def write_at_random(written: Written, random: Random) -> None:
+    for _ in range(random.randrange(200)):
+        if random.random() < 0.04:
+            written.index += 3
+            written.trail.note_gap(written.index - 2, written.index, "a snapshot")
+        user, reason = f"user-{random.randrange(4)}", random.choice((Reason.ACCEPTED, Reason.WRONG))
+        written.write(random.choice((sign_in(user, reason), sign_in(user, application="wiki"), locked(user))))
+
+
+def filter_at_random(written: Written, random: Random) -> Wanted:
+    options: dict[str, Any] = {
+        "pseudonym": written.driver.state.pseudonyms.of("user-1"),
+        "kinds": frozenset({"user_locked"}),
+        "reason": "WRONG",
+        "application": "wiki",
+        "token_id": "token-1",
+        "request_id": random.choice(("request-1", "request")),
+        "since_ms": NOW_MS + random.randrange(200),
+        "until_ms": NOW_MS + random.randrange(200),
+        "after_index": random.randrange(200),
+        "whole_history": True,
+    }
+    return Wanted(**{name: options[name] for name in random.sample([*options], random.randrange(4))})
+
+
+@pytest.mark.parametrize("seed", range(6))
+async def test_a_search_finds_the_same_as_reading_every_line(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int
+) -> None:
+    monkeypatch.setattr("cluster.node.events.blocks.BLOCK_BYTES", 1_500)
+    written, random = Written(tmp_path, 8_000), Random(seed)
+    write_at_random(written, random)
+    written.trail.close()
+    if seed % 2:
+        await written.reader.update_index()
+    lines = lines_in(FILES, str(written.path))
+    for _ in range(40):
+        wanted, limit = filter_at_random(written, random), random.choice((1, 7, 1_000))
+        events = [each.index for each in lines if each.of and wanted.fits(each)][-limit:]
+        after = events[0] if len(events) == limit else wanted.after_index
+        has_gaps = not wanted.pseudonym and not wanted.kinds
+        gaps = [each.index for each in lines if each.kind == "gap" and each.index > after and has_gaps]
+        batches = [each async for each in written.reader.read(wanted, limit=limit, follow=False)]
+        found = [n for each in batches for n in (*(e.index for e in each.events), *(g.to_index for g in each.gaps))]
+        expected = sorted([*events, *gaps])
+        # Only gaps before the period may be left out.
+        earlier = [each for each in gaps if NOW_MS + each < wanted.since_ms and each not in found]
+        assert found == expected[len(earlier) :], (wanted, limit)
+        assert all(len(event.chain) == 64 for each in batches for event in each.events)
+
+
+async def test_an_event_that_is_written_during_a_search_comes_once(
+    written: Written, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    written.write(sign_in(), sign_in())
+    end = written.reader._end
+
+    def end_and_write(key: AddressKey) -> object:
+        cursor = end(key)
+        written.write(*(sign_in() for _ in range(10)))
+        return cursor
+
+    monkeypatch.setattr(written.reader, "_end", end_and_write)
+    batches = written.reader.read(Wanted(), limit=100, follow=True)
+    assert await next_events(batches, 12) == list(range(2, 14))
+    written.write(sign_in())
+    assert await next_events(batches, 1) == [14]
+    await batches.aclose()
+
+
+async def test_a_search_ends_with_its_call(written: Written, monkeypatch: pytest.MonkeyPatch) -> None:
+    written.write(*(sign_in() for _ in range(60)))
+    loop, blocks, has_ended = asyncio.get_running_loop(), list[Block](), threading.Event()
+    call = asyncio.ensure_future(written.past())
+    call.add_done_callback(lambda _: has_ended.set())
+    read = Block.read
+
+    def read_and_cancel(block: Block, directory: Path) -> bytes:
+        blocks.append(block)
+        loop.call_soon_threadsafe(call.cancel)
+        assert has_ended.wait(20)
+        return read(block, directory)
+
+    monkeypatch.setattr(Block, "read", read_and_cancel)
+    await asyncio.wait([call])
+    await loop.shutdown_default_executor()
+    assert len(blocks) == 1
 
 
 async def next_events(batches: AsyncIterator[EventBatch], count: int) -> list[int]:

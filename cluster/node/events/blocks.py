@@ -46,17 +46,23 @@ class Block(NamedTuple):
         return data[: data.rfind(b"\n", 0, self.reach - begin) + 1]
 
 
-def files_of(directory: Path) -> Iterator[list[Block]]:
-    """Yield the blocks of each file, beginning with the newest file and its last block."""
+def files_of(directory: Path, end: tuple[int, int] | None = None) -> Iterator[list[Block]]:
+    """Yield the blocks of each file, beginning with the newest file and its last block.
+
+    `end` is a file's number and an offset in it. What comes after it is left out.
+    """
     found = (number_of(name) for name in os.listdir(directory))
     for number in sorted((number for number in found if number is not None), reverse=True):
+        if end and number > end[0]:
+            continue
         try:
             file = os.stat(directory / file_name(number))
         except FileNotFoundError:
             return  # it was the oldest file, and was removed
+        size = end[1] if end and number == end[0] else file.st_size
         yield [
-            Block(number, file.st_ino, offset, min(file.st_size, offset + BLOCK_BYTES + LINE_BYTES_MAX))
-            for offset in reversed(range(0, file.st_size, BLOCK_BYTES))
+            Block(number, file.st_ino, offset, min(size, offset + BLOCK_BYTES + LINE_BYTES_MAX))
+            for offset in reversed(range(0, size, BLOCK_BYTES))
         ]
 
 

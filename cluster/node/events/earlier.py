@@ -21,7 +21,7 @@ from msgspec.structs import replace
 
 from cluster.node.events.addresses import AddressKey
 from cluster.node.events.blocks import Block, Summary
-from cluster.node.events.pages import Search
+from cluster.node.events.pages import Reading, Search
 from cluster.node.events.trail import DIRECTORY
 from cluster.services.audit.event_source import EARLIER, EventPage, EventPlace, EventRecord, Missing, Wanted
 from cluster.state.members.origins import old_side_until_ms
@@ -67,6 +67,7 @@ class History:
     origins: Mapping[int, Origin]
     is_current: bool
     now_ms: int
+    reading: Reading | None = None
 
     def page(self, wanted: Wanted, before: EventPlace | None, limit: int, within_s: float) -> EventPage:
         """As `Search.page`. `after_index` refers to the present log, so it leaves the earlier trails out."""
@@ -94,6 +95,7 @@ class History:
         if first not in trails:  # the previous page came from another node
             return EventPage([], None, newest, [Missing(0, 0, 0)])
         names, events, missing = [*trails][[*trails].index(first) :], list[EventRecord](), list[Missing]()
+        of_earlier = Reading(self.reading.is_abandoned) if self.reading else None
         for name, previous in zip(names, [*names[1:], None], strict=True):
             search = Search(
                 trails[name],
@@ -103,6 +105,7 @@ class History:
                 before._replace(earlier="") if before and name == first else None,
                 is_current=self.is_current or bool(name),
                 known_until_ms=self._known_until_ms(previous, trails[previous]) if previous else 0,
+                reading=of_earlier if name else self.reading,
             )
             page = search.page(limit - len(events), until_s - time.monotonic())
             events += [replace(each, earlier=name) for each in page.events] if name else page.events

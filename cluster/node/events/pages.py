@@ -10,19 +10,31 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
 from cluster.node.events.addresses import AddressKey
 from cluster.node.events.blocks import Block, Summary, files_of, hashes_of, outlined
-from cluster.node.events.lines import WHOLE, Line, Note, address_of, peek
+from cluster.node.events.lines import WHOLE, Line, Note, address_of, chain_of, peek
 from cluster.services.audit.event_source import EventPage, EventPlace, EventRecord, Missing, Wanted
 
 WORK_S: Final = 0.002
 PAUSE_S: Final = 0.0005  # after each WORK_S, for the event loop
 NEEDLES_MAX: Final = 8  # with more alternatives, parsing the lines is faster
 _text: Final = msgspec.json.Encoder().encode
+
+
+class Reading(NamedTuple):
+    """What a call of Events.Read adds to a search, which it runs without a time limit.
+
+    `end` is as in `files_of`: the call follows the trail from there. `notes` gets the notes of gaps, newest first,
+    from all files that the period touches and from the later ones.
+    """
+
+    is_abandoned: Callable[[], bool] = lambda: False
+    end: tuple[int, int] | None = None
+    notes: list[Line] | None = None
 
 
 class Search:
@@ -41,6 +53,7 @@ class Search:
         *,
         is_current: bool = True,
         known_until_ms: int = 0,
+        reading: Reading | None = None,
     ) -> None:
         self._directory = directory
         self._summaries = summaries
@@ -48,6 +61,7 @@ class Search:
         self._wanted = wanted
         self._before = before
         self._known_until_ms = known_until_ms
+        self._reading = reading or Reading()
         self._hashes, self._needles = hashes_of(wanted), _needles(wanted)
         self._gaps = _Gaps(is_current=is_current)
         self._found: list[EventRecord] = []
@@ -57,14 +71,17 @@ class Search:
         """Return up to `limit` events, newest first."""
         began_s = paused_s = monotonic()
         reached: Line | None = None
+        notes = self._reading.notes
         for block in self._blocks():
-            if reached and monotonic() >= began_s + within_s:
+            if (reached and monotonic() >= began_s + within_s) or self._reading.is_abandoned():
                 return self._up_to(reached)
             if monotonic() >= paused_s + WORK_S:
                 time.sleep(PAUSE_S)
                 paused_s = monotonic()
             summary, data = self._summary(block)
             self._gaps.read(block.file, summary.outline)
+            if notes is not None:
+                notes += (line for line in reversed(summary.outline) if line and line.kind == Note.GAP)
             self._newest = self._newest or max((line.index for line in summary.outline if line), default=0)
             if (first := summary.first) is None or self._is_later(first):
                 continue
@@ -72,7 +89,8 @@ class Search:
                 self._found.append(record)
                 if len(self._found) == limit:
                     return self._up_to(record)
-            if first.index <= self._wanted.after_index or first.at_ms < self._wanted.since_ms:
+            is_too_early = first.at_ms < self._wanted.since_ms and (notes is None or not block.offset)
+            if first.index <= self._wanted.after_index or is_too_early:
                 return self._up_to(None)
             reached = first
         self._gaps.end(self._known_until_ms)
@@ -80,8 +98,9 @@ class Search:
 
     def _blocks(self) -> Iterator[Block]:
         """Yield the blocks, newest first. If a file begins too late, only its beginning matters, for a gap."""
-        for blocks in files_of(self._directory):
-            first = self._summary(blocks[-1])[0].first if blocks and self._newest else None
+        for blocks in files_of(self._directory, self._reading.end):
+            may_skip = blocks and self._newest and self._reading.notes is None
+            first = self._summary(blocks[-1])[0].first if may_skip else None
             yield from blocks[-1:] if first and self._is_later(first) else blocks
 
     def _summary(self, block: Block) -> tuple[Summary, bytes]:
@@ -106,11 +125,10 @@ class Search:
         return all(any(form in data for form in forms) for forms in self._needles)
 
     def _matching(self, lines: Sequence[bytes]) -> Iterator[EventRecord]:
-        for line in map(peek, reversed(lines)):
-            if line is not None and line.of and not self._is_later(line) and self._wanted.fits(line):
-                address = address_of(line, self._key)
-                if self._wanted.fits_address(address):
-                    yield msgspec.structs.replace(line, address=address)
+        for data in reversed(lines):
+            line = peek(data)
+            if line and not self._is_later(line) and (record := matched(line, data, self._wanted, self._key)):
+                yield record
 
     def _up_to(self, last: EventRecord | None) -> EventPage:
         """Return the page that ends with this event, or the last page."""
@@ -163,10 +181,19 @@ class _Gaps:
         self._open = self._open or (Missing(0, line.at_ms, line.index) if line else Missing(0, 0, WHOLE))
 
 
+def matched(line: Line, data: bytes, wanted: Wanted, key: AddressKey) -> EventRecord | None:
+    """Return the event with its address and chain value if it matches. `data` are the line's bytes."""
+    if line.of and wanted.fits(line) and wanted.fits_address(address := address_of(line, key)):
+        return msgspec.structs.replace(line, address=address, chain=chain_of(data))
+    return None
+
+
 def _needles(wanted: Wanted) -> list[tuple[bytes, ...]]:
     """Return the byte strings that a matching line must contain: one alternative from each tuple."""
+    exact = {field: [value] for field in ("request_id", "token_id", "subject") if (value := getattr(wanted, field))}
+    terms = {term: wanted.terms.get(term, ()) for term in ("pseudonym", "reason", "decision", "kind")}
     return [
-        tuple(b'"%s":%s' % (term.encode(), _text(value)) for value in values)
-        for term, values in wanted.terms.items()
-        if term in ("pseudonym", "decision", "reason", "kind") and len(values) <= NEEDLES_MAX
+        tuple(b'"%s":%s' % (field.encode(), _text(value)) for value in values)
+        for field, values in (exact | terms).items()
+        if 0 < len(values) <= NEEDLES_MAX
     ]

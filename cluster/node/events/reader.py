@@ -1,4 +1,4 @@
-"""Reads this node's audit trail for the Events service: the latest events that match a filter, and new ones.
+"""Reads this node's audit trail for Events and the console: past events with `pages.Search`, and new ones.
 
 Files are read in threads and in small pieces, so that the event loop goes on. Each client that follows the trail reads
 the files at its own speed, so a slow client costs no memory. To replace pseudonyms by names, the pseudonyms of all
@@ -8,10 +8,10 @@ present users are computed.
 from __future__ import annotations
 
 import asyncio
+import heapq
 import math
 import os
 import time
-from collections import deque
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -19,12 +19,11 @@ from itertools import chain, islice
 from pathlib import Path
 from typing import Final
 
-from msgspec.structs import replace
-
 from cluster.node.events.addresses import AddressKey, key_of
 from cluster.node.events.blocks import TrailIndex
-from cluster.node.events.earlier import History, earlier_trails
-from cluster.node.events.lines import Line, Note, address_of, chain_of, peek
+from cluster.node.events.earlier import History
+from cluster.node.events.lines import LINE_BYTES_MAX, Line, Note, peek
+from cluster.node.events.pages import Reading, Search, matched
 from cluster.node.events.scan import raw_lines
 from cluster.node.events.trail import file_name, number_of
 from cluster.services.audit.event_source import (
@@ -33,7 +32,6 @@ from cluster.services.audit.event_source import (
     EventPlace,
     EventRecord,
     GapRecord,
-    Missing,
     SourceClosed,
     Wanted,
 )
@@ -99,11 +97,7 @@ class TrailReader:
         self._readers += 1
         try:
             if limit:
-                records = self._since_origin(await asyncio.to_thread(self._past, wanted, limit, cursor))
-                if wanted.whole_history:
-                    earlier, missing = await asyncio.to_thread(self._earlier, self._history(), wanted, limit, records)
-                    yield EventBatch(earlier, missing=missing)
-                for batch in _parts(records):
+                for batch in await self._past(wanted, limit, cursor):
                     yield batch
             while follow:
                 if self._closed:
@@ -123,7 +117,25 @@ class TrailReader:
     async def page(self, wanted: Wanted, before: EventPlace | None, limit: int, within_s: float) -> EventPage:
         return await asyncio.to_thread(self._history().page, wanted, before, limit, within_s)
 
-    def _history(self) -> History:
+    async def _past(self, wanted: Wanted, limit: int, cursor: _Cursor) -> list[EventBatch]:
+        """The last `limit` events before `cursor`, oldest first, with the gaps among them."""
+        notes: list[Line] = []
+        reading = Reading(
+            lambda: cursor.abandoned, (cursor.number, cursor.offset), notes if _has_gaps(wanted) else None
+        )
+        if wanted.whole_history:
+            page = await asyncio.to_thread(self._history(reading).page, wanted, None, limit, math.inf)
+        else:
+            search = Search(self._directory, self._index.summaries, cursor.key, wanted, None, reading=reading)
+            page = await asyncio.to_thread(search.page, limit, math.inf)
+        events = page.events[::-1]
+        after = page.older.entry - 1 if page.older and not page.older.earlier else wanted.after_index
+        gaps = self._since_origin([each for each in reversed(notes) if each.index > after])
+        present: list[EventRecord | GapRecord] = [each for each in events if not each.earlier]
+        earlier = EventBatch([each for each in events if each.earlier], missing=page.missing)
+        return [earlier] * wanted.whole_history + _parts([*heapq.merge(present, gaps, key=_last_entry)])
+
+    def _history(self, reading: Reading | None = None) -> History:
         state = self._state()
         return History(
             self._directory,
@@ -132,18 +144,15 @@ class TrailReader:
             origins_of(state),
             self._is_current(),
             state.position.stamp_ms,
+            reading,
         )
 
-    def _since_origin(self, records: Sequence[EventRecord | GapRecord]) -> list[EventRecord | GapRecord]:
+    def _since_origin(self, notes: Sequence[Line]) -> list[GapRecord]:
         """Limit gaps to this incarnation's own log entries. The node has not missed those from before it began."""
         state = self._state()
         origin = origins_of(state).get(state.identity.incarnation_counter)
         first = origin.index + 1 if origin else 0
-        return [
-            each if isinstance(each, EventRecord) else GapRecord(max(each.from_index, first), each.to_index)
-            for each in records
-            if isinstance(each, EventRecord) or each.to_index >= first
-        ]
+        return [GapRecord(max(each.from_index, first), each.index) for each in notes if each.index >= first]
 
     async def update_index(self) -> None:
         work = self._index.refresh(key_of(self._state()))
@@ -174,66 +183,24 @@ class TrailReader:
         return sorted(number for number in found if number is not None)
 
     def _end(self, key: AddressKey) -> _Cursor:
-        """The present end of the trail."""
+        """The end of the trail's last complete line."""
         numbers = self._numbers()
         if not numbers:
             return _Cursor(key, 1, 0)
-        return _Cursor(key, numbers[-1], os.stat(self._directory / file_name(numbers[-1])).st_size)
-
-    def _past(self, wanted: Wanted, limit: int, end: _Cursor) -> list[EventRecord | GapRecord]:
-        """The last `limit` events before `end`, oldest first. Reads files from the newest backwards, as far as needed.
-
-        `end` is moved back to the end of the last complete line.
-        """
-        parts: list[list[EventRecord | GapRecord]] = []
-        missing = limit
-        for number in reversed([number for number in self._numbers() if number <= end.number]):
-            found: deque[EventRecord | GapRecord] = deque()
-            until = end.offset if number == end.number else None
-            begin, last_end = self._scan(number, 0, until, wanted, end.key, _keeping(found, missing))
-            if number == end.number:
-                end.offset = last_end
-            parts.append(list(found))
-            missing -= len(_events(parts[-1]))
-            if (
-                end.abandoned
-                or missing <= 0
-                or begin is None
-                or begin.index < wanted.after_index
-                or _is_before(begin, wanted.since_ms)
-            ):
-                break
-        return [_opened(record, end.key) for part in reversed(parts) for record in part]
-
-    def _earlier(
-        self, history: History, wanted: Wanted, limit: int, present: Sequence[EventRecord | GapRecord]
-    ) -> tuple[list[EventRecord], Sequence[Missing]]:
-        """Fill up the `present` events from earlier trails. Also returns the gaps that could hide further ones."""
-        later, events = _events(present), list[EventRecord]()
-        for trail in () if wanted.after_index else earlier_trails(self._directory.parent).values():
-            if (room := limit - len(later) - len(events)) > 0:
-                reader = TrailReader(trail, self._state)
-                events = _events(reader._past(wanted, room, reader._end(history.key))) + events
-        since_ms = min(each.at_ms for each in events + later) if len(events + later) >= limit else wanted.since_ms
-        no_events = Wanted(
-            kinds=frozenset({Note.GAP}), since_ms=since_ms, until_ms=wanted.until_ms, after_index=wanted.after_index
-        )
-        return events, history.page(no_events, None, 1, math.inf).missing
+        with (self._directory / file_name(numbers[-1])).open("rb") as file:
+            begin = file.seek(max(0, file.seek(0, os.SEEK_END) - LINE_BYTES_MAX))
+            return _Cursor(key, numbers[-1], begin + file.read(LINE_BYTES_MAX).rfind(b"\n") + 1)
 
     def _next(self, wanted: Wanted, cursor: _Cursor) -> list[EventBatch]:
         """Return the events after `cursor`, and advance it."""
         numbers = self._numbers()
-        records: list[EventRecord | GapRecord] = []
         later = [number for number in numbers if number > cursor.number]
-        if cursor.number in numbers:
-            _, cursor.offset = self._scan(
-                cursor.number, cursor.offset, None, wanted, cursor.key, records.append, BATCH_MAX
-            )
+        records = self._scan(wanted, cursor)
         # The next file begins only when this one is complete, but lines may have been added since it was read.
         if later and not records and self._is_read(cursor):
             cursor.number, cursor.offset = later[0], 0
-            _, cursor.offset = self._scan(cursor.number, 0, None, wanted, cursor.key, records.append, BATCH_MAX)
-        return _parts([_opened(record, cursor.key) for record in records])
+            records = self._scan(wanted, cursor)
+        return _parts(records)
 
     def _is_read(self, cursor: _Cursor) -> bool:
         try:
@@ -241,59 +208,37 @@ class TrailReader:
         except FileNotFoundError:
             return True
 
-    def _scan(
-        self,
-        number: int,
-        offset: int,
-        until: int | None,
-        wanted: Wanted,
-        key: AddressKey,
-        take: Callable[[EventRecord | GapRecord], None],
-        most: int = 1 << 62,
-    ) -> tuple[Line | None, int]:
-        """Pass at most `most` matching events to `take`. Returns the first line read, and the end of the last one."""
+    def _scan(self, wanted: Wanted, cursor: _Cursor) -> list[EventRecord | GapRecord]:
+        """Return up to BATCH_MAX records from the cursor's file, and advance it. Damaged lines are left out."""
         try:
-            descriptor = os.open(self._directory / file_name(number), os.O_RDONLY | os.O_CLOEXEC)
+            descriptor = os.open(self._directory / file_name(cursor.number), os.O_RDONLY | os.O_CLOEXEC)
         except FileNotFoundError:
-            return None, offset  # it was the oldest file, and was removed
-        begin: Line | None = None
+            return []  # it was the oldest file, and was removed
+        records: list[EventRecord | GapRecord] = []
         needle = wanted.pseudonym.encode()
         try:
-            for raw in raw_lines(_paced(descriptor), offset):
-                if not raw.complete or (until is not None and raw.end > until):
+            for raw in raw_lines(_paced(descriptor), cursor.offset):
+                if not raw.complete or len(records) == BATCH_MAX:
                     break
-                offset = raw.end
-                if begin is None:
-                    begin = peek(raw.data)
-                if needle not in raw.data:
+                cursor.offset = raw.end
+                if needle not in raw.data or (line := peek(raw.data)) is None:
                     continue
-                record = _record(raw.data, wanted, key)
-                if record is not None:
-                    take(record)
-                    most -= 1
-                    if not most:
-                        break
+                if line.kind == Note.GAP and _has_gaps(wanted) and line.index > wanted.after_index:
+                    records.append(GapRecord(line.from_index, line.index))
+                elif record := matched(line, raw.data, wanted, cursor.key):
+                    records.append(record)
         finally:
             os.close(descriptor)
-        return begin, offset
+        return records
 
 
-def _events(records: Sequence[EventRecord | GapRecord]) -> list[EventRecord]:
-    return [each for each in records if isinstance(each, EventRecord)]
+def _has_gaps(wanted: Wanted) -> bool:
+    """Whether the answer names gaps between its events, as events.proto describes."""
+    return not wanted.pseudonym and not wanted.kinds
 
 
-def _keeping(found: deque[EventRecord | GapRecord], most: int) -> Callable[[EventRecord | GapRecord], None]:
-    """Return a function that appends to `found`, and keeps only the last `most` events, with the gaps among them."""
-    count = 0
-
-    def take(record: EventRecord | GapRecord) -> None:
-        nonlocal count
-        found.append(record)
-        count += isinstance(record, EventRecord)
-        while count > most or (count == most and isinstance(found[0], GapRecord)):
-            count -= isinstance(found.popleft(), EventRecord)
-
-    return take
+def _last_entry(record: EventRecord | GapRecord) -> int:
+    return record.index if isinstance(record, EventRecord) else record.to_index
 
 
 def _paced(descriptor: int) -> Callable[[int, int], bytes]:
@@ -304,31 +249,6 @@ def _paced(descriptor: int) -> Callable[[int, int], bytes]:
         return os.pread(descriptor, min(length, PIECE_BYTES), offset)
 
     return read_at
-
-
-def _record(data: bytes, wanted: Wanted, key: AddressKey) -> EventRecord | GapRecord | None:
-    """The record of a line. None if it does not match, or is damaged: `watchword events verify` finds damage."""
-    line = peek(data)
-    if line is None:
-        return None
-    if line.kind == Note.GAP and not wanted.pseudonym and not wanted.kinds and line.index > wanted.after_index:
-        return GapRecord(line.from_index, line.index)
-    if not line.of or not wanted.fits(line) or (wanted.address and not wanted.fits_address(address_of(line, key))):
-        return None
-    return replace(line, chain=chain_of(data))
-
-
-def _opened(record: EventRecord | GapRecord, key: AddressKey) -> EventRecord | GapRecord:
-    """The record with its source address. Only records that are returned are decrypted."""
-    return replace(record, address=address_of(record, key)) if isinstance(record, Line) else record
-
-
-def _is_before(begin: Line, since_ms: int) -> bool:
-    """Whether all events before this file are older than `since_ms`.
-
-    The time of a first line is that of the node's clock, so it is compared with a minute to spare.
-    """
-    return 0 < begin.at_ms < since_ms - 60_000
 
 
 def _parts(records: Sequence[EventRecord | GapRecord]) -> list[EventBatch]:

@@ -35,7 +35,7 @@ class EventRecord(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
     `time` is that of the event's log entry, in UTC. A log entry may cause several events: this is event `number` of
     `of`. `changed` are names of fields. `method` is the name of an accepted sign-in's Proof, since command version 8.
     `step`: the acceptance didn't end its sign-in, since command version 9, as are `changes` and `by_user`.
-    Readers fill in `address`, and `EventSource.read` also `chain`, the chain value of the event's line.
+    Readers fill in `address` and `chain`, the chain value of the event's line.
     A page's events have `earlier`, as in EventPlace.
     """
 
