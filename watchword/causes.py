@@ -26,7 +26,7 @@ CONSEQUENCES: Final[Mapping[str, tuple[str, ...]]] = {
     "node_waiting": _here("node_away"),
     **dict.fromkeys(("older_copy", "address_unreachable"), _here("node_away")),
     "node_away": (*_SERVICE, *_here("machine_silent", "service_failed:offsite", "records_not_compared")),
-    "disk_nearly_full": _here("events_failing"),
+    "disk_nearly_full": _here("events_failing", "disk_filling"),
     "share_unmounted": (*_UNUSABLE, *_here("archive_failing", "archive_hanging")),
     "archive_hanging": (*_UNUSABLE, *_here("archive_failing")),
     "archive_failing": _UNUSABLE,

@@ -22,6 +22,7 @@ RECOVERING = ".recovering"
 # Exists after the other nodes have refused this node's data as an older copy.
 OLDER_COPY = "older-copy"
 FENCED = "fenced"
+FREE_SPACE = "free-space.json"
 # Damaged files are renamed: this, and the time, are added to their names.
 ASIDE = ".damaged-"
 

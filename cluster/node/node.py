@@ -52,6 +52,7 @@ from cluster.node.service_manager import ServiceManager
 from cluster.node.signals import handling_signals
 from cluster.node.site_names import follow_site_names
 from cluster.node.startup import Prepared
+from cluster.node.storage.disk_forecast import DiskForecast
 from cluster.node.storage.snapshot_policy import SnapshotPolicy, disk_space_problem
 from cluster.node.view import ClusterViews, Leadership
 from cluster.raft.errors import RaftError
@@ -348,6 +349,7 @@ class Node:
             for work in (
                 *(self._watch_health(), self._maintain(), self._files.watch(), self._scrub.run()),
                 self._console.keep_up(),
+                DiskForecast(self._opened.directory, self._clock.monotonic).run(self._consensus.observation.problems),
                 follow_authority(self._consensus, self._files.certificate, self._is_settled, self._log),
                 follow_site_names(self._consensus, self._files.certificate, self._views.is_ready),
                 self._bootstrap_port().run(),

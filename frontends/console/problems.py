@@ -270,6 +270,10 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         ("drill_failed", "offsite_drill_failed"),
         Plain(said("The restore drill has failed, so a restore may fail too.")),
     ),
+    **dict.fromkeys(
+        ("drill_lacks_memory", "offsite_drill_lacks_memory"),
+        Plain(said("The restore drill was not started, because its machine has too little memory.")),
+    ),
     "drill_overdue": Plain(said("No restore drill has run for two days.")),
     "offsite_drill_overdue": Plain(
         said("Only the off-site copies would survive the machines, and they have not been tested recently."),
@@ -309,6 +313,9 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     "records_differ": Plain(said("The data on %(subject)s differs from that on the other servers.")),
     "records_disputed": Plain(said("The servers have different data.")),
     "records_not_compared": Plain(said("The data on %(subject)s has not been checked for over a day.")),
+    "disk_filling": Plain(
+        said("The disk of %(subject)s will be full within about a month."), said("Enlarge it, or free up space.")
+    ),
     "disk_nearly_full": Plain(said("The disk of %(subject)s is nearly full.")),
     **dict.fromkeys(("files_damaged", "files_mended"), Plain(said("%(subject)s has found damaged files."))),
 }

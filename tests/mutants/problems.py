@@ -6,6 +6,7 @@ from cluster.node.backup.idle_entries import IdleEntries
 from cluster.node.backup.mounts import Mounts
 from cluster.node.backup.sharing import has_mark
 from cluster.node.clock_wait import for_time_service
+from cluster.node.storage.disk_forecast import daily_growth
 from cluster.node.time_service import confirms
 from cluster.node.view import surviving_point_ms
 from cluster.services.problems import calls
@@ -15,6 +16,7 @@ from cluster.state.site.acknowledgments import in_effect
 from connectors.outgoing import Failover
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
+from tools.restore.drill_memory import check_fits
 from tools.restore.drill_stored import recovered_from, stored_in
 from watchword.causes import mark_consequences
 from watchword.problems import listed, outage_of_nodes
@@ -29,6 +31,14 @@ _RAISES = "DID NOT RAISE"
 
 # The name, the function with the text to replace, and the test's file, name and complaint.
 _ROWS = (
+    (
+        ("warn_after_an_import", daily_growth, "-1 - UNUSUAL_DAYS", "-1"),
+        ("node/test_disk_forecast", "an_import_at_any_hour_causes_no_warning", "an import causes a warning"),
+    ),
+    (
+        ("drill_without_memory", check_fits, "needed > available", "False"),
+        ("tools/test_drill_memory", "a_file_is_not_loaded", "NOT_ENOUGH_MEMORY"),
+    ),
     (
         ("repair_with_an_older_journal", repair_at_start._lossless_copy, " <= examined.last_index", ""),
         ("node/test_last_known_good", "an_older_journal_proves_nothing", "an entry is lost"),

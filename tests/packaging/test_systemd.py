@@ -79,6 +79,10 @@ def test_a_node_may_read_what_its_own_metrics_need() -> None:
     assert not re.search(r"^ProcSubset=", (UNITS / NODE).read_text(), re.MULTILINE)
 
 
+def test_the_drill_may_read_the_available_memory() -> None:
+    assert not re.search(r"^ProcSubset=", (UNITS / "watchword-drill.service").read_text(), re.MULTILINE)
+
+
 def test_services_start_after_the_time_service() -> None:
     assert [name for name in SERVICES if "time-sync.target" not in (UNITS / name).read_text()] == []
 

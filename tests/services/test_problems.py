@@ -99,6 +99,7 @@ def test_copies_that_only_the_kit_can_read_need_their_own_drill(monkeypatch: pyt
     assert names(31, "local") == names(99, "shared") == []
     assert names(32, "local") == names(2, "local", "sftp://former") == ["offsite_drill_overdue"]
     assert names(2, "shared", step="verify") == ["offsite_drill_failed"]
+    assert names(2, "shared", step=site.DRILL_LACKS_MEMORY) == ["offsite_drill_lacks_memory"]
 
 
 def test_an_installed_site_needs_scheduled_backups() -> None:

@@ -1,7 +1,7 @@
 """Creates a backup: receives it from a node, verifies it, and moves it into place."""
 
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -61,12 +61,21 @@ async def check_keys(client: Client, recipients: Sequence[str], keys: Opens) -> 
         )
 
 
-async def create(client: Client, target: Target, recipients: Sequence[str], keys: Opens | None) -> dict[str, Any]:
-    """Make a backup, and return the document of `backup create --json`. Raises NotStored if the disk fails."""
+async def create(
+    client: Client,
+    target: Target,
+    recipients: Sequence[str],
+    keys: Opens | None,
+    check_size: Callable[[int], None] = lambda _bytes: None,
+) -> dict[str, Any]:
+    """Make a backup, and return the document of `backup create --json`. Raises NotStored if the disk fails.
+
+    `check_size` may refuse the backup by its size, before its data arrives.
+    """
     try:
         receiving = Receiving(BackupFiles(), target, os.urandom(8).hex())
         try:
-            return await _receive(client, receiving, recipients, keys)
+            return await _receive(client, receiving, recipients, keys, check_size)
         finally:
             receiving.close()
     except StorageFailed as error:
@@ -77,11 +86,17 @@ async def create(client: Client, target: Target, recipients: Sequence[str], keys
 
 
 async def _receive(
-    client: Client, receiving: Receiving, recipients: Sequence[str], keys: Opens | None
+    client: Client,
+    receiving: Receiving,
+    recipients: Sequence[str],
+    keys: Opens | None,
+    check_size: Callable[[int], None],
 ) -> dict[str, Any]:
     with Progress("backup") as progress:
         async for part in client.create_backup(recipients):
             receiving.take(part)
+            if part.HasField("description"):
+                check_size(part.description.size_bytes)
             _show_progress(part, receiving, progress)
         receiving.verify(keys, progress.count)
     path = receiving.give_name()

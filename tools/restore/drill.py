@@ -43,6 +43,8 @@ def drill(
 
     If the backup has a site file, the step "site" checks that it is valid and that all its secrets are there.
 
+    A drill that would not fit into the available memory stops before it loads the backup, with NOT_ENOUGH_MEMORY.
+
     Exit codes: 0 if all steps succeeded; 1 if one failed; 2 for a usage error.
 
     With --json: {"ok", "recovery_point_seconds", "recovery_time_seconds", "digest_equal", "steps": [{"name", "ok",

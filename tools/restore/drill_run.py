@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from agent.directory import IN_MEMORY, file_system_of
 from agent.machine import host as hosts
 from cluster.node.backup.file_check import check_backup
 from cluster.node.clock import system_wall_ms
@@ -26,6 +27,7 @@ from cluster.node.interpreter import release_memory
 from cluster.node.restore.restored_node import restore
 from cluster.node.restore.source import recover_source
 from cluster.node.restore.state_copy import Recovered
+from cluster.services.problems.site import DRILL_LACKS_MEMORY
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import Position, State
 from cluster.state.core import digest
@@ -42,7 +44,7 @@ from tools.install import kit_offsite
 from tools.install.kit_file import Kit
 from tools.output import ExitCode, is_terminal
 from tools.progress import Progress
-from tools.restore import drill_stored, from_offsite
+from tools.restore import drill_memory, drill_stored, from_offsite
 from tools.restore.drill_canary import operator_of, sign_in
 from tools.restore.drill_node import IsolatedNode, new_node
 from tools.restore.drill_place import awaited, ended_in_order, new_place, uninterrupted
@@ -116,16 +118,24 @@ async def _record(session: Session, asked: Asked, document: dict[str, Any]) -> N
     """Tell the cluster the result, for its list of problems. The result stands even if that is not possible."""
     failed = next((each["name"] for each in document["steps"] if each["ok"] is False), "")
     result = DrillResult(failed_step=failed, recovery_ms=round(1000 * (document["recovery_time_seconds"] or 0)))
+    if _lacked_memory(document):
+        result.failed_step, failed = DRILL_LACKS_MEMORY, ""  # it has found nothing wrong with a backup
     if asked.kit is not None and (reader := kit_offsite.reader_in(asked.kit)):
         result.offsite_url = reader.access.options.url
     try:
         async with session.client(timeout_s=RECORD_S) as client:
             if failed or asked.is_stored or "backups" not in (await client.list_machines()).services:
                 await client.record_drill(result)
-            else:  # a new backup says nothing about the stored ones, so it must not hide their failure
+            elif (
+                not result.failed_step
+            ):  # a new backup says nothing about the stored ones, so it must not hide their failure
                 session.output.note("This tested a new backup. For `watchword status`, only --stored or --kit counts.")
     except WatchwordError as error:
         session.output.note(f"warning: the result is not recorded: {error}")
+
+
+def _lacked_memory(document: dict[str, Any]) -> bool:
+    return document.get("error") == drill_memory.TooLittleMemory.reason
 
 
 def _run_steps(session: Session, asked: Asked, place: Path, steps: Steps, findings: Findings) -> None:
@@ -212,14 +222,26 @@ class Drill:
         keys = self._asked.keys
         recipients = [recipient_text(key.recipient) for key in keys.keys if isinstance(key, RecoveryKey)]
         async with self._session.client(endpoint=self._asked.endpoint) as client:
-            return await creation.create(client, target_of(str(self._place / "backup")), recipients, keys)
+            target = target_of(str(self._place / "backup"))
+            return await creation.create(client, target, recipients, keys, self._check_memory)
+
+    def _check_memory(self, backup_bytes: int) -> None:
+        """Raises TooLittleMemory. Call it before the backup is loaded for the first time."""
+        if (available := drill_memory.available_bytes()) is None:
+            self._session.output.note("warning: the available memory is unknown, so the drill may not fit into it")
+        else:
+            in_memory = file_system_of(self._place) in IN_MEMORY
+            drill_memory.check_fits(drill_memory.needed_bytes(backup_bytes, has_files_in_memory=in_memory), available)
 
     def verify(self, began_ms: int) -> int:
         """Returns the time of the data."""
         if self._stored is not None:
+            self._check_memory(drill_stored.backup_bytes(self._stored))
             self._recovered = drill_stored.recovered_from(self._stored, self._asked.keys)
             return self._recovered.state.position.stamp_ms
         assert self._backup is not None, "it was named, or made"
+        if self._reported is None and self._backup.is_file():
+            self._check_memory(self._backup.stat().st_size)
         with Progress("verifying") as progress:
             checked = check_backup(BackupFiles(), str(self._backup), self._asked.keys, progress.count)
         summary = checked.summary
@@ -331,7 +353,10 @@ def _lines(document: dict[str, Any]) -> list[str]:
         line = f"{step['name']}\t{how}"
         lines.append(line.expandtabs(STEP_WIDTH) if is_terminal() else line)
     if not document["ok"]:
-        return [*lines, f"the drill failed: {document['message']}"]
+        return [
+            *lines,
+            f"the drill {'was not started' if _lacked_memory(document) else 'failed'}: {document['message']}",
+        ]
     point, took = document["recovery_point_seconds"], document["recovery_time_seconds"]
     return [
         *lines,

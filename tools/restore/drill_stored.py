@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Collection
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -14,7 +15,9 @@ from cluster.node.restore.histories import Choice
 from cluster.node.restore.source import recover_source
 from cluster.node.restore.state_copy import Recovered
 from cluster.services.problems.comparisons import AHEAD
+from datastore.archive_directory import list_directory
 from datastore.backup_files import BackupFiles
+from datastore.errors import DatastoreError
 from datastore.header import incarnation_name
 from datastore.recipients import OpeningKeys
 from frontends.site import reading
@@ -71,6 +74,15 @@ def stored_in(given: Path, statuses: Collection[GetStatusResponse]) -> Stored:
     archives = writers or [each.node.archive for each in statuses]
     index = max(max(each.archived_index, each.backup_index) for each in archives)
     return Stored(folder, next(iter(statuses)).incarnation, index, is_shared)
+
+
+def backup_bytes(stored: Stored) -> int:
+    """The size of the backup that a restore would begin with; 0 if there is none, which the restore reports."""
+    name, sizes = running(stored.incarnation).incarnation, list[int]()
+    with suppress(OSError, DatastoreError):
+        holdings = (each for each in list_directory(BackupFiles(), str(stored.folder)).holdings if each.name == name)
+        sizes = [os.stat(each.backups[-1].path).st_size for each in holdings if each.backups]
+    return max(sizes, default=0)
 
 
 def recovered_from(stored: Stored, keys: OpeningKeys) -> Recovered:

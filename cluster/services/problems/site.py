@@ -13,6 +13,7 @@ from watchword.v1.site_pb2 import ListMachinesResponse, Machine
 KIT_RENEWAL_MS: Final = 90 * 86_400_000
 DRILL_OVERDUE_MS: Final = 50 * 3_600_000  # two nights, and the timer's random delay
 OFFSITE_DRILL_DAYS: Final = 30
+DRILL_LACKS_MEMORY: Final = "memory"  # in the place of a failed step
 
 
 def of_site(found: ListMachinesResponse) -> Iterator[SiteProblem]:
@@ -114,7 +115,13 @@ def of_schedule(found: ListMachinesResponse, *, has_archive: bool) -> Iterator[S
 def of_drill(found: ListMachinesResponse, created_ms: int, now_ms: int) -> Iterator[SiteProblem]:
     """`created_ms` is when the cluster was created."""
     drill = found.last_drill
-    if drill.failed_step:
+    if drill.failed_step == DRILL_LACKS_MEMORY:
+        text = (
+            "the restore drill was not started, because its machine has too little memory: add what"
+            " `journalctl -u watchword-drill` shows there, and repeat the drill"
+        )
+        yield warning("drill_lacks_memory", text, since_ms=drill.at_ms)
+    elif drill.failed_step:
         text = (
             f'the restore drill has failed at the step "{drill.failed_step}", so a restore may fail too: fix the cause'
             " that `journalctl -u watchword-drill` shows, and repeat the drill"
@@ -141,7 +148,13 @@ def of_offsite_drill(found: ListMachinesResponse, folders: Collection[str], now_
         return
     is_tested = drill.offsite_url == url
     due_ms = drill.at_ms + OFFSITE_DRILL_DAYS * 86_400_000 if is_tested else 0
-    if is_tested and drill.failed_step:
+    if is_tested and drill.failed_step == DRILL_LACKS_MEMORY:
+        text = (
+            "the drill with the off-site copies was not started: on a machine with more memory, run:"
+            " watchword drill --kit KIT"
+        )
+        yield warning("offsite_drill_lacks_memory", text, since_ms=drill.at_ms)
+    elif is_tested and drill.failed_step:
         text = (
             f'the drill with the off-site copies has failed at the step "{drill.failed_step}": fix the cause, and run:'
             " watchword drill --kit KIT"

@@ -1,0 +1,80 @@
+"""Refuses a drill that would not fit into the memory, where the kernel could end a node or a service to make room."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from watchword.errors import FailedPrecondition
+
+MIB: Final = 1 << 20
+# After its own start, a drill grew by 57, 122 and 353 MiB for backups of 0, 23 and 117 MiB. These add a margin.
+FIXED_BYTES: Final = 80 * MIB
+PER_BACKUP_BYTE: Final = 2.75
+DATA_FILES: Final = 2  # of the restored node
+
+
+class TooLittleMemory(FailedPrecondition):
+    """The drill was not started, so it says nothing about the backup."""
+
+    reason = "NOT_ENOUGH_MEMORY"
+
+
+class _Controller(NamedTuple):
+    """The memory controller in one version of cgroups: its line in /proc/self/cgroup, its mount and its names."""
+
+    line: str
+    mount: str
+    limit: str
+    used: str
+    cached: str
+
+
+_CONTROLLERS: Final = (
+    _Controller("0:", "sys/fs/cgroup", "memory.max", "memory.current", "(?:in)?active_file"),
+    _Controller(
+        r"\d+:memory",
+        "sys/fs/cgroup/memory",
+        "memory.limit_in_bytes",
+        "memory.usage_in_bytes",
+        "total_(?:in)?active_file",
+    ),
+)
+
+
+def needed_bytes(backup_bytes: int, *, has_files_in_memory: bool) -> int:
+    return FIXED_BYTES + round(backup_bytes * (PER_BACKUP_BYTE + DATA_FILES * has_files_in_memory))
+
+
+def available_bytes(root: Path = Path("/")) -> int | None:
+    """The memory that this process can still get without swapping, or None if the system doesn't tell."""
+    found = [each for controller in _CONTROLLERS for each in _left_in_cgroups(root, controller)]
+    with suppress(OSError):
+        kib = re.findall(r"(?m)^MemAvailable: +(\d+) kB$", (root / "proc/meminfo").read_text())
+        found += (int(each) << 10 for each in kib)
+    return min(found, default=None)
+
+
+def _left_in_cgroups(root: Path, controller: _Controller) -> Iterator[int]:
+    """What is left below each limit, from this process's cgroup upward. The kernel gives up cached files if needed."""
+    own: list[str] = []
+    with suppress(OSError):
+        own = re.findall(rf"(?m)^{controller.line}:/(.*)$", (root / "proc/self/cgroup").read_text(errors="replace"))
+    for cgroup in (each for path in map(Path, own) for each in (path, *path.parents)):
+        folder = root / controller.mount / cgroup
+        with suppress(OSError, ValueError):  # a container doesn't see this level, or its limit is "max"
+            limit, used = (int((folder / name).read_text()) for name in (controller.limit, controller.used))
+            cached = re.findall(rf"(?m)^{controller.cached} (\d+)$", (folder / "memory.stat").read_text())
+            yield max(0, limit - used + sum(map(int, cached)))
+
+
+def check_fits(needed: int, available: int) -> None:
+    """Raises TooLittleMemory."""
+    if needed > available:
+        raise TooLittleMemory(
+            f"it needs about {needed // MIB:,} MiB of memory, but only {available // MIB:,} MiB are available",
+            advice="add memory or raise the limit of its service or container, or run the drill on another machine",
+        )
