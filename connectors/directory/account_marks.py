@@ -3,7 +3,6 @@
 import calendar
 import re
 import time
-from contextlib import suppress
 
 from connectors.directory.active_directory import ACCOUNT_DISABLE, SECONDS_1601_TO_1970
 from connectors.directory.options import DAY_S
@@ -51,22 +50,19 @@ def has_expired_password(entry: LdapEntry, now_s: float) -> bool:
 
 
 def _is_past(text: str, now_s: float) -> bool:
-    if not (found := _TIME.fullmatch(text)):
-        return False
-    return f"{found[1]:0<14}Z" <= ldap_time(now_s + _ahead_s(found))
+    time_s = seconds_in(text)
+    return time_s is not None and time_s <= now_s
 
 
 def seconds_in(text: str) -> int | None:
     """An LDAP time as Unix time; None if it is none."""
-    if found := _TIME.fullmatch(text):
-        with suppress(ValueError):
-            return calendar.timegm(time.strptime(f"{found[1]:0<14}", "%Y%m%d%H%M%S")) - _ahead_s(found)
-    return None
-
-
-def _ahead_s(found: re.Match[str]) -> int:
-    _, sign, hours, minutes = found.groups("0")
-    return (int(hours) * 3600 + int(minutes) * 60) * (-1 if sign == "-" else 1)
+    if not (found := _TIME.fullmatch(text)):
+        return None
+    digits, sign, hours, minutes = found.groups("0")
+    year, (month, *rest) = int(digits[:4]), (int(digits[at : at + 2] or 0) for at in range(4, 14, 2))
+    ahead_s = (int(hours) * 3600 + int(minutes) * 60) * (-1 if sign == "-" else 1)
+    # The year 0 is how OpenLDAP says "forever", and a date that doesn't exist must still end an account.
+    return calendar.timegm((max(year, 1), min(max(month, 1), 12), *rest)) - ahead_s
 
 
 def marks_of_others(entry: LdapEntry, now_s: float) -> tuple[str, ...]:

@@ -11,7 +11,9 @@ _CHANGED: Final = ("pwdChangedTime", "krbLastPwdChange", "pwdUpdateTime")
 PASSWORD_TIMES: Final = (_LAST_SET, *_CHANGED)
 _COMPUTED, _EXPIRED_FLAG = "msDS-User-Account-Control-Computed", 0x80_0000
 _RESET: Final = "pwdReset"
-PASSWORD_STATE: Final = (*PASSWORD_TIMES, _COMPUTED, _RESET, account_marks.PASSWORD_EXPIRES)
+_HOURS, _HOURS_OF_WEEK = "logonHours", 7 * 24  # one bit for each hour, from Sunday 00:00 UTC
+_SUNDAY_TO_1970_H: Final = 4 * 24
+PASSWORD_STATE: Final = (*PASSWORD_TIMES, _COMPUTED, _RESET, _HOURS, account_marks.PASSWORD_EXPIRES)
 
 
 class AccountStatus(NamedTuple):
@@ -20,13 +22,20 @@ class AccountStatus(NamedTuple):
     is_enabled: bool
     password_ms: int = 0
     must_change: bool = False
+    is_outside_hours: bool = False
 
 
 def password_ms_of(entry: LdapEntry) -> int:
     """The last change of the password, in Unix milliseconds; 0 if the entry shows none."""
     if last_set := active_directory.number_in(entry, _LAST_SET):
         return max(last_set // 10_000 - active_directory.SECONDS_1601_TO_1970 * 1000, 0)
-    return max(account_marks.seconds_in(entry.text(each)) or 0 for each in _CHANGED) * 1000
+    return max(0, *(account_marks.seconds_in(entry.text(each)) or 0 for each in _CHANGED)) * 1000
+
+
+def is_outside_hours(entry: LdapEntry, now_s: float) -> bool:
+    """Whether Active Directory's logon hours forbid a sign-in now. An account without them has no limit."""
+    allowed, hour = entry.value(_HOURS), (int(now_s) // 3600 + _SUNDAY_TO_1970_H) % _HOURS_OF_WEEK
+    return bool(allowed) and not int.from_bytes(allowed, "little") >> hour & 1
 
 
 def must_change(entry: LdapEntry, now_s: float) -> bool:

@@ -192,7 +192,8 @@ class Directory:
                 return None
             else:
                 enabled = known
-            return AccountStatus(enabled, account_state.password_ms_of(entry), account_state.must_change(entry, now_s))
+            limits = account_state.must_change(entry, now_s), account_state.is_outside_hours(entry, now_s)
+            return AccountStatus(enabled, account_state.password_ms_of(entry), *limits)
 
         state = await self._ask(read) if self._options.bind_name else None
         if state is None:

@@ -17,9 +17,12 @@ async def use(
 
 
 async def survives(sign_in: BrowserSignIn, session: UsedSession, account: AccountStatus) -> bool:
-    """End the session if its account has changed. An earlier time comes from a server that lags, and ends nothing."""
+    """Whether the session counts now. It is ended if its account has changed, and only waits outside the logon hours.
+
+    An earlier time of the password comes from a server that lags, and ends nothing.
+    """
     if account.is_enabled and not account.must_change and account.password_ms <= session.password_ms:
-        return account.password_ms > 0
+        return account.password_ms > 0 and not account.is_outside_hours
     await sign_in.shared.cluster.end_web_session(sign_in.described, session.secret, browsers.END_CAUSE_ACCOUNT_CHANGED)
     return False
 

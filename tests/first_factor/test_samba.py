@@ -1,7 +1,9 @@
 """The complete sign-in against Active Directory (Samba), with its own lockout policy."""
 
 import asyncio
+import time
 from contextlib import AsyncExitStack, closing
+from http.cookiejar import CookieJar
 
 import pytest
 
@@ -84,6 +86,28 @@ async def test_the_state_of_the_account_counts_before_the_next_synchronization(d
         domain.change(modification(ANNA, attribute, usual))
     domain.change(modification(COMPATIBLE, "member"))  # hides the state from the service account
     assert says(await wiki.passkey(device), pages.NO_ANSWER)
+
+
+async def test_a_session_waits_outside_the_logon_hours_and_outlasts_a_lockout(domain, org, tmp_path):
+    await Connector(org, tmp_path, samba.READER_PASSWORD, active_directory(domain)).sync()
+    await org.operator.add_token(USER, TOKEN_TYPE_HOTP, secret=SECRET_BYTES)
+    wiki = Wiki(wiki_of(tmp_path, org.frontend, domain).app, cookies=CookieJar())
+    direct = Directory(LdapOptions((domain.url,), bind_as="{user}", timeout_s=30), LdapAccess(domain.ca_file))
+    prompt = await wiki.send(await wiki.arrive("shared"), user="anna", password=PASSWORD)
+    assert is_in(await wiki.send(prompt, code=code(0)))
+
+    now = time.gmtime()
+    hour = (now.tm_wday + 1) % 7 * 24 + now.tm_hour
+    present = 1 << hour | 1 << (hour + 1) % 168  # the next hour may begin during the test
+    for allowed, refusal in (((1 << 168) - 1 - present, "outside_logon_hours"), (present, "")):
+        domain.change(binary(ANNA, "logonHours", allowed.to_bytes(21, "little")))
+        assert getattr(await direct.check(USER, PASSWORD), "because", "") == refusal
+        assert is_in(await wiki.arrive("shared")) == (not refusal), "the session disagrees with the domain controller"
+
+    for number in range(5):
+        await direct.check(USER, f"Guess-{number}")
+    assert (await direct.check(USER, PASSWORD)).because == "account_locked"
+    assert is_in(await wiki.arrive("shared")), "a stranger's guesses have ended the session"
 
 
 async def test_the_connector_reads_the_policy_and_finds_accounts_with_their_own(domain, org, tmp_path):

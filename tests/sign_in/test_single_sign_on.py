@@ -244,6 +244,12 @@ async def test_a_lockout_an_outage_and_a_server_that_lags_end_no_session(anna, m
     assert await anna.is_admitted()
 
 
+async def test_a_session_waits_outside_the_logon_hours(anna):
+    for anna.person.account.has_no_hours in (True, False):
+        anna.firm.directory.publish()
+        assert await anna.is_admitted() != anna.person.account.has_no_hours, FORM
+
+
 async def test_a_directory_that_shows_no_password_change_gets_no_sessions(firm):
     employee = await hired(firm)
     for employee.person.account.password_changed, warned in (("", ["wiki"]), ("20250101000000Z", [])):

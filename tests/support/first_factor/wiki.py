@@ -3,6 +3,7 @@
 import html
 import re
 from dataclasses import dataclass
+from http.cookiejar import CookieJar
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +22,7 @@ CLIENTS = "".join(
     for name, more in (
         ("wiki", ""),
         ("passwordless", "passwordless = true"),
+        ("shared", "single_sign_on = true"),
         ("codes", 'passwordless = true\nmethods = ["code"]'),
     )
 )
@@ -30,6 +32,7 @@ CLIENTS = "".join(
 class Wiki:
     app: Any
     address: str = HOME
+    cookies: CookieJar | None = None  # without it, none are kept
 
     @classmethod
     def of(cls, folder: Path, cluster: Any, ldap: str, password: str, **options: Any) -> "Wiki":
@@ -44,7 +47,8 @@ class Wiki:
 
     async def _request(self, method: str, path: str, **more: Any) -> httpx.Response:
         transport = httpx.ASGITransport(self.app, client=(self.address, 1))
-        return await httpx.AsyncClient(transport=transport, base_url=BASE, headers=OWN).request(method, path, **more)
+        client = httpx.AsyncClient(transport=transport, base_url=BASE, headers=OWN, cookies=self.cookies)
+        return await client.request(method, path, **more)
 
     async def arrive(self, client: str = "wiki", hint: str = "") -> httpx.Response:
         asked = flow.Flow(None).question | {"client_id": client, "login_hint": hint}

@@ -3,6 +3,7 @@
 from dataclasses import dataclass, field
 from uuid import uuid4
 
+from connectors.directory.account_marks import ldap_time, seconds_in
 from connectors.ldap import Code
 from demo.directory.entries import BASE, SERVICE_ACCOUNT
 from demo.directory.server import LdapServer
@@ -32,10 +33,15 @@ class Account:
     has_computer_list: bool = False  # "Log On To", without the domain controller
     password_changed: str = "20250101000000Z"
     must_change: bool = False  # as the entry shows it
+    has_no_hours: bool = False  # no logon hour is allowed, as the entry shows it
     changes: int = 0  # the requests to change it
 
     def __repr__(self) -> str:
         return f"{self.logon}/{self.id[:8]}"
+
+    def set_password(self, password: str) -> None:
+        self.chosen, self.is_expired = password, False
+        self.password_changed = ldap_time((seconds_in(self.password_changed) or 0) + 1)
 
     @property
     def name(self) -> str:
@@ -64,7 +70,8 @@ class Account:
             "userPrincipalName": [self.name],
             "mail": [self.mail],
             "pwdChangedTime": [self.password_changed] * bool(self.password_changed),
-            "pwdReset": ["TRUE"] * self.must_change,
+            "pwdReset": ["TRUE"] * (self.must_change or self.is_expired),
+            "logonHours": ["\0" * 21] * self.has_no_hours,
             "nsAccountLock": [] if self.enabled else ["true"],
         }
 
@@ -127,7 +134,8 @@ class Directory(LdapServer):
             raise Refusal(Code.CONSTRAINT_VIOLATION, "00000056: the old password doesn't match")
         if len(new) < 8 or new == old:
             raise Refusal(Code.CONSTRAINT_VIOLATION, "0000052D: the password is too short, or was used")
-        account.chosen, account.is_expired = new, False
+        account.set_password(new)
+        self.publish()
 
     def _bind(self, body: bytes) -> tuple[Code, bool]:
         _, (_, name), (_, password) = frames.elements(body)
