@@ -4,6 +4,7 @@
 2. After a synchronization, no user with a disabled account is admitted, unless an operator has enabled that user.
 3. After `site revert`, the permitted groups admit whom they admitted in that revision.
 4. `rejoin --yes` destroys no device that the old side could have restored.
+5. Sessions of single sign-on keep the promises in `session_history`.
 
 The judge is what front ends are told, never the review. To add an operation, write a method and list it in `choices`.
 """
@@ -34,6 +35,7 @@ from connectors.lease import under_lease
 from demo.directory.entries import BASE, SERVICE_ACCOUNT
 from factors.otp import Algorithm, Otp, code_at
 from frontends.site.reading import parsed
+from tests.rules.session_history import SessionHistory
 from tests.support.radius.in_process import written
 from tests.support.rules.consoles import console_of, operator_with_passkey
 from tests.support.rules.organization import Organization, organization
@@ -100,6 +102,7 @@ class AccessHistory:
         self.old_side: Any = None
         self._steps: list[str] = []
         self.seen = Counter[str]()
+        self.sessions = SessionHistory(org, self.seen)
 
     @asynccontextmanager
     async def running(self, folder: Any) -> AsyncIterator["AccessHistory"]:
@@ -154,6 +157,8 @@ class AccessHistory:
         self._users = {each.user_id: each for each in (await self._operator.list_users()).users}
         del self._users[OPERATOR]
         self.decided = {name: await self._decisions(name) for name in self._users}
+        by_code = {name: [e for e in APPLICATIONS if (e, CODE) in each] for name, each in self.decided.items()}
+        await self.sessions.check(self._users, by_code, [*APPLICATIONS])
         books.grant(books.unsynchronized)
         for name, decided in self.decided.items():
             grants = {each for each in decided if each[1] != OUTSIDER}
@@ -168,10 +173,13 @@ class AccessHistory:
         books.entitled |= {person: {e for e in each if e[1] != OUTSIDER} for person, each in present.items()}
         books.outsiders[revision] = {person: _outside(each) for person, each in present.items() if each}
 
+    async def _secret_of(self, name: str) -> bytes | None:
+        tokens = [each.token_id for each in (await self._operator.get_user(name)).tokens]
+        return next((self._secrets[each] for each in reversed(tokens) if each in self._secrets), None)
+
     async def _decisions(self, name: str) -> Grants:
         found: Grants = set()
-        tokens = [each.token_id for each in (await self._operator.get_user(name)).tokens]
-        secret = next((self._secrets[each] for each in reversed(tokens) if each in self._secrets), None)
+        secret = await self._secret_of(name)
         (self._tokenless.discard if secret else self._tokenless.add)(name)
         for application in APPLICATIONS:
             required = await self.org.assess(name, application)
@@ -179,13 +187,15 @@ class AccessHistory:
                 found |= {(application, OUTSIDER)} if required.rule == "permitted_groups" else set()
             elif not required.disabled:
                 found |= {(application, ACCESS), *[(application, EXEMPTION)] * (required.kind == "ACCEPT")}
-            if secret:
-                self.org.node.now_ms += 30_000
-                code = code_at(Otp(secret, Algorithm.SHA1, 6), self.org.node.now_ms // 30_000)
-                access = AccessContext(application, password_checked=True)
-                if (await self.org.frontend.verify(name, code, access=access)).accepted:
-                    found.add((application, CODE))
+            if secret and await self._accepts_code(name, secret, application):
+                found.add((application, CODE))
         return found
+
+    async def _accepts_code(self, name: str, secret: bytes, application: str) -> bool:
+        self.org.node.now_ms += 30_000
+        code = code_at(Otp(secret, Algorithm.SHA1, 6), self.org.node.now_ms // 30_000)
+        access = AccessContext(application, password_checked=True)
+        return (await self.org.frontend.verify(name, code, application=application, access=access)).accepted
 
     def _promise(self, changes: list[dict[str, Any]]) -> None:
         """Take a review at its word. It says nothing about users who don't exist, or whose groups are uncertain."""
@@ -231,6 +241,9 @@ class AccessHistory:
         yield 1, self.set_user_enabled, users, [False, True]
         yield 3, self.set_local_group, users, LOCAL, [True, True, False]
         yield 1, self.join_namesake, users
+        yield 16, self.sign_in, [e for e in users if e not in {*self._tokenless, *self.sessions.names}], APPLICATIONS
+        yield 1, self.sessions.sign_out, self.sessions.names
+        yield 1, self.block_and_unblock, self.sessions.names
         yield 2, self.delete_user, users
         yield 2, self.restore_user, sorted(self._deleted)
         yield 5, self.apply_rules, [self._rules()]
@@ -358,6 +371,15 @@ class AccessHistory:
             self._books.grant([self._person(name)])
             self._books.overridden.add(self._person(name))
 
+    async def sign_in(self, name: str, application: str) -> None:
+        if await self._accepts_code(name, await self._secret_of(name), application):
+            await self.sessions.open(self._users[name], application)
+
+    async def block_and_unblock(self, name: str) -> None:
+        await self._operator.block_user(name, "a stolen laptop")
+        await self._operator.unblock_user(name)
+        self.sessions.end("blocked", name)
+
     async def set_local_group(self, name: str, group: str, member: bool) -> None:
         with suppress(FailedPrecondition):  # the user is no member
             await self._operator.set_membership(name, group, member=member)
@@ -454,6 +476,7 @@ class AccessHistory:
         ids = (self._random.randbytes(16).hex() for _ in ("incarnation", "member"))
         successor = Successor(common.identity.incarnation_counter + 1, *ids, MEMBER, node.now_ms)
         node.state = reloaded(reincarnate(common, successor, Options(failover=True))[0])
+        self.sessions.end("failover")
         node.now_ms += STEP_MS
 
     async def rejoin(self, connector_runs: bool, yes: bool = True) -> list[str]:

@@ -15,6 +15,7 @@ ONLY_PASSKEYS = [{"name": "Passkeys", "applications": ["shop"], "methods": ["pas
 async def test_a_random_history(it, steps):
     for _ in range(steps):
         await it.step()
+    assert it.seen["session: admitted"]
     assert it.seen["reported gain"]
     assert steps < 200 or it.seen.keys() >= {"revert", "rejoin", "delete_user", "disabled account"}
 
@@ -43,6 +44,20 @@ async def test_a_deletion_lifts_no_denial(it):
     await it.do(it.delete_user, name)
     await it.do(it.synchronize)
     assert ("wiki", ACCESS) in it.decided[name]
+
+
+async def test_a_session_follows_the_rules_and_ends_with_a_failover_or_a_deletion(it):
+    name = it.directory.accounts[0].name
+    await it.do(it.enroll, name)
+    await it.do(it.sign_in, name, "wiki")
+    await it.do(it.apply_rules, ONLY_PASSKEYS)
+    await it.do(it.delete_user, name)
+    await it.do(it.restore_user, name)
+    await it.do(it.synchronize)
+    await it.do(it.sign_in, name, "wiki")
+    await it.do(it.lose_link)
+    await it.do(it.fail_over)
+    assert it.seen.keys() >= {"session: refused by rules", "session: renamed or deleted", "session: failover"}
 
 
 async def test_the_review_reports_weaker_methods(it):

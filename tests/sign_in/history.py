@@ -3,7 +3,7 @@
 Safety: no assertion names an account that is disabled, or whose password was never given. Only an account's own
 password and device change that password, and an expired one admits nobody until then.
 Access: an enabled user with the right password and device gets in, or `user show` names the reason.
-Groups: see `group_history`.
+Groups: see `group_history`. Single sign-on: see `session_history`.
 
 Who gave which password is noted here, from what the users typed. The cluster is asked only what an operator can see:
 which users exist, with which account and devices. To add an operation, write a method and list it in `choices`.
@@ -19,25 +19,30 @@ from typing import Any, NamedTuple
 
 import tomli_w
 
+from cluster.state.restored_state import Options
 from connectors.directory.configuration import load_configuration
 from connectors.directory.run import synchronise
 from demo.directory.entries import BASE
 from demo.telephones.passkey import Browser
 from tests.sign_in.expected import ACCEPTS_EXPIRED, AFTER_PASSWORD, FOR_STAFF, SESSIONS, WITH_PASSKEYS
 from tests.sign_in.group_history import GroupHistory
+from tests.sign_in.session_history import SessionHistory
 from tests.support.radius.in_process import written
 from tests.support.rules.organization import ORIGIN
 from tests.support.sign_in.attempts import Admitted, Attempt
+from tests.support.sign_in.browser import Tab
 from tests.support.sign_in.company import Company, Person
 from tests.support.sign_in.directory import DOMAIN, SERVICE_PASSWORD, Account
 from tests.support.sign_in.paths import SHORTCUTS, portal_session, sign_in
 from tests.support.sign_in.servers import APPLICATIONS
+from tests.support.state.restored import restore
 from watchword.methods import CODE, PASSKEY
 from watchword.v1.administration_pb2 import ROLE_AUDITOR, ROLE_UNSPECIFIED, USER_STATE_ENABLED, User
 from watchword.v1.authentication_pb2 import DECISION_REJECT, Reason
 
 LOGONS = ("alex", "kim", "sam")  # so few that names are often reused
 STEP_MS = 20 * 60_000
+REVOCATIONS = ("blocked", "phone lost", "deleted and restored")
 RECORDED_S = 10  # refusals are recorded in the background
 
 
@@ -64,7 +69,7 @@ class History:
         self._adopted: set[str] = set()  # the IDs of accounts that got an existing user
         self._earned: set[tuple[str, str]] = set()  # a passkey, and an account whose password was given with it
         self._steps: list[str] = []
-        self.groups = GroupHistory(firm)
+        self.groups, self.sessions = GroupHistory(firm), SessionHistory(firm)
         self.seen = Counter[str]()
 
     async def start(self) -> None:
@@ -84,12 +89,13 @@ class History:
         self._steps.append(f"{operation.__name__}{arguments}")
         try:
             result = await operation(*arguments)
+            if operation not in {self.sign_in, self.sessions.use}:
+                self._firm.directory.publish()
+                await self._look()
+            await self.sessions.follow(self._users, len(self._steps))
         except Exception as error:
             error.add_note("\n".join(self._steps))
             raise
-        if operation != self.sign_in:
-            self._firm.directory.publish()
-            await self._look()
         return result
 
     async def step(self, random: Random) -> None:
@@ -104,10 +110,12 @@ class History:
         working = [each for each in self._devices if each.token_id in self._owners]
         devices = Counter(each.user_id for each in self._owners.values())
         with_room = [each for each in users if self._is_enabled(each) and devices[each] < 4]
+        revocations = REVOCATIONS[:-1] if self._is_lenient else REVOCATIONS  # such a cluster keeps no deleted users
         yield 4, self.create_account, free
         yield 3, self.set_account_enabled, self._accounts, [False, True, True]
         yield 2, self.rename_account, self._accounts, free
         yield 4, self.expire_password, self._accounts
+        yield 1, self.reset_password, self._accounts
         yield 1, self.delete_account, self._accounts
         yield 6 * bool(self._accounts), self.synchronize  # it refuses an empty directory
         yield 6, self.import_user, [each for each in names if each not in users]
@@ -117,8 +125,15 @@ class History:
         yield 4, self.enroll, with_room, [CODE], [True, True, False]
         yield 10, self.enroll, [each for each in with_room if not devices[each]], [PASSKEY], [True, True, False]
         yield 1, self.reset_pin, users
+        yield 2, self.revoke, [each for each in users if self._is_enabled(each)], revocations
+        yield 1, self.delete_device, working
+        yield 1, self.restore_cluster, [False, True]
         yield 4, self.add_passkey, [each for each in working if self._owners[each.token_id].user_id in with_room]
         yield from self.groups.choices(users)
+        yield from self.sessions.choices()
+        for device in (each for each in working if self._is_in_order(each)):
+            paths = ["oidc-session", "saml", "oidc-passwordless" if device.method == PASSKEY else "oidc-session"]
+            yield 4, self.sign_in, [device], paths
         for weight, among in ((40, working), (2, self._devices)):
             for device in random.sample(among, min(1, len(among))):
                 shortcuts = [path for path, (method, *_) in SHORTCUTS.items() if method == device.method]
@@ -134,6 +149,9 @@ class History:
 
     async def expire_password(self, account: Account) -> None:
         account.is_expired = True
+
+    async def reset_password(self, account: Account) -> None:
+        account.set_password(f"{account.password}!")
 
     async def rename_account(self, account: Account, logon: str) -> None:
         account.logon = logon
@@ -163,6 +181,30 @@ class History:
         self.groups.forget_user(self._source(name))
         self._adopted.discard(self._source(name))
 
+    async def revoke(self, name: str, how: str) -> None:
+        """Afterward, the user can sign in as before."""
+        operator = self._operator
+        if how == "blocked":
+            await operator.block_user(name, "a stolen laptop")
+            await operator.unblock_user(name)
+        elif how == "phone lost":
+            await operator.report_lost(name, keep=[key for key, each in self._owners.items() if each.user_id == name])
+        else:
+            await operator.delete_user(name)
+            await operator.restore_user(name)
+            await operator.enable_user(name)
+        self.sessions.end(how, name)
+
+    async def delete_device(self, device: Device) -> None:
+        await self._operator.delete_token(device.token_id)
+        self.sessions.end("device deleted", self._owners[device.token_id].user_id)
+
+    async def restore_cluster(self, failover: bool) -> None:
+        """The backup is of this very moment."""
+        node = self._firm.org.node
+        node.state = restore(node.state, node.now_ms, Options(failover=failover)).driver.state
+        self.sessions.end("cluster restored")
+
     async def mark_local(self, name: str) -> None:
         await self._operator.set_local(name)
         self._local.add(name)
@@ -178,6 +220,7 @@ class History:
     async def reset_pin(self, name: str) -> None:
         pin = "".join(f"{each}{(int(each) + 5) % 10}" for each in f"{len(self._steps):04}")  # new, and without runs
         await self._operator.set_pin(name, pin)
+        self.sessions.end("new PIN", name)
         for each in self._devices:
             if self._owners.get(each.token_id) is self._users[name]:
                 each.holder.pin = pin
@@ -201,6 +244,7 @@ class History:
             return False  # the application refuses the password
         if user and path in FOR_STAFF:
             await self._operator.set_user_role(user.user_id, ROLE_AUDITOR)
+            self.sessions.end("new role", user.user_id)
         passwords = {each: each.password for each in self._accounts}
         admitted = await sign_in(path, attempt)
         for changed in (each for each, before in passwords.items() if each.password != before):
@@ -208,6 +252,8 @@ class History:
             assert changed is own is self._account_of(user.user_id), "another user's device has changed a password"
             assert attempt.wrong not in attempt.given, "a wrong proof has changed a password"
         self._note(device, attempt)
+        name = user.user_id if admitted and user and (user.source.id or user.user_id in self._local) else ""
+        self.sessions.keep(attempt, path, name, self._account_of(name) if name and self._source(name) else None)
         if admitted:
             assert user, "a deleted device was accepted"
             self._check_safety(device, path, attempt, admitted)
@@ -286,7 +332,8 @@ class History:
         holder, user = device.holder, self._owners.get(device.token_id)
         holder.user = user.user_id if user else holder.user
         name = holder.account.name if holder.account else holder.user
-        return Attempt(self._firm, holder, device.method, name, wrong, f"2001:db8::{len(self._steps)}")
+        address = f"2001:db8::{len(self._steps)}"
+        return Attempt(self._firm, holder, device.method, name, wrong, address, tab=Tab(self._firm, address))
 
     def _note(self, device: Device, attempt: Attempt) -> None:
         if device.holder.account and {"password", "factor"} <= attempt.given and not attempt.wrong:
@@ -303,6 +350,10 @@ class History:
         (token_id,) = self._owners.keys() - {each.token_id for each in self._devices}
         self._devices.append(Device(token_id, method, holder))
         return self._devices[-1]
+
+    def _is_in_order(self, device: Device) -> bool:
+        name, own = self._owners[device.token_id].user_id, device.holder.account
+        return self._is_enabled(name) and (name in self._local or bool(own and own.id == self._source(name)))
 
     def _is_enabled(self, name: str) -> bool:
         return self._users[name].state == USER_STATE_ENABLED

@@ -1,15 +1,19 @@
 """Random histories of accounts, users and sign-ins keep the promises in `history`. So do those that once broke them."""
 
+import asyncio
 from contextlib import asynccontextmanager
 from itertools import product
 from random import Random
+from unittest.mock import patch
 
 import pytest
 
 from cluster.state.core.commands import VERSION
-from tests.sign_in.history import History
+from tests.sign_in.history import REVOCATIONS, History
+from tests.sign_in.session_history import applications_with_sessions
 from tests.support.long import long_except
 from tests.support.sign_in.company import PIN_REQUIRED, company
+from tests.support.sign_in.servers import APPLICATIONS
 from watchword.methods import CODE, PASSKEY
 
 ALEX = "alex@example.org"
@@ -20,11 +24,12 @@ CLUSTERS = ("new", "upgraded")
 @asynccontextmanager
 async def history(folder, cluster):
     is_upgraded = cluster == "upgraded"
-    async with company(folder, PIN_REQUIRED, LAST_LENIENT_VERSION if is_upgraded else VERSION) as firm:
-        if is_upgraded:
-            await firm.raise_version()
-        await (made := History(firm, is_lenient=is_upgraded)).start()
-        yield made
+    with patch.dict(APPLICATIONS, applications_with_sessions()):
+        async with company(folder, PIN_REQUIRED, LAST_LENIENT_VERSION if is_upgraded else VERSION) as firm:
+            if is_upgraded:
+                await firm.raise_version()
+            await (made := History(firm, is_lenient=is_upgraded)).start()
+            yield made
 
 
 @pytest.mark.timeout(600)
@@ -40,6 +45,7 @@ async def test_a_random_history(tmp_path, cluster, seed, steps):
         for _ in range(steps):
             await it.step(random)
         assert it.seen.keys() == {"refused", "password", "no password"}
+        assert it.sessions.seen["admitted"]
 
 
 @pytest.mark.parametrize("cluster", long_except(CLUSTERS, "upgraded"))
@@ -74,6 +80,37 @@ async def test_an_adopted_user_gives_the_password_once(tmp_path, cluster):
         for path in ("saml-passwordless", "oidc-passwordless", "portal"):
             await it.do(it.sign_in, passkey, path)
         assert it.seen == {"password": 1, "no password": 2}
+
+
+@pytest.mark.parametrize("method", long_except([CODE, PASSKEY], CODE))
+async def test_each_end_of_a_session(tmp_path, method):
+    async def rename():
+        await it.do(it.rename_account, account, "kim")
+        await it.synchronize()
+
+    async def wait_a_night():
+        for _ in range(31):
+            await it.do(asyncio.sleep, 0)
+
+    async with history(tmp_path, "new") as it:
+        account, sessions = await it.do(it.create_account, "alex"), it.sessions
+        await it.do(it.synchronize)
+        device, spare = [await it.do(it.enroll, ALEX, each, True) for each in (method, CODE)]
+        for end, *arguments in (
+            *((it.revoke, ALEX, each) for each in REVOCATIONS),
+            (it.reset_pin, ALEX),
+            (it.delete_device, spare),
+            (it.reset_password, account),
+            (it.restore_cluster, False),
+            (it.restore_cluster, True),
+            (sessions.end_by_helpdesk, ALEX),
+            (wait_a_night,),
+            (rename,),
+        ):
+            assert await it.do(it.sign_in, device, "saml"), end
+            assert await it.do(sessions.use, sessions.browsers[-1], "oidc-session")
+            await it.do(end, *arguments)
+            assert not await it.do(sessions.use, sessions.browsers[-1], "oidc-session"), end
 
 
 async def test_a_group_is_renamed_replaced_and_bound_anew(tmp_path):

@@ -10,6 +10,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from factors.otp import Algorithm, Otp, code_at
 from tests.support.app_phone import DECLINE
+from tests.support.sign_in.browser import Tab
 from tests.support.sign_in.company import Company, Person
 from watchword.methods import APP, CODE, FALLBACKS, TEXT
 from watchword.v1.challenges_pb2 import OUTCOME_HUNG_UP, OUTCOME_PRESSED
@@ -32,7 +33,10 @@ _MISTAKES = cycle(range(8**4))  # a wrong code that is repeated would count as o
 
 @dataclass
 class Attempt:
-    """`name` is as typed. `wrong` is the user's mistake: "password", "pin" or "factor". `given` has those asked for."""
+    """`name` is as typed. `wrong` is the user's mistake: "password", "pin" or "factor". `given` has those asked for.
+
+    `tab` is the browser for SAML and OpenID Connect, if it is to be kept. Otherwise each sign-in gets a new one.
+    """
 
     company: Company
     person: Person
@@ -41,6 +45,7 @@ class Attempt:
     wrong: str = ""
     address: str = ADDRESS
     given: set[str] = field(default_factory=set)
+    tab: Tab | None = None
 
     def __post_init__(self) -> None:
         self._earlier = self.company.challenge(self.person)

@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import closing
 from dataclasses import replace
 from functools import partial
+from typing import Any
 
 import jwt
 from lxml import etree
@@ -25,6 +26,7 @@ from tests.support.rules.front_ends import CALLING_STATION_ID, message_of
 from tests.support.saml import documents
 from tests.support.sign_in.attempts import Admitted, Attempt
 from tests.support.sign_in.browser import Tab, http_client
+from tests.support.sign_in.company import Company
 from tests.support.sign_in.plugins import Provider
 from tests.support.sign_in.servers import APP_URI, ORIGINS, SECRET, secret_of
 from tests.support.web.entra_service import MICROSOFT
@@ -130,6 +132,8 @@ async def plugin(application: str, attempt: Attempt) -> Admitted | None:
     provider, first = provider_of(application, attempt), attempt.password() if application == "windows" else ""
 
     async def send(typed: str) -> bool | str:
+        if provider.waits_for_key and attempt.method != PASSKEY:
+            return False  # there is no field for a code
         answer = await (provider.poll() if provider.detail and not typed else provider.send(typed))
         if attempt.method == PASSKEY and isinstance(answer, str):
             options = provider.passkey_options
@@ -210,7 +214,8 @@ async def through_pages(tab: Tab, attempt: Attempt) -> None:
 
 
 async def saml_page(application: str, attempt: Attempt) -> Tab:
-    tab, request = Tab(attempt.company, attempt.address), documents.encoded(documents.deflated(documents.request()))
+    tab = attempt.tab or Tab(attempt.company, attempt.address)
+    request = documents.encoded(documents.deflated(documents.request()))
     await tab.open(f"/saml/{application}/sso", headers=OTHER_SITE, params={"SAMLRequest": request})
     return tab
 
@@ -227,12 +232,9 @@ async def saml(application: str, attempt: Attempt, begin: FirstPage = with_passw
 
 async def oidc(application: str, attempt: Attempt, begin: FirstPage | None = with_password) -> Admitted | None:
     """Without `begin`, the application has checked the password, and names the user in a pushed request."""
-    tab, server = Tab(attempt.company, attempt.address), http_client(attempt.company)
+    tab, server = attempt.tab or Tab(attempt.company, attempt.address), http_client(attempt.company)
     client, secret = {"client_id": application}, {"client_secret": secret_of(application)}
-    back = {"redirect_uri": flow.BACK}
-    if application == "oidc-app":  # a desktop or mobile app can't keep a secret
-        back, secret = {"redirect_uri": APP_URI}, {}
-    query = flow.Flow(None).question | client | back
+    query = flow.Flow(None).question | client | ({"redirect_uri": APP_URI} if application == "oidc-app" else {})
     query |= {"scope": "openid email profile", "state": secrets.token_hex(8), "login_hint": ""}
     if begin is None:
         pushed = await server.post("/oidc/push", data=query | secret | {"login_hint": attempt.name})
@@ -243,12 +245,20 @@ async def oidc(application: str, attempt: Attempt, begin: FirstPage | None = wit
     await through_pages(tab, attempt)
     if application == "oidc-session" and "code" in tab.url.params and attempt.method not in FALLBACKS:
         await tab.open("/oidc/authorize", headers=OTHER_SITE, params=query | {"prompt": "none"})  # by the session
+    claims = await claims_of(application, tab, attempt.company)
+    return Admitted(claims.get("preferred_username", ""), claims.get("email", "")) if claims else None
+
+
+async def claims_of(application: str, tab: Tab, company: Company) -> dict[str, Any]:
+    """The ID token's claims, if the browser has brought the application a code."""
     if not (code := tab.url.params.get("code")):
-        return None
-    grant = {"grant_type": "authorization_code", "code_verifier": flow.VERIFIER} | back
-    tokens = (await server.post("/oidc/token", data=grant | client | secret | {"code": code})).raise_for_status()
-    claims = jwt.decode(tokens.json()["id_token"], options={"verify_signature": False})
-    return Admitted(claims.get("preferred_username", ""), claims.get("email", ""))
+        return {}
+    grant = {"grant_type": "authorization_code", "code_verifier": flow.VERIFIER, "client_id": application, "code": code}
+    own = {"redirect_uri": flow.BACK, "client_secret": secret_of(application)}
+    if application == "oidc-app":  # a desktop or mobile app can't keep a secret
+        own = {"redirect_uri": APP_URI}
+    tokens = (await http_client(company).post("/oidc/token", data=grant | own)).raise_for_status()
+    return jwt.decode(tokens.json()["id_token"], options={"verify_signature": False})
 
 
 async def entra(_application: str, attempt: Attempt) -> Admitted | None:
