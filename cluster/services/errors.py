@@ -476,6 +476,11 @@ class ErrorKind(Enum):
         "add console_url to the table [web] (see docs/machines.md), or let the machine run the console too",
         "services",
     )
+    SESSIONS_EXPOSED = _precondition(
+        "{machine} would receive the cookie of single sign-on, since it serves pages under the same host name",
+        "leave single_sign_on off while the portal is in a DMZ; a trusted machine must also have oidc, saml or console",
+        "services",
+    )
     JOIN_CODE_USED = _precondition("the join code was already used", _NEW_CODE, "secret")
     JOIN_CODES_MAX = _precondition(
         f"the cluster already keeps {member_records.JOIN_CODES_MAX} join codes, counting used and expired ones",

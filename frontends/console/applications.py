@@ -311,6 +311,8 @@ class ApplicationPages:
         if (saml := entered.saml) and (saml.name_id, saml.acs_indexes, saml.attributes) != ("name", None, {}):
             choices = SamlChoices(name_id=saml.name_id, acs_indexes=saml.acs_indexes, attributes=saml.attributes)
             message.details.saml.CopyFrom(choices)
+        if saml and saml.slo_url:
+            message.details.slo_url = saml.slo_url
         if entered.single_sign_on:
             message.details.single_sign_on = True
         request_id = self.console.request_id(
@@ -439,7 +441,8 @@ def _with_metadata(typed: importing.Imported, metadata: str, *, has_groups: bool
     both = importing.typed(typed.entity_ids + found.entity_ids, typed.acs_urls + found.acs_urls)
     if {*both.acs_urls} != {*found.acs_urls}:
         found = found._replace(acs_urls=both.acs_urls, acs_indexes=())
-    return found._replace(entity_ids=both.entity_ids)
+    is_alone = len(both.entity_ids) == 1
+    return found._replace(entity_ids=both.entity_ids, slo_url=found.slo_url if is_alone else "")
 
 
 def _distinct(texts: list[str]) -> tuple[str, ...]:

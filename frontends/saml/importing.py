@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple
 
+from cluster.state.site.peers import is_plain_url
 from frontends.saml.names import NAME_ID_FORMATS
 from frontends.saml.reading import ServiceProvider
 from frontends.web_applications import is_return_url
@@ -34,6 +35,7 @@ class Imported(NamedTuple):
     name_id: str
     attributes: dict[str, str]
     unmet: dict[Demand, str]
+    slo_url: str = ""
 
 
 def imported(providers: Sequence[ServiceProvider], name_id: str = "", *, has_groups: bool = False) -> Imported:
@@ -54,6 +56,7 @@ def imported(providers: Sequence[ServiceProvider], name_id: str = "", *, has_gro
         "format": [text for each in providers if not _takes(each, name_id) for text in each.name_id_formats],
         "attribute": [name for name in required if name not in sent],
     }
+    slo_url, *others = {each.slo_url for each in providers}  # one server must not get another's response
     return Imported(
         tuple(dict.fromkeys(each.entity_id for each in providers)),
         urls if is_indexed else distinct,
@@ -61,6 +64,7 @@ def imported(providers: Sequence[ServiceProvider], name_id: str = "", *, has_gro
         name_id,
         {option: name for option, name in sorted(names.items()) if name != option},
         {demand: _shown(values) for demand, values in unmet.items() if values},
+        slo_url if is_plain_url(slo_url) and not others else "",
     )
 
 

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple, NoReturn
 from xml.etree.ElementTree import Element, TreeBuilder
 from xml.parsers import expat
 
-from frontends.saml.names import ASSERTION, METADATA, POST, PROTOCOL
+from frontends.saml.names import ASSERTION, METADATA, POST, PROTOCOL, REDIRECT
 
 REQUEST_BYTES_MAX: Final = 16 << 10
 METADATA_BYTES_MAX: Final = 256 << 10
@@ -50,13 +50,17 @@ class LogoutRequest(NamedTuple):
 
 
 class ServiceProvider(NamedTuple):
-    """`acs_urls` has the assertion consumer services with the POST binding, the default one first."""
+    """`acs_urls` has the assertion consumer services with the POST binding, the default one first.
+
+    `slo_url` is where it takes a LogoutResponse with the Redirect binding, if anywhere.
+    """
 
     entity_id: str
     acs_urls: tuple[str, ...]
     acs_indexes: tuple[int | None, ...]
     name_id_formats: tuple[str, ...] = ()
     required_attributes: tuple[str, ...] = ()
+    slo_url: str = ""
 
 
 def request_in(parameter: str, *, is_redirect: bool) -> AuthnRequest | LogoutRequest:
@@ -111,12 +115,14 @@ def provider_in(metadata: bytes) -> ServiceProvider:
     attributes = providers[0].findall(
         "md:SPSSODescriptor/md:AttributeConsumingService/md:RequestedAttribute", _PREFIXES
     )
+    logouts = providers[0].findall(f"md:SPSSODescriptor/md:SingleLogoutService[@Binding='{REDIRECT}']", _PREFIXES)
     return ServiceProvider(
         providers[0].get("entityID", "").strip(),
         tuple(each.get("Location", "").strip() for each in posted),
         tuple(_index(each.get("index", "")) for each in posted),
         tuple(filter(None, ((each.text or "").strip() for each in formats))),
         tuple(each.get("Name", "") for each in attributes if _is_true(each, "isRequired")),
+        next((each.get("ResponseLocation", each.get("Location", "")).strip() for each in logouts), ""),
     )
 
 

@@ -1,5 +1,6 @@
 """Mutants for single sign-on and signing out."""
 
+from cluster.services.site import session_cookie
 from cluster.state.browsers import finishing, forgetting, web_sessions
 from frontends.oidc.service import OidcPages
 from frontends.oidc.sign_out import OidcSignOut
@@ -21,13 +22,13 @@ MUTANTS = (
           _FORM)),
     *_of(OWN, f"{_TEST}a_session_waits_outside_the_logon_hours",
          ("sso-any-hour", calls.survives, " and not account.is_outside_hours", "", _FORM)),
-    *_of(OWN, "sign_in/test_histories.py::test_a_random_history",
+    *_of(OWN, "sign_in/test_histories.py::test_a_random_history[new-1-80]",
          ("sso-history-revocation", forgetting.forget_all, "transaction.packed(WEB_SESSIONS, key) is not None", "False",
           _FORM),
          ("sso-history-expired-password", calls.survives, " and not account.must_change", "", _FORM)),
-    *_of(OWN, "sign_in/test_histories.py::test_each_end_of_a_session",
+    *_of(OWN, "sign_in/test_histories.py::test_each_end_of_a_session[CODE]",
          ("sso-history-reset", calls.survives, " and account.password_ms <= session.password_ms", "", _FORM)),
-    *_of(OWN, "rules/test_access_histories.py::test_a_random_history",
+    *_of(OWN, "rules/test_access_histories.py::test_a_random_history[0-25]",
          ("sso-history-rule", web_sessions.methods_of, "not enforcement.refusal(rule, each.proof) and ", "", _FORM)),
     *_of(OWN, f"{_TEST}only_a_full_sign_in_at_such_an_application_opens_a_session",
          ("sso-by-fallback", web_sessions.open_session, " and command.method in METHODS", "", _FORM),
@@ -52,6 +53,8 @@ MUTANTS = (
     *_of(OUT, f"{_TEST}any_other_request_asks_first_and_returns_nowhere",
          ("sign-out-other-client", OidcSignOut._asked, ' or client_id not in {"", claims.get("aud")}', "",
           "has not asked")),
+    *_of(OWN, "site/test_session_cookie.py::test_a_site_with_a_dmz_gets_no_single_sign_on",
+         ("sso-in-dmz", session_cookie.check_machines, "_is_exposed(machine.services)", "False", "it was added")),
     *_of(OUT, f"{_TEST}a_frame_is_not_told_that_the_session_has_ended",
          ("sign-out-in-frame", SignOutPages.begin, '!= "document"', '== ""', "it was told so")),
 )

@@ -4,7 +4,7 @@ import pytest
 
 from cluster.state.site.kept_options import ATTRIBUTES, SamlChoices
 from frontends.saml import importing
-from frontends.saml.names import METADATA, NAME_ID_FORMATS, POST
+from frontends.saml.names import METADATA, NAME_ID_FORMATS, POST, REDIRECT
 from frontends.saml.options import AttributeNames
 from frontends.saml.reading import ServiceProvider, provider_in
 from frontends.site import editable, services
@@ -17,7 +17,10 @@ from watchword.v1.site_pb2 import EditableApplication
 __all__ = ["desk"]
 EDIT, ROLE, PLAIN = "/application/edit", "https://aws.amazon.com/SAML/Attributes/Role", "http://vpn.example.org/acs"
 NAME, EMAIL, PERSISTENT = NAME_ID_FORMATS.values()
+SLO = "https://vpn.example.org/slo"
 DEMANDING = f"""<EntityDescriptor xmlns="{METADATA}" entityID="{ENTITY}"><SPSSODescriptor>
+<SingleLogoutService Binding="{POST}" Location="{SLO}/posted"/>
+<SingleLogoutService Binding="{REDIRECT}" Location="{SLO}/requests" ResponseLocation="{SLO}"/>
 <NameIDFormat> {EMAIL} </NameIDFormat>
 <AssertionConsumerService Binding="{POST}" Location="{OTHER_ACS}" index="0"/>
 <AssertionConsumerService Binding="{POST}" Location="{PLAIN}" index="1"/>
@@ -30,6 +33,7 @@ FOLLOWED = {
     "acs_urls": [ACS, OTHER_ACS],
     "acs_indexes": [2, 0],
     "name_id": "email",
+    "slo_url": SLO,
     "attributes": {"given_name": "urn:oid:2.5.4.42"},
 }
 
@@ -38,6 +42,11 @@ def test_a_reply_url_that_is_marked_as_not_the_default_comes_last():
     metadata = DEMANDING.replace('index="0"', 'index="0" isDefault="false"')
     assert provider_in(metadata.encode()).acs_urls == (ACS, PLAIN, OTHER_ACS)
     assert provider_in(metadata.replace('isDefault="true"', "").encode()).acs_urls == (PLAIN, ACS, OTHER_ACS)
+
+
+@pytest.mark.parametrize(("urls", "taken"), [([SLO, SLO], SLO), ([SLO, f"{SLO}2"], ""), ([SLO, ""], ""), ([PLAIN], "")])
+def test_a_sign_out_url_is_taken_only_if_it_is_usable_and_that_of_all_servers(urls, taken):
+    assert importing.imported([ServiceProvider(ENTITY, (ACS,), (0,), slo_url=each) for each in urls]).slo_url == taken
 
 
 def test_the_command_takes_metadata_or_its_values(tmp_path):

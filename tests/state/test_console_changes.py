@@ -10,7 +10,7 @@ from cluster.state.core.results import Code
 from cluster.state.rules.commands import PutRulesPart
 from cluster.state.site import branding, revisions, upgrades
 from cluster.state.site.applications import index_of
-from cluster.state.site.commands import AddWithSingleSignOn, ChangeBranding
+from cluster.state.site.commands import AddWithSessions, ChangeBranding
 from cluster.state.site.declarations import ENTRA_NAME
 from cluster.state.site.records import APPLICATION_INDEX, LOGO, Application, Branding, Details, options_of, saml_key_of
 from connectors.look import LOGO_BYTES_MAX
@@ -66,14 +66,18 @@ def test_any_order_of_changes_gives_what_a_certificate_would_have_stored():
 
 
 def test_only_a_new_application_gets_single_sign_on_and_later_changes_keep_it():
-    def add(name, application, details):
+    def add(name, application, details, slo_url=""):
         values = {each: desk.draw(16) for each in (name, saml_key_of(name), *index_of(desk.state).uses)}
-        command = AddWithSingleSignOn(revisions.head_of(desk.state).revision, name, application, details=details)
+        revision = revisions.head_of(desk.state).revision
+        command = AddWithSessions(revision, name, application, details=details, single_sign_on=True, slo_url=slo_url)
         return desk.run(command, client=person("olga"), generated=msgspec.msgpack.encode(values)).field
 
     desk, wiki, named = Desk().sign_in(), Application("oidc", WIKI.peers, True), Details(display_name="Wiki")
     assert desk.change("old", wiki, details=Details()) == "ok"
     assert (add("old", wiki, Details()), add("wiki", WIKI, Details())) == ("application_conflict", "single_sign_on")
+    injected = 'https://a.example/"\npasswordless = true #'
+    assert add("intranet", SAML, Details(("urn:intranet",)), injected) == "slo_url", "it was stored"
+    assert add("wiki", wiki, Details(), "https://a.example/slo") == "slo_url", "it was stored"
     assert not add("wiki", wiki, Details()) + add("intranet", SAML, Details(("urn:intranet",)))
     assert (desk.change("wiki", wiki, details=named), desk.change("wiki", WIKI, details=named)) == (
         "ok",

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Callable
+from contextlib import suppress
 from enum import StrEnum
 from functools import partial
 from pathlib import Path
@@ -126,6 +127,8 @@ async def add(
     only_for |= {"--service-account": ("ldap", service_account), "--public": ("oidc", public)}
     only_for |= {"--api-key": ("program", api_key), "--out": ("program", out)}
     kind, peers = _kind_in(by_kind | {"program": [name] * program}, only_for)
+    if single_sign_on and kind not in {"saml", "oidc"}:
+        return session.output.wrong_use("--single-sign-on is only for --saml and --oidc", "leave it out")
     if api_key and out:
         return session.output.wrong_use("--out and --api-key cannot be combined", "choose one of them")
     further, notes = saml_options(peers, acs_url or [], name_id or "", has_groups=bool(group)) if saml else ({}, [])
@@ -178,7 +181,13 @@ async def _added(
         await changes.activate(client, text, revision)
         return text
 
-    return await _changed(client, add_to)
+    try:
+        return await _changed(client, add_to)
+    except (FailedPrecondition, InvalidArgument):
+        if is_stored:  # otherwise its name would be taken when the command is repeated
+            with suppress(WatchwordError):
+                await client.remove_secret(name)
+        raise
 
 
 async def _warn_of_unread(client: "Client", name: str, groups: list[str], output: Output) -> None:
@@ -248,8 +257,9 @@ async def _completed(client: "Client", kind: str, options: dict[str, Any], outpu
     attributes = options.get("attributes", {})
     later = [(options, "", str(each)) for each in ("token_lifetime_s", "acs_indexes") if each in options]
     later += [(attributes, "attributes.", each) for each in ("given_name", "family_name") if each in attributes]
-    if later and (await changes.unfinished_upgrade(client))[0] in BEFORE_0_5:
-        for table, prefix, option in later:
+    latest = [(options, "", "slo_url")] if "slo_url" in options else []
+    if (later or latest) and (oldest := (await changes.unfinished_upgrade(client))[0]):
+        for table, prefix, option in (later if oldest in BEFORE_0_5 else []) + latest:
             line = f"{prefix}{option} = {json.dumps(table.pop(option))}"
             output.note(f"warning: when all machines are upgraded, add this with `watchword site edit`: {line}")
     return options

@@ -34,6 +34,7 @@ def saml_options(
     options |= {} if found.acs_indexes is None else {"acs_indexes": [*found.acs_indexes]}
     options |= {} if found.name_id == "name" else {"name_id": str(found.name_id)}
     options |= {"attributes": found.attributes} if found.attributes else {}
+    options |= {"slo_url": found.slo_url} if found.slo_url else {}
     notes = [f"warning: {UNMET[demand].format(values)}" for demand, values in found.unmet.items()]
     if "name_id" in options and not name_id:
         notes.append(f'As the metadata asks, the application has name_id = "{found.name_id}".')

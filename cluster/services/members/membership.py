@@ -18,6 +18,7 @@ from cluster.services.core.refusals import check, subject_of
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_older
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.site import session_cookie
 from cluster.services.site.agents import services_in
 from cluster.services.site.node_names import file_with_names, site_names_in
 from cluster.state.apply import State
@@ -92,6 +93,7 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
             request.with_node,
             services_in(request.services),
         )
+        await session_cookie.check_services(await self._gateway.fresh(context), command.services)
         result = await self._gateway.change(command, request.request_id, context)
         root = client_reads.issuing_key(self._gateway.state).root_certificate
         return messages.CreateJoinCodeResponse(root_certificate=root, expires_ms=command.ANSWER.of(result))

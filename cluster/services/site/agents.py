@@ -17,6 +17,7 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.members.trials import trial_message
+from cluster.services.site import session_cookie
 from cluster.services.site.offsite import SERVICE as OFFSITE
 from cluster.services.site.offsite import OffsiteCopies
 from cluster.state.apply import State
@@ -96,6 +97,7 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
     async def AddMachine(self, request: messages.AddMachineRequest, context: Context) -> messages.MachineCertificate:
         key = requested_key(self._authority, request.csr)
         command = AddMachine(fields.node_name(request.name), services_in(request.services), sha256(key).digest())
+        await session_cookie.check_services(await self._gateway.fresh(context), command.services)
         result = await self._gateway.change(command, request.request_id, context)
         prefix = client_prefix(self._gateway.state.identity.cluster_id)
         return self._signed(f"{prefix}{MACHINE}{command.name}/{command.ANSWER.of(result)}", key, request.request_id)

@@ -17,7 +17,7 @@ from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.rules import group_checks
 from cluster.services.rules.current_file import with_names
-from cluster.services.site import node_names, permitted_groups
+from cluster.services.site import node_names, permitted_groups, session_cookie
 from cluster.services.site.agents import AgentCalls, report_message, services_in
 from cluster.services.site.console_changes import branding_in, choices_in, details_in
 from cluster.services.site.file_facts import (
@@ -48,7 +48,7 @@ from cluster.state.site import applications, console_origin, kept, machines, rev
 from cluster.state.site.commands import (
     ActivateSite,
     AddSamlApplication,
-    AddWithSingleSignOn,
+    AddWithSessions,
     ChangeApplication,
     ChangeBranding,
     ChangeDetailedApplication,
@@ -171,8 +171,13 @@ class SiteService(AgentCalls):
             group_checks.checked(state, Use.CLAIMS, details.groups)
             command = ChangeDetailedApplication(replaces, name, wanted, request.new_secret, details)
             choices = choices_in(given) if given.details.HasField("saml") else SamlChoices()
-            if given.details.single_sign_on:
-                command = AddWithSingleSignOn(replaces, name, wanted, request.new_secret, details, choices)
+            slo_url = given.details.slo_url if upgrades.takes_options_of_0_6(state) else ""
+            if is_shared := given.details.single_sign_on:
+                session_cookie.check_machines(state)
+            if is_shared or slo_url:
+                command = AddWithSessions(
+                    replaces, name, wanted, request.new_secret, details, choices, is_shared, slo_url
+                )
             elif given.details.HasField("saml"):
                 command = AddSamlApplication(replaces, name, wanted, request.new_secret, details, choices)
         offer = index.offers.get(given.kind)
@@ -284,6 +289,7 @@ class SiteService(AgentCalls):
 
     async def SetMachine(self, request: messages.SetMachineRequest, context: Context) -> messages.SetMachineResponse:
         command = SetMachine(fields.node_name(request.name), services_in(request.services))
+        await session_cookie.check_services(await self._gateway.fresh(context), command.services)
         await self._gateway.change(command, request.request_id, context)
         return messages.SetMachineResponse()
 
@@ -396,6 +402,8 @@ async def _packed_facts(state: State, command: ActivateSite, *, is_bound: bool) 
         problem = "the site file adds an option that a machine with the previous release can't read"
         raise CallError(ErrorKind.CLUSTER_VERSION, problem, advice="finish the upgrade of all machines first")
     await asyncio.to_thread(node_names.check, after)
+    if await session_cookie.has_sessions(after):
+        session_cookie.check_machines(state)
     facts = await asyncio.to_thread(facts_of, before, after)
     if facts.console_url or facts.groups:
         refuse_newer(state, features.GUARDED_SITE)

@@ -26,11 +26,11 @@ from cluster.state.rules.sourced_groups import SourcedGroup, is_spelling
 from cluster.state.site import contents, kept, kept_options, revisions, upgrades, writing
 from cluster.state.site.commands import (
     AddSamlApplication,
-    AddWithSingleSignOn,
+    AddWithSessions,
     ChangeApplication,
     ChangeDetailedApplication,
 )
-from cluster.state.site.peers import has_plain_peers, wrong_details
+from cluster.state.site.peers import has_plain_peers, is_plain_url, wrong_details
 from cluster.state.site.records import (
     APPLICATION_GROUPS_BYTES_MAX,
     APPLICATION_INDEX,
@@ -72,8 +72,8 @@ def index_of(reads: Reads) -> ApplicationIndex:
 @handles(AddSamlApplication)
 def add_saml_application(transaction: Transaction, command: AddSamlApplication, context: Context) -> Result:
     """As `change_detailed_application`. An existing application keeps its NameID, by which it knows its users."""
-    wanted = command.application
-    if wanted is None or wanted.kind != "saml" or not command.choices.are_valid(len(wanted.peers)):
+    wanted, kinds = command.application, WEB_KINDS if isinstance(command, AddWithSessions) else ("saml",)
+    if wanted is None or wanted.kind not in kinds or not command.choices.are_valid(len(wanted.peers)):
         raise Refused(Code.INVALID_ARGUMENT, "saml")
     if not upgrades.takes_options_of_0_5(transaction):
         raise Refused(Code.FAILED_PRECONDITION, "machine_outdated")
@@ -82,19 +82,17 @@ def add_saml_application(transaction: Transaction, command: AddSamlApplication, 
     return change_detailed_application(transaction, command, context)
 
 
-@handles(AddWithSingleSignOn)
-def add_with_single_sign_on(transaction: Transaction, command: AddWithSingleSignOn, context: Context) -> Result:
+@handles(AddWithSessions)
+def add_with_sessions(transaction: Transaction, command: AddWithSessions, context: Context) -> Result:
     """Only for a new application, since an existing one would admit more easily than an operator has set it up to."""
     wanted = command.application
     if wanted is None or wanted.kind not in WEB_KINDS or not wanted.checks_passwords:
         raise Refused(Code.INVALID_ARGUMENT, "single_sign_on")
-    if not command.choices.are_valid(len(wanted.peers)):
-        raise Refused(Code.INVALID_ARGUMENT, "saml")
+    if command.slo_url and not (wanted.kind == "saml" and is_plain_url(command.slo_url)):
+        raise Refused(Code.INVALID_ARGUMENT, "slo_url")
     if not upgrades.takes_options_of_0_6(transaction):
         raise Refused(Code.FAILED_PRECONDITION, "machine_outdated")
-    if command.name in index_of(transaction).editable:
-        raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
-    return change_detailed_application(transaction, command, context)
+    return add_saml_application(transaction, command, context)
 
 
 @handles(ChangeDetailedApplication)
@@ -310,7 +308,10 @@ def _kept_lines(reads: Reads, command: ChangeApplication, before: Editable | Non
         if kept_options.SINGLE_SIGN_ON in lines and not wanted.checks_passwords:
             raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
         return lines
-    shared = kept_options.SINGLE_SIGN_ON * isinstance(command, AddWithSingleSignOn)
+    shared = b""
+    if isinstance(command, AddWithSessions):  # a plain URL needs no escapes
+        shared = kept_options.SINGLE_SIGN_ON * command.single_sign_on
+        shared += f'slo_url = "{command.slo_url}"\n'.encode() if command.slo_url else b""
     if isinstance(command, AddSamlApplication) and wanted.kind == "saml":
         return command.choices.lines() + shared
     has_lifetime = wanted.kind == "oidc" and upgrades.takes_options_of_0_5(reads)

@@ -88,12 +88,14 @@ class AddSamlApplication(ChangeDetailedApplication, frozen=True):
     choices: SamlChoices = SamlChoices()
 
 
-class AddWithSingleSignOn(AddSamlApplication, frozen=True):
-    """Adds a SAML or OpenID Connect application that has single sign-on. Only SAML has `choices`."""
+class AddWithSessions(AddSamlApplication, frozen=True):
+    """Adds a SAML or OpenID Connect application with options for sessions. Only SAML has `choices` and `slo_url`."""
 
     KIND = 1168
     SINCE = 10
     ACCESS = ChangeApplication.ACCESS
+    single_sign_on: bool = False
+    slo_url: str = ""
 
 
 class PermitGroups(Command, frozen=True):

@@ -32,7 +32,7 @@ def has_plain_peers(application: Application) -> bool:
     if application.kind == "entra":
         return len(peers) == 1 and _UUID.fullmatch(peers[0]) is not None
     if application.kind in WEB_KINDS:
-        return 0 < len(peers) <= URIS_MAX and all(map(_is_uri, peers))
+        return 0 < len(peers) <= URIS_MAX and all(map(is_plain_url, peers))
     return 0 < len(peers) <= NETWORKS_MAX and len({*map(_network, peers)} - {None}) == len(peers)
 
 
@@ -69,7 +69,7 @@ def _are_entity_ids(ids: tuple[str, ...]) -> bool:
     )
 
 
-def _is_uri(text: str) -> bool:
+def is_plain_url(text: str) -> bool:
     found = _URI.fullmatch(text) if len(text) <= URI_CHARACTERS_MAX and text.count(".") <= URI_PERIODS_MAX else None
     return found is not None and int(found["port"] or 0) <= PORT_MAX
 

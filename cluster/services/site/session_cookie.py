@@ -1,0 +1,45 @@
+"""Keeps the cookie of single sign-on from machines that aren't trusted with sign-ins to applications, as in a DMZ.
+
+Every machine with a page under the host name of `[web]` receives that cookie, and could then sign in as its user.
+"""
+
+import asyncio
+from collections.abc import Collection
+from typing import Final
+
+from cluster.services.errors import CallError, ErrorKind
+from cluster.services.site.file_facts import applications_in
+from cluster.state.apply import State
+from cluster.state.members import join_codes
+from cluster.state.site import revisions
+from cluster.state.site.declarations import KINDS, ROUTES
+from cluster.state.site.records import MACHINES, WEB_KINDS
+from cluster.state.site.writing import present_file
+
+_TRUSTED: Final = frozenset({"console", *(KINDS[each].service for each in WEB_KINDS)})
+
+
+def _is_exposed(services: Collection[str]) -> bool:
+    return _TRUSTED.isdisjoint(services) and not ROUTES.keys().isdisjoint(services)
+
+
+async def has_sessions(file: bytes) -> bool:
+    applications = await asyncio.to_thread(applications_in, file)
+    return any(each.get("single_sign_on") is True for each in applications.values())
+
+
+def check_machines(state: State) -> None:
+    """Call it before an application gets single sign-on. Raises CallError."""
+    for key in state.keys(MACHINES):
+        if (machine := state.read(MACHINES, key)) and _is_exposed(machine.services):
+            raise CallError(ErrorKind.SESSIONS_EXPOSED, f"the machine {key.decode()}")
+    for digest, code in join_codes.valid_codes(state, state.position.stamp_ms).items():
+        if len(code.admitted) < code.machines and _is_exposed(code.services):
+            raise CallError(ErrorKind.SESSIONS_EXPOSED, f"a machine with the join code {join_codes.id_of(digest)}")
+
+
+async def check_services(state: State, services: Collection[str]) -> None:
+    """Call it before a machine or a join code gets these services. Raises CallError."""
+    revision = revisions.head_of(state).revision
+    if revision and _is_exposed(services) and await has_sessions(present_file(state, revision)):
+        raise CallError(ErrorKind.SESSIONS_EXPOSED, "a machine with these services")
