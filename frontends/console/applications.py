@@ -16,7 +16,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from cluster.state.site.peers import has_plain_peers, wrong_details
+from cluster.state.site.peers import has_plain_peers, is_plain_url, wrong_details
 from cluster.state.site.records import (
     EDITABLE_KINDS,
     GENERATED,
@@ -311,7 +311,7 @@ class ApplicationPages:
         if (saml := entered.saml) and (saml.name_id, saml.acs_indexes, saml.attributes) != ("name", None, {}):
             choices = SamlChoices(name_id=saml.name_id, acs_indexes=saml.acs_indexes, attributes=saml.attributes)
             message.details.saml.CopyFrom(choices)
-        if saml and saml.slo_url:
+        if saml and is_plain_url(saml.slo_url):
             message.details.slo_url = saml.slo_url
         if entered.single_sign_on:
             message.details.single_sign_on = True

@@ -3,10 +3,11 @@
 from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple
 
-from cluster.state.site.peers import is_plain_url
+import msgspec
+
 from frontends.saml.names import NAME_ID_FORMATS
 from frontends.saml.reading import ServiceProvider
-from frontends.web_applications import is_return_url
+from frontends.web_applications import Uri, is_return_url
 
 _CLAIMS: Final = "http://schemas.xmlsoap.org/ws/2005/05/identity/claims"
 _MACE: Final = "urn:mace:dir:attribute-def"
@@ -64,7 +65,7 @@ def imported(providers: Sequence[ServiceProvider], name_id: str = "", *, has_gro
         name_id,
         {option: name for option, name in sorted(names.items()) if name != option},
         {demand: _shown(values) for demand, values in unmet.items() if values},
-        slo_url if is_plain_url(slo_url) and not others else "",
+        slo_url if _is_usable(slo_url) and not others else "",
     )
 
 
@@ -72,6 +73,13 @@ def typed(entity_ids: Sequence[str], acs_urls: Sequence[str]) -> Imported:
     """The options for values that an administrator has entered instead of metadata."""
     urls = tuple(dict.fromkeys(acs_urls))
     return Imported(tuple(dict.fromkeys(entity_ids)), urls, () if len(urls) > 1 else None, "name", {}, {})
+
+
+def _is_usable(url: str) -> bool:
+    try:
+        return is_return_url(msgspec.convert(url, Uri), is_posted=True)
+    except msgspec.ValidationError:
+        return False
 
 
 def _name_id_for(providers: Sequence[ServiceProvider]) -> str:

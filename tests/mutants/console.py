@@ -158,7 +158,13 @@ CONSOLE = (
     _row(
         "share_an_address", VALID, _never(applications._check_peers, "ip_network(each) in networks"), _INVALID, _REFUSED
     ),
-    _row("write_dotted_keys", VALID, _always(peers._is_uri, 'text.count(".") <= URI_PERIODS_MAX'), _INVALID, _REFUSED),
+    _row(
+        "write_dotted_keys",
+        VALID,
+        _always(peers.is_plain_url, 'text.count(".") <= URI_PERIODS_MAX'),
+        _INVALID,
+        _REFUSED,
+    ),
     _row(
         "offer_any_directory",
         VALID,

@@ -44,7 +44,9 @@ def test_a_reply_url_that_is_marked_as_not_the_default_comes_last():
     assert provider_in(metadata.replace('isDefault="true"', "").encode()).acs_urls == (PLAIN, ACS, OTHER_ACS)
 
 
-@pytest.mark.parametrize(("urls", "taken"), [([SLO, SLO], SLO), ([SLO, f"{SLO}2"], ""), ([SLO, ""], ""), ([PLAIN], "")])
+@pytest.mark.parametrize(
+    ("urls", "taken"), [([SLO, SLO], SLO), ([SLO, f"{SLO}2"], ""), ([SLO, ""], ""), ([PLAIN], ""), ([f"{SLO}/a b"], "")]
+)
 def test_a_sign_out_url_is_taken_only_if_it_is_usable_and_that_of_all_servers(urls, taken):
     assert importing.imported([ServiceProvider(ENTITY, (ACS,), (0,), slo_url=each) for each in urls]).slo_url == taken
 

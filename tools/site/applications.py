@@ -126,9 +126,8 @@ async def add(
     only_for: dict[str, tuple[str, object]] = {"--acs-url": ("saml", acs_url), "--name-id": ("saml", name_id)}
     only_for |= {"--service-account": ("ldap", service_account), "--public": ("oidc", public)}
     only_for |= {"--api-key": ("program", api_key), "--out": ("program", out)}
+    only_for |= {"--single-sign-on": ("saml" if saml else "oidc", single_sign_on)}
     kind, peers = _kind_in(by_kind | {"program": [name] * program}, only_for)
-    if single_sign_on and kind not in {"saml", "oidc"}:
-        return session.output.wrong_use("--single-sign-on is only for --saml and --oidc", "leave it out")
     if api_key and out:
         return session.output.wrong_use("--out and --api-key cannot be combined", "choose one of them")
     further, notes = saml_options(peers, acs_url or [], name_id or "", has_groups=bool(group)) if saml else ({}, [])

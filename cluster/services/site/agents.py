@@ -97,7 +97,7 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
     async def AddMachine(self, request: messages.AddMachineRequest, context: Context) -> messages.MachineCertificate:
         key = requested_key(self._authority, request.csr)
         command = AddMachine(fields.node_name(request.name), services_in(request.services), sha256(key).digest())
-        await session_cookie.check_services(await self._gateway.fresh(context), command.services)
+        await session_cookie.check_services(self._gateway.state, command.services)  # a node may not ask for a fresh one
         result = await self._gateway.change(command, request.request_id, context)
         prefix = client_prefix(self._gateway.state.identity.cluster_id)
         return self._signed(f"{prefix}{MACHINE}{command.name}/{command.ANSWER.of(result)}", key, request.request_id)
