@@ -130,6 +130,7 @@ DETAILS: Final = {
     "start_url": said("Link for users"),
 }
 WRONG_NAME: Final = said("Use up to 64 lowercase letters, digits, periods, hyphens or underscores.")
+NEEDS_PASSWORD: Final = said("Single sign-on works only if Watchword checks the password.")
 NAME_TAKEN: Final = said("This name is already in use.")
 WRONG_NETWORKS: Final = said("Enter IP addresses such as 192.0.2.10, or networks such as 192.0.2.0/24.")
 WRONG_URIS: Final = said("Enter complete URLs that begin with https://.")
@@ -431,7 +432,7 @@ def entered_in(form: Mapping[str, str], tables: Tables) -> Entered:
         metadata,
         saml,
         form.get("metadata", ""),
-        is_new and is_web and checks_passwords and "single_sign_on" in form,
+        is_new and is_web and "single_sign_on" in form,
     )
 
 
@@ -457,6 +458,8 @@ def objections_to(entered: Entered, tables: Tables) -> dict[str, str]:
         found["id"] = WRONG_NAME
     elif entered.is_new and name in others:
         found["display_name" if name == id_for(entered.display_name) else "id"] = NAME_TAKEN
+    if entered.single_sign_on and not application.checks_passwords:
+        found["site_error"] = NEEDS_PASSWORD
     if entered.unreadable_metadata:
         return found | {"metadata": WRONG_METADATA}
     found |= {field: WRONG_DETAILS[field] for field in wrong_details(application.kind, details or Details())}

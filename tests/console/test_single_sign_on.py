@@ -54,6 +54,12 @@ async def test_the_form_of_a_new_application_offers_it_and_warns(desk, kind):
     assert ("single_sign_on" in existing.text, [*await shared(desk)]) == (False, ["wiki"])
 
 
+async def test_the_form_does_not_drop_it_silently_if_the_application_checks_the_password(desk):
+    fields = FIELDS["oidc"] | {"name": "wiki", "first_factor": "application", "single_sign_on": "1"}
+    refused = await desk.send(await desk.get(f"{EDIT}?kind=oidc"), EDIT, **fields)
+    assert ("only if Watchword checks" in refused.text, "wiki" in await desk.applications()) == (True, False)
+
+
 async def test_the_applications_page_says_why_users_get_no_session(desk, monkeypatch):
     assert await desk.cluster.command("application", "add", "wiki", *ARGUMENTS["oidc"], "--single-sign-on") == 0
     assert "Users get no session" not in text_of(await desk.get("/application?name=wiki"))
