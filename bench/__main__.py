@@ -7,17 +7,15 @@
     python -m bench --targets                  storms, the previous release and etcd, and then a table of the targets
     python -m bench --targets --hour           the same with the endurance run
     python -m bench --targets --only flood     some of them: flood, slow-directory, cost, first-pin or library
+    python -m bench.size --help                memory, disk and jobs of a large site
 
 headline         a busy minute behind HAProxy, with data files written and the leader killed
 calls            fdatasync, an empty gRPC call, sign-ins
 streams          sign-ins on streams
 pin              sign-ins with PIN and code, compared with the PIN's hash alone
 rules            the nodes' processor time for a sign-in with 200 access rules, compared with none
-start-up         a node's start and memory, by number of users
-memory           the memory of a machine with a node and all services of `watchword setup`
 leader-killed    the time without answers
 follower-killed  the delay of calls
-backups          sign-ins while a backup is made
 recovery         from a backup to a node that serves, by number of users
 people           sign-ins while a directory's connector adds people
 tokens           sign-ins while an import adds tokens
@@ -55,7 +53,6 @@ from bench import (
     headline,
     ldap_proxy,
     leader_killed,
-    memory,
     overload,
     pages,
     peers,
@@ -66,7 +63,6 @@ from bench import (
     rules,
     sign_ins,
     slow_disk,
-    start_up,
     stream,
     targets,
     user_changes,
@@ -82,11 +78,8 @@ PARTS = (
     "streams",
     "pin",
     "rules",
-    "start-up",
-    "memory",
     "leader-killed",
     "follower-killed",
-    "backups",
     "recovery",
     "people",
     "tokens",
@@ -183,30 +176,12 @@ async def measure_follower_killed(directory: Path) -> dict[str, Any]:
     return {"follower_killed": await follower_killed.measure_new(directory / "follower-killed")}
 
 
-async def measure_start_up(directory: Path) -> dict[str, Any]:
-    found = {}
-    for users in start_up.USERS:
-        print(f"  start-up with {users} users", flush=True)
-        found[str(users)] = await start_up.measure(directory / f"users-{users}", users)
-    return {"start_up": found}
-
-
-async def measure_memory(directory: Path) -> dict[str, Any]:
-    print(f"  the memory of a machine with all services of `watchword setup`, and {memory.USERS} users", flush=True)
-    return {"memory": await memory.measure_new(directory / "memory")}
-
-
 async def measure_leader_killed(directory: Path, times: int) -> dict[str, Any]:
     print(f"  the leader is killed {times} times", flush=True)
     cluster = await asyncio.to_thread(ClusterUnderTest.make, directory / "killed", leader_killed.USERS)
     async with running(cluster):
         silences = await leader_killed.measure(cluster, times)
     return {"leader_killed": {"times_s": silences, "median_s": median(silences), "worst_s": max(silences)}}
-
-
-async def measure_backups(directory: Path) -> dict[str, Any]:
-    print(f"  backups of {backups.USERS} users, {backups.PAIRS} periods with and without", flush=True)
-    return {"backups": await backups.measure_meanwhile(directory / "backups")}
 
 
 async def measure_recovery(directory: Path) -> dict[str, Any]:
@@ -279,16 +254,10 @@ async def measure(options: argparse.Namespace, directory: Path) -> dict[str, Any
         results |= await measure_pin(directory, options.rounds)
     if "rules" in parts:
         results |= await measure_rules(directory)
-    if "start-up" in parts:
-        results |= await measure_start_up(directory)
-    if "memory" in parts:
-        results |= await measure_memory(directory)
     if "leader-killed" in parts:
         results |= await measure_leader_killed(directory, options.kills)
     if "follower-killed" in parts:
         results |= await measure_follower_killed(directory)
-    if "backups" in parts:
-        results |= await measure_backups(directory)
     if "recovery" in parts:
         results |= await measure_recovery(directory)
     if "people" in parts:

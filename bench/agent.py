@@ -52,7 +52,7 @@ async def running(
     (own / OPTIONS_FILE).write_text(dumped({"radius_listen": [f"{LOOPBACK}:{radius_port}"], **options}))
     words = ("agent", "--dir", str(own), "--node", str(cluster.directory / MACHINE / CONFIGURATION_FILE))
     async with Client(profile_of(cluster, MACHINE)) as operator:
-        await _until_upgraded(operator)
+        await until_upgraded(operator)
         for name, value in secrets.items():
             await changes.store_secret(operator, name, value)
         await changes.activate(operator, dumped(dict(tables)), 0)
@@ -61,7 +61,7 @@ async def running(
             yield Agent(process.pid, radius_port)
 
 
-async def _until_upgraded(operator: Client) -> None:
+async def until_upgraded(operator: Client) -> None:
     """Wait until the new nodes have agreed on their command version."""
     async with asyncio.timeout(READY_S):
         while True:

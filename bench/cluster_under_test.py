@@ -80,9 +80,15 @@ class ClusterUnderTest:
         nodes: int = 3,
         pin: PinHash | None = None,
         amended: Callable[[State], State] = lambda state: state,
+        *,
+        is_plain: bool = False,
+        has_tail: bool = False,
         **tables: dict[str, str | int],
     ) -> ClusterUnderTest:
-        """Make the files of a new cluster with `users` users, as `watchword up` does. `tables` are configuration."""
+        """Make the files of a new cluster with `users` users, as `watchword up` does. `tables` are configuration.
+
+        `is_plain` is as in `populated`. With `has_tail`, the journals are as full as those of an old cluster.
+        """
         files, now_ms = RealFiles(), system_wall_ms()
         files.make_directory(str(directory))
         kek = new_kek(os.urandom)
@@ -93,12 +99,18 @@ class ClusterUnderTest:
             for n in range(1, nodes + 1)
         ]
         cluster = bootstrap.new_cluster(new, {CLIENT: (Role.OPERATOR, Role.FRONTEND)}, os.urandom, now_ms)
-        cluster = replace(cluster, state=amended(populated(cluster.state, users, pin)))
+        cluster = replace(cluster, state=amended(populated(cluster.state, users, pin, is_plain=is_plain)))
+        if has_tail:
+            from bench.real_users import after_tail, write_tail  # noqa: PLC0415 - earlier releases can't import it
+
+            cluster = replace(cluster, state=after_tail(cluster.state))
         bootstrap.write_client_files(files, directory, cluster, CLIENT, now_ms)
         for member_id, node in cluster.members.items():
             keys = KeyRing.generate(kek, os.urandom)
             place = directory / node.name
             bootstrap.write_first_files(files, place, cluster, member_id, keys, os.urandom, now_ms)
+            if has_tail:
+                write_tail(place, cluster.state, cluster.identity, member_id, keys)
             text = bootstrap.configuration_text(node, f"file:../{KEK_FILE}", log={"file": "log"}, **tables)
             write_file(files, place / bootstrap.CONFIGURATION_FILE, text.encode())
         endpoints = {node.name: str(node.client) for node in new}

@@ -27,7 +27,7 @@ import msgspec
 
 from bench import pages
 from bench.cluster_under_test import NO_DATA_FILES, ClusterUnderTest, running
-from bench.console_reads import USERS_COUNT, user_records
+from bench.console_reads import USERS_COUNT
 from bench.population import token_id, user_id
 from bench.stream import profile_of
 from cluster.node.events.addresses import key_of
@@ -94,7 +94,7 @@ def urls() -> Iterator[str]:
 
 
 def with_history(state: State, directory: Path) -> State:
-    """Write 30 days of events, of which 1% are changes. Returns the state with their counts and the users' details."""
+    """Write 30 days of events, of which 1% are changes. Returns the state with their counts."""
     now_ms, key, random, counts = state.position.stamp_ms, key_of(state), Random(0), Counter[bytes]()
     owner = Owner(state.keys(MEMBERS)[0].decode(), state.identity.cluster_id, state.identity.incarnation_id)
     trail = Trail.open(RealFiles(), str(directory), owner, GENESIS_INDEX, lambda: now_ms, TrailLimits())
@@ -130,7 +130,7 @@ def with_history(state: State, directory: Path) -> State:
             trail.rotate()
     trail.close()
     counted = ((TALLIES.name, each, msgspec.msgpack.encode(count)) for each, count in counts.items())
-    return State.load(state.position, sorted([*state.records(), *user_records(), *counted]))
+    return State.load(state.position, sorted([*state.records(), *counted]))
 
 
 async def _passkey_of_operator(operator: Client, profile: Path, origin: str) -> str:

@@ -10,30 +10,25 @@ import asyncio
 import json
 import time
 from asyncio import events
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import SimpleNamespace
 from typing import Any, Final
 
-import msgspec
-
-from bench.population import display_name, populated, token_id, user_id
+from bench.population import populated, token_id, user_id
 from cluster.node.events.lines import CHAIN_START, Line, Note, chained, timestamp
 from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import file_name
 from cluster.node.interpreter import prepare
 from cluster.services.problems.listing import all_problems
 from cluster.services.staff.console_reads import ConsoleReads
-from cluster.state.apply import Record, State
+from cluster.state.apply import State
 from cluster.state.clients.records import IssuingKey
 from cluster.state.core.commands import VERSION
 from cluster.state.core.records import ClusterIdentity, Role
-from cluster.state.core.results import Reason
 from cluster.state.genesis import genesis
 from cluster.state.members.records import Member
-from cluster.state.sign_in.records import ATTEMPTS, Attempt
-from cluster.state.users.records import USER_DETAILS, Method, UserDetails
 from watchword.v1 import cluster_pb2
 from watchword.v1 import console_pb2 as messages
 from watchword.v1.site_pb2 import ListMachinesResponse
@@ -63,7 +58,7 @@ READS: Final[dict[str, tuple[str, Any]]] = {
 
 
 def first_state() -> State:
-    state = populated(
+    return populated(
         genesis(
             cluster=ClusterIdentity(CLUSTER, 1, "ab" * 16, NOW_MS, VERSION),
             members={"d0" * 16: Member("node-1", "127.0.0.1:7002", "127.0.0.1:7001")},
@@ -73,30 +68,6 @@ def first_state() -> State:
         ),
         USERS_COUNT,
     )
-    return State.load(state.position, sorted([*state.records(), *user_records()]))
-
-
-def user_records() -> Iterator[Record]:
-    """What a directory knows of people. Three of four have signed in."""
-    encode = msgspec.msgpack.encode
-    for number in range(USERS_COUNT):
-        key = user_id(number).encode()
-        person = UserDetails(
-            phone=f"+4930{1_000_000 + number}",
-            mail=f"{number}@example.org",
-            method=Method.OATH_TOKEN,
-            group=f"department {number % 40}",
-            display_name=display_name(number),
-            source="directory",
-            source_id=f"{number:032x}",
-        )
-        yield USER_DETAILS.name, key, encode(person)
-        if number % 4:
-            tries = [
-                Attempt(NOW_MS - 1_000 * each, Reason.ACCEPTED, token_id(number), "client/vpn", "VPN", "192.0.2.7")
-                for each in range(5)
-            ]
-            yield ATTEMPTS.name, key, encode(tries)
 
 
 def write_trail(directory: Path, state: State) -> None:

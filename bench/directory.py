@@ -5,26 +5,26 @@ from __future__ import annotations
 import asyncio
 import ssl
 import subprocess
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager, closing, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-from bench.population import PASSWORD, user_id
+from bench.population import PASSWORD, entry_id, entry_values, user_id
 from bench.ports import LOOPBACK
 from tests.support.debian_packages import program
+from tests.support.directory.servers import ldif
 from tests.support.radius.openldap import PEOPLE, SERVICE_PASSWORD, OpenLdap
 
 SERVICE = "cn=service,dc=example"
-TUNING = f'rootdn "{SERVICE}"\nmaxsize {1 << 30}\ndbnosync\nindex objectClass,uid,mail,sn,entryUUID eq\n'
-ENTRY = """
-dn: uid={user},dc=example
-objectClass: inetOrgPerson
-cn: A user
-sn: bench
-mail: {user}
-userPassword: {password}
-"""
+TUNING = f'rootdn "{SERVICE}"\nmaxsize {4 << 30}\ndbnosync\nindex objectClass,uid,mail,entryUUID,modifyTimestamp eq\n'
+LONG_AGO = {"createTimestamp": "20200101000000Z", "modifyTimestamp": "20200101000000Z"}
+# Whether a user is a member, by the user's number.
+GROUPS: dict[str, Callable[[int], bool]] = {
+    "vpn": lambda _: True,
+    **{f"office-{each}": partial(lambda each, number: number % 10 == each, each) for each in range(10)},
+}
 CHANGE = "dn: uid={user},dc=example\nchangetype: modify\nreplace: cn\ncn: {name}\n\n"
 
 
@@ -58,11 +58,19 @@ class SlowRelay:
         await asyncio.gather(copy(reader, requests), copy(answers, writer))
 
 
+def _user_entry(number: int) -> str:
+    own = {"employeeType": "bench", "entryUUID": entry_id(number), "userPassword": PASSWORD}
+    return ldif(f"uid={user_id(number)},dc=example", "inetOrgPerson", **own, **entry_values(number), **LONG_AGO)
+
+
 class Directory(OpenLdap):
-    def __init__(self, folder: Path, users: int) -> None:
+    def __init__(self, folder: Path, users: int, *, has_groups: bool = False) -> None:
         folder.mkdir(mode=0o700, parents=True)
-        entries = "".join(ENTRY.format(user=user_id(number), password=PASSWORD) for number in range(users))
-        super().__init__(folder, PEOPLE + entries, TUNING, log_level="none")
+        entries = [*map(_user_entry, range(users))]
+        for name, has in GROUPS.items() if has_groups else ():
+            members = [f"uid={user_id(number)},dc=example" for number in range(users) if has(number)]
+            entries.append(ldif(f"cn={name},dc=example", "groupOfNames", member=members, **LONG_AGO))
+        super().__init__(folder, f"{PEOPLE}\n{''.join(entries)}", TUNING, log_level="none")
         self._modify = program("ldapmodify", "ldap-utils")
         self.connection: dict[str, Any] = {"servers": [self.tls], "base": "dc=example", "bind_name": SERVICE}
         # The site file's [directory], and the secrets that it names.
@@ -70,7 +78,7 @@ class Directory(OpenLdap):
             "kind": "ldap",
             "ca_file": "secret:directory-ca",
             "password": "secret:directory",
-            "items": [{"name": "Users", "filter": "(sn=bench)"}],
+            "items": [{"name": "Users", "filter": "(employeeType=bench)"}],
         }
         self.secrets = {"directory": SERVICE_PASSWORD.encode(), "directory-ca": self.ca_file.read_bytes()}
 

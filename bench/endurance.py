@@ -34,6 +34,7 @@ from bench.figures import StolenTime, median, pace_ms, percentile, processor_tim
 from bench.load import CAPACITY_CALLERS, CAPACITY_S, closed_loop
 from bench.open_loop import Call
 from bench.overload import MIB
+from bench.population import LEASE
 from watchword.errors import WatchwordError
 
 SECONDS = 3_600.0
@@ -173,7 +174,7 @@ class Run:
             await asyncio.to_thread(self._site.directory.set_display_names, changed, f"Name {number}")
             asked_ms = time.time() * 1e3
             try:
-                await self._site.operator.request_sync(organization.LEASE)
+                await self._site.operator.request_sync(LEASE)
                 run = await organization.synchronized(self._site.operator, asked_ms)
             except (WatchwordError, TimeoutError) as error:
                 self._problems.append((f"a synchronization has failed: {error!r}", self._now_s()))

@@ -13,15 +13,11 @@ FOLLOWER_KILLED_MS_MAX = 250.0
 PIN_RATIO_MIN = 0.7
 KNOWN_PIN_RATIO_MIN = 10.0
 RULES_RATIO_MAX = 1.1
-BACKUP_MIB_MAX = 64.0
 BACKGROUND_P99_MS_MAX = 250.0
 TOLD_MS_MAX = 500.0
 LDAP_ADDED_MS_MAX = 2.0
 PAGE_MS_MAX = 150.0
 CONSOLE_PAGE_MS_MAX = 200.0
-RESIDENT_MIB_MAX = 300.0
-MACHINE_MIB_MAX = 600.0
-START_S_MAX = 5.0
 OVERLOAD_P99_MS_MAX = FailoverPolicy().attempt_s_max * 1e3  # later the client library asks another node
 OVERLOAD_MEMORY_RATIO_MAX = 1.1
 FULL_SPEED = 0.9  # of the rate before; consecutive closed loops differ by so much
@@ -70,15 +66,6 @@ def expectations(results: dict[str, Any]) -> list[Expectation]:
             Expectation("follower killed: failed calls", follower["failed"], 0),
             Expectation("follower killed: extra delay at worst, ms", follower["worst_ms"], FOLLOWER_KILLED_MS_MAX),
         ]
-    if meanwhile := results.get("backups"):
-        found += [
-            Expectation(
-                "100,000 users: p99 with a backup under way, ms", meanwhile["p99_during_ms"], BACKGROUND_P99_MS_MAX
-            ),
-            Expectation(
-                "100,000 users: memory a node takes for a backup, MiB", meanwhile["memory_growth_mib"], BACKUP_MIB_MAX
-            ),
-        ]
     if calls := results.get("phones"):
         found += [
             Expectation("calls: wrong results", calls["wrong"], 0),
@@ -105,20 +92,6 @@ def expectations(results: dict[str, Any]) -> list[Expectation]:
         found.append(
             Expectation("leader killed: worst time without answers, s", killed["worst_s"], LEADER_KILLED_S_MAX)
         )
-    if most := results.get("start_up", {}).get("100000"):
-        found += [
-            Expectation(
-                "100,000 users: resident memory of a node, MiB", most["resident_mib"]["worst"], RESIDENT_MIB_MAX
-            ),
-            Expectation("100,000 users: a node's start until it serves, s", most["serves_s"]["worst"], START_S_MAX),
-        ]
-    if machine := results.get("memory", {}).get("total"):
-        found += [
-            Expectation(
-                f"a machine with all services of setup: {size} size, MiB", machine[f"{size}_mib"], MACHINE_MIB_MAX
-            )
-            for size in ("proportional", "resident")
-        ]
     if overload := results.get("overload"):
         found += _of_overload(overload)
     if endurance := results.get("endurance"):

@@ -13,7 +13,7 @@ from typing import Any
 from bench import agent, browsers, callers
 from bench.cluster_under_test import ClusterUnderTest
 from bench.directory import Directory, SlowRelay
-from bench.population import IdleUsers
+from bench.population import LEASE, IdleUsers
 from bench.ports import LOOPBACK, free_ports
 from bench.stream import profile_of
 from connectors.directory.run_state import Memory, unpacked
@@ -21,8 +21,7 @@ from frontends.web.signing import new_key_file
 from tests.support.debian_packages import program
 from watchword.client import Client
 
-LEASE = "directory"
-SYNCHRONIZED_S = 600.0
+SYNCHRONIZED_S = 1_800.0
 APPLICATIONS: dict[str, dict[str, Any]] = {
     "bench": {"kind": "radius", "addresses": [callers.VPN_ADDRESS], "secret": "secret:bench", "password": "ldap"},
     "codes": {"kind": "radius", "addresses": [LOOPBACK], "secret": "secret:codes"},

@@ -32,7 +32,7 @@ from agent.machine.client_files import making_files
 from bench.cluster_under_test import ClusterUnderTest
 from bench.figures import CpuMeter, percentile
 from bench.overload import Load
-from bench.population import LoadUser, display_name, token_id, user_id
+from bench.population import LoadUser, token_id, user_id
 from bench.ports import LOOPBACK, free_ports
 from bench.priority import FIRST, LAST, WEB, weigh, weighing
 from bench.stream import profile_of
@@ -42,7 +42,6 @@ from tests.support.web.browsers import AsyncBrowser
 from tests.support.web.entra import StandIn, form_in
 from tools.site import changes
 from watchword.client import Client
-from watchword.v1 import people_pb2
 from watchword.v1.administration_pb2 import ROLE_CONSOLE, ROLE_FRONTEND, ROLE_OPERATOR, ROLE_PORTAL
 from watchword.v1.console_pb2 import FindPeopleRequest
 from watchword.v1.settings_pb2 import Settings
@@ -84,7 +83,7 @@ CONSOLE = (
     *("/rules", "/rules/explain?user={user}&application=vpn", "/servers", "/reports", "/reports?kind=without-factor"),
     DRY_RUN,
 )
-NAMED = 2_000  # people with a display name; bench.console_reads searches 100,000 of them
+
 ROOMS = ("portal", "console", "entra")  # the portal's paths are the others
 
 Figures = dict[str, list[float]]
@@ -112,23 +111,12 @@ async def measure_new(directory: Path) -> dict[str, Any]:
             for number in AT_PAGES[:READERS]:
                 await operator.set_user_role(user_id(number), ROLE_OPERATOR)
                 await operator.approve_devices(user_id(number), [token_id(number)])
-            await _fill_pages(operator)
+            await add_applications(operator)
             pids = {"nodes": cluster.pids(), "web": [web], "browsers": [os.getpid()]}
             dry_run = partial(operator.replace_rules, (await operator.get_rules()).file, dry_run=True)
             return await _measure(base, microsoft, load, dry_run, pids)
     finally:
         await asyncio.to_thread(cluster.stop)
-
-
-async def _fill_pages(operator: Client) -> None:
-    """Give the console display names, applications and rules to show."""
-    for start in range(0, NAMED, 100):
-        names = {
-            user_id(number): people_pb2.Person(display_name=display_name(number))
-            for number in range(start, start + 100)
-        }
-        await operator.put_people([people_pb2.PersonChange(user_id=user, person=each) for user, each in names.items()])
-    await add_applications(operator)
 
 
 async def add_applications(operator: Client) -> None:

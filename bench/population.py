@@ -1,8 +1,9 @@
-"""Users with an HOTP token each, which are written into the first state, and the codes of their tokens."""
+"""The users of all benchmarks: their records in the first state, their directory entries, and their HOTP codes."""
 
 from __future__ import annotations
 
 import hashlib
+import uuid
 from collections import deque
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -16,6 +17,7 @@ from cluster.state.users.records import USERS, User
 from factors.otp import Algorithm, Otp, code_at
 
 PASSWORD = "a password"  # of all users, in the directory
+LEASE = "directory"  # of the connector that synchronizes them
 _encode = msgspec.msgpack.Encoder().encode
 
 
@@ -29,6 +31,17 @@ def display_name(number: int) -> str:
     return f"{first[number % len(first)]} {last[number % len(last)]}-{number % 997}"
 
 
+def entry_id(number: int) -> str:
+    return str(uuid.UUID(bytes=hashlib.sha256(f"entry {number}".encode()).digest()[:16]))
+
+
+def entry_values(number: int) -> dict[str, str]:
+    """The attributes that are synchronized."""
+    first, last = display_name(number).split()
+    names = {"cn": f"{first} {last}", "givenName": first, "sn": last}
+    return names | {"mail": user_id(number), "mobile": f"+4930{1_000_000 + number}", "preferredLanguage": "en"}
+
+
 def token_id(number: int) -> str:
     return f"{number:016}"
 
@@ -37,12 +50,17 @@ def secret_of(number: int) -> bytes:
     return hashlib.sha256(f"secret {number}".encode()).digest()[:20]
 
 
-def populated(first: State, users: int, pin: PinHash | None = None) -> State:
-    """The state with so many additional users. `pin`: that of all of them."""
+def populated(first: State, users: int, pin: PinHash | None = None, *, is_plain: bool = False) -> State:
+    """The state with so many additional users. `pin`: that of all of them. `is_plain`: they have only a token."""
     at = first.position
     record = b"" if pin is None else _encode(Pin(pin, at.stamp_ms))
     pins = [(PINS.name, user_id(number).encode(), record) for number in range(users if record else 0)]
-    return State.load(at, sorted([*first.records(), *_records(users, at.stamp_ms), *pins]))
+    records = [*first.records(), *_records(users, at.stamp_ms), *pins]
+    if not is_plain:
+        from bench.real_users import records_of  # noqa: PLC0415 - earlier releases can't import it
+
+        records += (each for number in range(users) for each in records_of(number, at.stamp_ms))
+    return State.load(at, sorted(records))
 
 
 def _records(users: int, now_ms: int) -> Iterator[Record]:

@@ -29,7 +29,7 @@ def main() -> None:
     assert Path(bootstrap.__file__).is_relative_to(Path.cwd()), f"the wrong version was imported: {bootstrap.__file__}"
     directory, users, with_pins = json.loads(sys.argv[1])
     made = ClusterUnderTest.make(
-        Path(directory), users, 3, pin.hashed() if with_pins else None, snapshots=NO_DATA_FILES
+        Path(directory), users, 3, pin.hashed() if with_pins else None, is_plain=True, snapshots=NO_DATA_FILES
     )
     print(json.dumps([made.endpoints, made.metrics]))
 

@@ -28,8 +28,6 @@ def lines(results: dict[str, Any]) -> Iterator[str]:
         yield f"\nfdatasync after 4 KiB:  p50 {disk['p50_ms']:.2f} ms  p99 {disk['p99_ms']:.2f} ms"
     yield from _headline(results.get("headline", {}))
     yield from _loads(results)
-    yield from _start_up(results.get("start_up", {}))
-    yield from _memory(results.get("memory", {}))
     if pins := results.get("pin"):
         yield (
             f"\nPIN and code: {pins['first_a_second']:.1f} a second at first and {pins['later_a_second']:.0f} later,"
@@ -48,7 +46,6 @@ def lines(results: dict[str, Any]) -> Iterator[str]:
             f"follower killed {follower['times']} times: {follower['failed']} failed calls, slowest call slower by"
             f" {follower['median_ms']:.0f} ms (median), {follower['worst_ms']:.0f} ms (worst)"
         )
-    yield from _backups(results.get("backups", {}))
     yield from _recovery(results.get("recovery", {}))
     yield from _added(results.get("people", {}), "a directory's people")
     yield from _added(results.get("tokens", {}), "a file's tokens")
@@ -177,15 +174,6 @@ def _endurance(endurance: dict[str, Any]) -> Iterator[str]:
     yield _pace(endurance["pace_ms"])
 
 
-def _backups(meanwhile: dict[str, Any]) -> Iterator[str]:
-    if meanwhile:
-        yield (
-            f"\nsign-ins while a backup is made ({meanwhile['backup_s']:.1f} s): p50 {meanwhile['p50_during_ms']:.1f} "
-            f" ms (without {meanwhile['p50_without_ms']:.1f}), p99 {meanwhile['p99_during_ms']:.0f} ms"
-            f" (without {meanwhile['p99_without_ms']:.0f}); a node grows by {meanwhile['memory_growth_mib']:.0f} MiB"
-        )
-
-
 def _added(meanwhile: dict[str, Any], what: str) -> Iterator[str]:
     if meanwhile:
         yield (
@@ -215,24 +203,3 @@ def _recovery(recovery: dict[str, Any]) -> Iterator[str]:
         rates = [mib / max(each[f"{word}_s"] - start_s, 0.001) for word in ("create", "verify", "restore")]
         figures = (mib, *rates, mib / each["cp_sync_sha256sum_s"], each["recovery_s"])
         yield f"{int(users):10,} " + " ".join(f"{figure:17.1f}" for figure in figures)
-
-
-def _memory(memory: dict[str, Any]) -> Iterator[str]:
-    if memory:
-        yield f"\n{'one machine, MiB':16} {'resident':>9} {'proportional':>13} {'private':>8}"
-    for name, each in memory.items():
-        yield f"{name:16} {each['resident_mib']:9.0f} {each['proportional_mib']:13.0f} {each['private_mib']:8.0f}"
-
-
-def _start_up(start_up: dict[str, Any]) -> Iterator[str]:
-    if start_up:
-        heads = ("resident MiB", "private MiB", "data file MiB")
-        yield f"\n{'users':>10} {'listens s':>10} {'serves s':>10} {heads[0]:>14} {heads[1]:>12} {heads[2]:>14}"
-    for users, each in start_up.items():
-        yield (
-            f"{int(users):10,} {each['listens_s']['worst']:10.2f} {each['serves_s']['worst']:10.2f}"
-            f" {each['resident_mib']['worst']:14.0f} {each['private_mib']['worst']:12.0f} {each['data_file_mib']:14.1f}"
-        )
-    if start_up:
-        idle = max(each["idle_cores_a_node"] for each in start_up.values())
-        yield f"(the worst of three nodes that start together; an idle node needs {100 * idle:.1f} % of a core)"

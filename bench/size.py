@@ -1,0 +1,273 @@
+"""What a large, old site needs, and what its jobs cost. The exit code is 1 if a required target is missed.
+
+    python -m bench.size machine [--users N]   memory and disk of one machine during all its jobs, with sign-ins
+    python -m bench.size change [--users N]    a node's processor time for one changed entry, against a tenth of N
+    python -m bench.size jobs [--users N]      the p99 of VPN sign-ins during each job, against none
+
+`machine` adds up resident sizes, which count shared libraries once for each process. It adds the drill's files, as if
+they were in memory. Only `jobs` needs an idle machine. No process has the CPU weight of its systemd unit.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import gc
+import json
+import os
+import tempfile
+import time
+from collections import Counter
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager, suppress
+from itertools import count
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+import psutil
+
+from bench import callers, large_site, open_loop
+from bench.backups import MIB, profile_file, watchword
+from bench.cluster_under_test import KEK_FILE
+from bench.figures import median, percentile
+from bench.load import CAPACITY_CALLERS, CAPACITY_S, closed_loop
+from cluster.node.events.trail import DIRECTORY as EVENTS
+from cluster.state.apply import State
+from cluster.state.core.store import IDENTITY
+from cluster.state.members.comparisons import REPEAT_MS
+from connectors.directory.configuration import load_configuration
+from connectors.directory.run import synchronise
+from datastore.archive import SUFFIX as ARCHIVE
+from frontends.site.texts import dumped
+
+USERS: Final = 100_000
+PEAK_MIB_MAX: Final = 1_536
+CHANGE_RATIO_MAX: Final = 2.0
+P99_RATIOS_MAX: Final = {"backup": 1.5, "comparison": 2.0, "synchronization": 2.0}
+A_SECOND: Final = 10.0  # sign-ins beside the jobs of `machine`
+EVERY_S: Final = 60  # a backup and a data file, so that they coincide with the other jobs
+SAMPLE_S: Final = 0.1
+CHANGES: Final = 3
+LOAD_SHARE: Final = 0.4
+SLICE_S: Final = 5.0
+
+Figures = dict[str, Any]
+
+
+class SignIns:
+    """Sign-ins at a steady rate. `calls` has the Unix time at which each was due, and its duration or its error."""
+
+    def __init__(self) -> None:
+        self.calls: list[tuple[float, open_loop.Call]] = []
+
+    @asynccontextmanager
+    async def meanwhile(self, sign_in: callers.SignIn, a_second: float) -> AsyncIterator[None]:
+        async def one_slice(seed: int) -> None:
+            began, due = time.time(), open_loop.arrivals(a_second, SLICE_S, seed)
+            self.calls.extend([(began + each.due_s, each) for each in await open_loop.run(due, sign_in)])
+
+        async def repeat() -> None:
+            for seed in count():
+                gc.freeze()  # otherwise this process would pause for longer and longer
+                group.create_task(one_slice(seed))
+                await asyncio.sleep(SLICE_S)
+
+        async with asyncio.TaskGroup() as group:
+            repeating = group.create_task(repeat())
+            yield
+            repeating.cancel()
+
+    @property
+    def errors(self) -> Counter[str]:
+        return Counter(call.error for _, call in self.calls if call.error)
+
+    def during(self, *periods: tuple[float, float]) -> Figures:
+        took = [c.took_s for at, c in self.calls if not c.error and any(first <= at <= last for first, last in periods)]
+        seconds = sum(last - first for first, last in periods)
+        return {"seconds": seconds, "sign_ins": len(took)} | {f"p{n}_ms": percentile(took, n) * 1e3 for n in (50, 99)}
+
+
+def _mib(files: Iterable[Path]) -> float:
+    total = 0
+    with suppress(FileNotFoundError):
+        for file in files:
+            with suppress(FileNotFoundError):
+                total += file.stat().st_size
+    return total / MIB
+
+
+def _resident_mib(pids: Iterable[int]) -> float:
+    total = 0
+    for pid in pids:
+        with suppress(psutil.NoSuchProcess):
+            total += psutil.Process(pid).memory_info().rss
+    return total / MIB
+
+
+class Machine:
+    """Runs drills, and samples the memory of all programs."""
+
+    def __init__(self, services: large_site.Services, place: Path) -> None:
+        self._cluster, self._place = services.stores.cluster, place
+        self._programs = {"node": self._cluster.pids()} | services.machine.programs()
+        self._drill: psutil.Process | None = None
+        self.peaks = Counter[str]()
+        self.drills_s: list[float] = []
+        place.mkdir()
+
+    def sample(self) -> Figures:
+        """Raises psutil.NoSuchProcess if a program has ended."""
+        sizes = {
+            name: sum(psutil.Process(pid).memory_info().rss for pid in pids) / MIB
+            for name, pids in self._programs.items()
+        }
+        if self._drill is not None:
+            with suppress(psutil.NoSuchProcess):
+                sizes["drill"] = _resident_mib(each.pid for each in (self._drill, *self._drill.children()))
+            sizes["drill_files"] = _mib(self._place.rglob("*"))
+        return sizes | {"all": sum(sizes.values())}
+
+    async def watch(self) -> None:
+        while True:
+            self.peaks |= Counter(self.sample())
+            await asyncio.sleep(SAMPLE_S)
+
+    async def drill(self) -> None:
+        kek, began = self._cluster.directory / KEK_FILE, time.monotonic()
+        command = watchword("drill", "--stored", "--json", "--profile", profile_file(self._cluster), "--kek", kek)
+        environment, pipe = os.environ | {"TMPDIR": str(self._place)}, asyncio.subprocess.PIPE
+        process = await asyncio.create_subprocess_exec(*command, stdout=pipe, stderr=pipe, env=environment)
+        self._drill = psutil.Process(process.pid)
+        printed = await process.communicate()
+        assert process.returncode == 0, f"the drill has failed: {printed}"
+        self.drills_s.append(time.monotonic() - began)
+
+
+async def machine(folder: Path, users: int) -> Figures:
+    """One node does all jobs. Drills, backups and data files repeat until the full synchronization has ended."""
+    async with (
+        large_site.stores(folder, users, 1, snapshots={"age_s": EVERY_S}) as stores,
+        large_site.services(stores, schedule_s=EVERY_S) as services,
+    ):
+        own, load, cluster = Machine(services, folder / "drills"), SignIns(), stores.cluster
+        node, share = cluster.directory / "node-1", cluster.directory / "backups"
+        before = own.sample()
+
+        def grown() -> tuple[float, float]:
+            return _mib((node / EVENTS).iterdir()), _mib(share.glob(f"*{ARCHIVE}"))
+
+        first = grown()
+        async with load.meanwhile(services.sign_in, A_SECOND):
+            await asyncio.sleep(3 * SLICE_S)
+        each = [(after - earlier) * MIB / len(load.calls) for earlier, after in zip(first, grown(), strict=True)]
+        async with asyncio.TaskGroup() as group, load.meanwhile(services.sign_in, A_SECOND):
+            watching, synchronizing = group.create_task(own.watch()), group.create_task(services.synchronize())
+            backups = cluster.log_count("backup_written")
+            while not synchronizing.done() or cluster.log_count("backup_written") == backups:
+                await own.drill()
+            watching.cancel()
+        began, ended = synchronizing.result()
+        return {
+            "holds": own.peaks["all"] <= PEAK_MIB_MAX and not load.errors,
+            "peak_mib": dict(own.peaks),
+            "peaks_added_up_mib": own.peaks.total() - own.peaks["all"],
+            "before_jobs_mib": before,
+            "sign_ins": len(load.calls),
+            "failed": load.errors,
+            "start_s": stores.start_s,
+            "synchronization_s": ended - began,
+            "drills_s": own.drills_s,
+            "backups": cluster.log_count("backup_written") - backups,
+            "data_file_mib": _mib([node / "mfa.data"]),
+            "bytes_a_sign_in": dict(zip(("audit_trail", "archive"), each, strict=True)),
+        }
+
+
+async def _one_change(folder: Path, users: int) -> Figures:
+    """`node_s` is all that the node uses during a run, and `idle_s` what it uses in as much time without one."""
+    async with large_site.stores(folder, users, 1) as stores:
+        ldap, (pid,) = stores.directory, stores.cluster.pids()
+        (folder / "password").touch(0o600)
+        (folder / "password").write_bytes(ldap.secrets["directory"])
+        access = ldap.connection | {"kind": "ldap", "ca_file": str(ldap.ca_file), "password": "file:password"}
+        options = {"profile": "connector/client.toml", "directory": access, "items": ldap.table["items"]}
+        (folder / "directory.toml").write_text(dumped(options))
+        configuration = load_configuration(folder / "directory.toml")
+
+        def used_s() -> float:
+            return time.clock_gettime((~pid << 3) | 2)  # as clock_getcpuclockid(3); /proc counts only in ticks
+
+        runs = []
+        for number in range(1 + CHANGES):
+            await asyncio.to_thread(ldap.set_display_names, [0], f"Name {number}")
+            node_s, own_s, began = used_s(), time.process_time(), time.monotonic()
+            compared = await synchronise(stores.connector, configuration, lambda *_: None, full=False)
+            assert (compared.full, len(compared.changes), compared.problems) == (not number, 1, ()), "a wrong result"
+            runs.append((used_s() - node_s, time.process_time() - own_s, time.monotonic() - began))
+        node_s = used_s()
+        await asyncio.sleep(2 * SLICE_S)
+        idle_cores = (used_s() - node_s) / (2 * SLICE_S)
+    names = ("node_s", "connector_s", "elapsed_s")
+    figures: Figures = dict(zip(names, map(median, zip(*runs[1:], strict=True)), strict=True))
+    return figures | {"idle_s": idle_cores * figures["elapsed_s"], "full": dict(zip(names, runs[0], strict=True))}
+
+
+async def change(folder: Path, users: int) -> Figures:
+    small, large = [await _one_change(folder / str(each), each) for each in (users // 10, users)]
+    ratio = large["node_s"] / small["node_s"]
+    return {"holds": ratio <= CHANGE_RATIO_MAX, "ratio": ratio, str(users // 10): small, str(users): large}
+
+
+async def jobs(folder: Path, users: int, comparison_after_s: float) -> Figures:
+    """Three nodes. A comparison can't be requested, so the cluster is made so old that its first one is soon due."""
+    due = 0.0
+
+    def older(state: State) -> State:
+        nonlocal due
+        due = time.time() + comparison_after_s
+        identity = IDENTITY.encode(msgspec.structs.replace(state.identity, created_ms=round(due * 1e3) - REPEAT_MS))
+        records = ((name, key, identity if name == IDENTITY.name else each) for name, key, each in state.records())
+        return State.load(state.position, records)
+
+    async with large_site.stores(folder, users, 3, older) as stores, large_site.services(stores) as services:
+        cluster, load, periods = stores.cluster, SignIns(), {}
+        capacity = (await closed_loop(CAPACITY_CALLERS, CAPACITY_S, services.sign_in, ())).a_second
+        began = time.time() + SLICE_S
+        assert began + SLICE_S < due, f"raise --comparison-after by {began + 4 * SLICE_S - due:.0f} s"
+        async with load.meanwhile(services.sign_in, LOAD_SHARE * capacity):
+            await large_site.until_logged(cluster, "records_hashed", len(cluster.endpoints))
+            periods["comparison"] = due, time.time()
+            await asyncio.sleep(6 * SLICE_S)
+            without = (began, due), (periods["comparison"][1] + 1, began := time.time())
+            # Without the key, the command does not check the file, which an operator's machine would do.
+            command = watchword("backup", "create", folder / "new", "--profile", profile_file(cluster), "--without-key")
+            process = await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.DEVNULL)
+            assert await process.wait() == 0, "the backup has failed"
+            periods["backup"] = began, time.time()
+            periods["synchronization"] = await services.synchronize()
+    figures: Figures = {"holds": not load.errors, "failed": load.errors, "capacity": capacity}
+    figures["none"] = load.during(*without)
+    for name, limit in P99_RATIOS_MAX.items():
+        own = load.during(periods[name])
+        figures[name] = own | {"p99_ratio": own["p99_ms"] / figures["none"]["p99_ms"], "target": limit}
+    return figures
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("part", choices=("machine", "change", "jobs"))
+    parser.add_argument("--users", type=int, default=USERS)
+    parser.add_argument("--comparison-after", type=float, default=150, metavar="SECONDS", help="for a slow start")
+    options = parser.parse_args()
+    with tempfile.TemporaryDirectory(prefix="watchword-bench-") as scratch:
+        if options.part == "jobs":
+            figures = asyncio.run(jobs(Path(scratch), options.users, options.comparison_after))
+        else:
+            figures = asyncio.run({"machine": machine, "change": change}[options.part](Path(scratch), options.users))
+    print(json.dumps(json.loads(json.dumps(figures), parse_float=lambda each: round(float(each), 3)), indent=1))
+    raise SystemExit(not figures["holds"])
+
+
+if __name__ == "__main__":
+    main()
