@@ -7,7 +7,7 @@ nothing blocks the event loop. Referrals are never followed, and neither ldap.co
 import asyncio
 import socket
 import ssl
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, closing
 from enum import IntEnum
 from functools import lru_cache
@@ -98,9 +98,18 @@ class Session:
         _check(response, _policy_error(response.controls))
 
     async def search(
-        self, base: str, scope: Scope, filter_text: str, attributes: Sequence[str], page_size: int = 0
+        self,
+        base: str,
+        scope: Scope,
+        filter_text: str,
+        attributes: Sequence[str],
+        page_size: int = 0,
+        take: Callable[[list[LdapEntry], bool], Awaitable[None]] | None = None,
     ) -> list[LdapEntry]:
-        """Return all matching entries. With a `page_size`, the timeout applies to each page. Raises InvalidFilter."""
+        """Return all matching entries. With a `page_size`, the timeout applies to each page. Raises InvalidFilter.
+
+        `take` gets each page instead, and whether another one follows.
+        """
         condition = parsed_filter(filter_text)
         found: list[LdapEntry] = []
         cookie = b""
@@ -111,10 +120,14 @@ class Session:
             )
             entries, response = await self._exchange(sansldap.SearchResultDone)
             _check(response)
-            found += entries
             pages = (each for each in response.controls if isinstance(each, sansldap.PagedResultControl))
             cookie = next((each.cookie for each in pages), b"")
-            if not cookie or not page_size:
+            has_more = bool(cookie and page_size)
+            if take is None:
+                found += entries
+            else:
+                await take(entries, has_more)
+            if not has_more:
                 return found
 
     async def find(self, base: str, scope: Scope, filter_text: str, attributes: Sequence[str]) -> list[LdapEntry]:

@@ -283,6 +283,8 @@ class Client(
         state: administration.UserState.ValueType = administration.USER_STATE_UNSPECIFIED,
         locked: bool | None = None,
         source: str = "",
+        user_ids: Iterable[str] = (),
+        source_ids: Iterable[str] = (),
     ) -> administration.ListUsersResponse:
         """One page of users. For the next page, pass the response's `next_page_token` and the same filters."""
         request = administration.ListUsersRequest(
@@ -292,6 +294,8 @@ class Client(
             state=state,
             locked=locked,
             source=text("source", source),
+            user_ids=[text("user_ids", each) for each in user_ids],
+            source_ids=[text("source_ids", each) for each in source_ids],
         )
         return await self._call(lambda stubs: stubs.administration.ListUsers, request)
 

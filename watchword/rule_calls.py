@@ -3,6 +3,7 @@
 import time
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cache
 from hashlib import sha256
 from typing import Final
 
@@ -244,12 +245,18 @@ class RuleCalls(Calls):
         with newer_call():
             return await self._call(lambda stubs: stubs.rules.GetWantedGroups, request)
 
-    async def list_memberships(self, lease: str) -> dict[str, frozenset[str]]:
-        """The groups of each account, as they were stored under this lease."""
-        found, request = dict[str, frozenset[str]](), rules.ListMembershipsRequest(lease=text("lease", lease))
+    async def get_membership_digests(self, lease: str) -> list[bytes]:
+        """The digest of each part of `list_memberships`. A node before release 0.6.0 has none."""
+        request = rules.ListMembershipsRequest(lease=text("lease", lease), only_digests=True)
+        return [*(await self._call(lambda stubs: stubs.rules.ListMemberships, request)).digests]
+
+    async def list_memberships(self, lease: str, *, part: int | None = None) -> dict[str, frozenset[str]]:
+        """The groups of each account, as they were stored under this lease. With `part`, at least those of that one."""
+        found: dict[str, frozenset[str]] = {}
+        request, shared = rules.ListMembershipsRequest(lease=text("lease", lease), part=part), cache(frozenset[str])
         while True:
             page = await self._call(lambda stubs: stubs.rules.ListMemberships, request)
-            found |= {each.user_id: frozenset(each.groups) for each in page.accounts}
+            found |= {each.user_id: shared(tuple(each.groups)) for each in page.accounts}
             if not page.next_after:
                 return found
             request.after = page.next_after

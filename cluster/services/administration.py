@@ -23,6 +23,7 @@ from cluster.services.tokens.tokens import TokenAdministration
 from cluster.services.users.accounts import AccountAdministration
 from cluster.services.users.deleted_users import DeletedUserAdministration
 from cluster.services.users.identities import IdentityAdministration
+from cluster.services.users.unbound_users import UnboundUsers
 from cluster.services.views import attempt_message, token_message, user_message, with_block
 from cluster.state.settings.records import Rules
 from cluster.state.sign_in import reads as sign_in_reads
@@ -49,7 +50,8 @@ from watchword.v1 import administration_pb2 as messages
 Context: TypeAlias = aio.ServicerContext[Any, Any]
 
 FULL_NAMES_MAX = 10
-PARTS_A_PAGE: Final = 10  # each takes a few milliseconds
+USERS_ASKED_MAX: Final = 100  # by name or by their ID in a source
+PARTS_A_PAGE: Final = 40  # each takes a few milliseconds
 _ENABLED: Final = {
     messages.USER_STATE_UNSPECIFIED: None,
     messages.USER_STATE_ENABLED: True,
@@ -79,6 +81,7 @@ class AdministrationService(
     ) -> None:
         super().__init__(gateway, authority)
         self._sign_ins = sign_ins
+        self._unbound = UnboundUsers()
         self._random_bytes = random_bytes
         self._wall_ms = wall_ms
 
@@ -199,9 +202,13 @@ def user_filter(request: messages.ListUsersRequest) -> UserFilter:
     """Build the filter for a ListUsers request. Raises CallError (INVALID_ARGUMENT)."""
     if request.state not in _ENABLED:
         raise invalid("state", "must be USER_STATE_ENABLED, USER_STATE_DISABLED or unspecified")
+    if len(request.user_ids) + len(request.source_ids) > USERS_ASKED_MAX:
+        raise invalid("user_ids", f"must have at most {USERS_ASKED_MAX} values, together with source_ids")
     return UserFilter(
         prefix=fields.name_part("prefix", request.prefix),
         enabled=_ENABLED[request.state],
         locked=request.locked if request.HasField("locked") else None,
         source=fields.lease_name(request.source) if request.source else "",
+        user_ids=tuple(fields.bounded("user_ids", each, limits.USER_ID_BYTES_MAX) for each in request.user_ids),
+        source_ids=tuple(fields.bounded("source_ids", each, limits.USER_ID_BYTES_MAX) for each in request.source_ids),
     )

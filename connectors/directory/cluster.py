@@ -2,18 +2,23 @@
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import fields
 from itertools import groupby
 from typing import Protocol
 
+from cluster.state.rules.group_lists import LIST_PARTS, digest_of_accounts, part_of
+from connectors.directory.connection import give_way
 from connectors.directory.plan import Action, Change, KnownUser
-from connectors.directory.users import Problem, Trouble, UserDetails
+from connectors.directory.users import NAME_BYTES_MAX, Problem, Trouble, UserDetails
+from watchword.client import Client
 from watchword.errors import Unavailable, WatchwordError
 from watchword.v1 import administration_pb2, people_pb2
 
-PAGE_SIZE = 250  # a node answers no other call while it builds a page
+PAGE_SIZE = 250
+ASKED = 50  # IDs, and as many names, in one call
+ACCOUNTS_A_CALL = 1_000  # of a list of all memberships
 BATCH = 20  # small, so that sign-ins wait only briefly, and so that even the longest names fit into one call
 PAUSE_FACTOR = 3.0  # after each batch, pause for this multiple of its duration, to give way to sign-ins
 PAUSE_S_MAX = 1.0
@@ -28,27 +33,61 @@ PRESENCES = {
 
 
 class Cluster(Protocol):
-    """The methods of `watchword.client.Client` that are used here."""
-
-    async def list_users(
-        self, *, page_size: int, page_token: str, source: str
-    ) -> administration_pb2.ListUsersResponse: ...
+    """The method of `watchword.client.Client` that changes users."""
 
     async def put_people(
         self, changes: Sequence[people_pb2.PersonChange], *, lease: people_pb2.HeldLease
     ) -> Sequence[WatchwordError | None]: ...
 
 
-async def known_users(cluster: Cluster, source: str) -> list[KnownUser]:
-    """List all users that a connector manages. `source` is the name of its lease."""
-    found: list[KnownUser] = []
+async def all_known(client: Client, source: str) -> AsyncIterator[list[KnownUser]]:
+    """All users that a connector manages, page by page, with pauses. `source` is the name of its lease."""
     token = ""
     while True:
-        page = await cluster.list_users(page_size=PAGE_SIZE, page_token=token, source=source)
-        found.extend(map(known_of, page.users))
-        token = page.next_page_token
-        if not token:
-            return found
+        began_s = time.monotonic()
+        page = await client.list_users(page_size=PAGE_SIZE, page_token=token, source=source)
+        yield [*map(known_of, page.users)]
+        if not (token := page.next_page_token):
+            return
+        await give_way(time.monotonic() - began_s)
+
+
+async def known_among(
+    client: Client, source: str, ids: Iterable[str], names: Iterable[str]
+) -> AsyncIterator[list[KnownUser]]:
+    """As `all_known`, with at least the users who have one of these IDs or names. A user may come more than once."""
+    # The cluster would refuse a longer value, and no user has one.
+    asked = [sorted(each for each in own if 0 < len(each.encode()) <= NAME_BYTES_MAX) for own in (ids, names)]
+    for start in range(0, most := max(map(len, asked)), ASKED):
+        began_s = time.monotonic()
+        own_ids, own_names = (each[start : start + ASKED] for each in asked)
+        page = await client.list_users(page_size=PAGE_SIZE, source=source, source_ids=own_ids, user_ids=own_names)
+        if page.next_page_token:  # a node of an earlier release has ignored the lists
+            async for users in all_known(client, source):
+                yield users
+            return
+        yield [*map(known_of, page.users)]
+        if start + ASKED < most:
+            await give_way(time.monotonic() - began_s)
+
+
+async def stored_memberships(
+    client: Client, source: str, expected: Mapping[str, frozenset[str]]
+) -> dict[str, frozenset[str]]:
+    """The groups that the cluster has for each account. It lists only the parts that are not as `expected`."""
+    if len(expected) < ACCOUNTS_A_CALL or len(digests := await client.get_membership_digests(source)) != LIST_PARTS:
+        return await client.list_memberships(source)
+    parts: list[list[str]] = [[] for _ in range(LIST_PARTS)]
+    for name in expected:
+        parts[part_of(name)].append(name)
+    own = await asyncio.to_thread(lambda: [digest_of_accounts((n, expected[n]) for n in each) for each in parts])
+    differing = {part for part in range(LIST_PARTS) if own[part] != digests[part]}
+    if len(differing) * ACCOUNTS_A_CALL > len(expected):
+        return await client.list_memberships(source)
+    stored = {name: expected[name] for part, names in enumerate(parts) if part not in differing for name in names}
+    for part in sorted(differing):
+        stored |= await client.list_memberships(source, part=part)
+    return stored
 
 
 def known_of(user: administration_pb2.User) -> KnownUser:

@@ -1,6 +1,8 @@
 """Connections to the directory's servers (LDAP, RFC 4511): encrypted, authenticated, with a timeout for each step."""
 
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TypeVar
 
@@ -12,8 +14,15 @@ from connectors.outgoing import NoServerAnswered
 from watchword.problems import ACCOUNT_REFUSED
 
 TEMPORARY = frozenset({Code.BUSY, Code.UNAVAILABLE})
+PAUSE_FACTOR = 2.0
+PAUSE_S_MAX = 1.0
 
 Read = TypeVar("Read")
+
+
+async def give_way(worked_s: float) -> None:
+    """Pause between two pages of users, so that sign-ins on the same machine get the processor."""
+    await asyncio.sleep(min(PAUSE_S_MAX, PAUSE_FACTOR * worked_s))
 
 
 class Connection:
@@ -27,8 +36,29 @@ class Connection:
 
     async def search(self, base: str, scope: Scope, filter_text: str, attributes: Sequence[str]) -> list[LdapEntry]:
         """All matching entries. They are read page by page, and the timeout is per page."""
+        return await self.converted(base, scope, filter_text, attributes, lambda page: page)
+
+    async def converted(
+        self,
+        base: str,
+        scope: Scope,
+        filter_text: str,
+        attributes: Sequence[str],
+        convert: Callable[[list[LdapEntry]], Iterable[Read]],
+    ) -> list[Read]:
+        """As `search`, but only what `convert` makes of each page is kept. An incomplete search returns nothing."""
+        found, began_s = list[Read](), time.thread_time()
+
+        async def take(page: list[LdapEntry], has_more: bool) -> None:
+            nonlocal began_s
+            found.extend(convert(page))
+            if has_more:
+                await give_way(time.thread_time() - began_s)
+                began_s = time.thread_time()
+
         with _refusals(self.server, base):
-            return await self._session.search(base, scope, filter_text, attributes, self._access.page_size)
+            await self._session.search(base, scope, filter_text, attributes, self._access.page_size, take)
+        return found
 
     async def read(self, name: str, attributes: Sequence[str]) -> LdapEntry | None:
         """The entry with this distinguished name; None if there is none."""

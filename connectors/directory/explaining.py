@@ -5,7 +5,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from connectors.directory.cluster import known_users
+from connectors.directory.cluster import known_among
 from connectors.directory.configuration import USER_NAMES, Configuration
 from connectors.directory.connection import Connection, read_from_any
 from connectors.directory.hidden_members import possible_ids
@@ -59,7 +59,8 @@ async def explain(client: Client, configuration: Configuration, name: str) -> Ex
         compared, error = await planned(client, configuration), ""
     except DirectoryRefused as refusal:
         compared, error = Comparison((), (), 0, 0, full=True), str(refusal)
-    known = {each.id: each for each in await known_users(client, options.lease)}
+    ids = [entry.id for entry, _ in found]
+    known = {each.id: each async for page in known_among(client, options.lease, ids, ()) for each in page}
     changes = {each.id: each for each in compared.changes}
     # Only a real run learns which changes the cluster refuses.
     connector = await client.get_connector(options.lease)

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from urllib.parse import unquote
 
 from connectors.directory.connection import Connection
+from connectors.directory.users import Entry
 from connectors.errors import DirectoryRefused
 from connectors.ldap import Scope
 from connectors.ldap_entries import LdapEntry, canonical_name
@@ -40,9 +41,10 @@ class Members:
     numbers: frozenset[str] = frozenset()
     hidden: tuple[str, ...] = ()  # the groups whose members the account may not read
 
-    def has(self, entry: LdapEntry) -> bool:
+    def has(self, entry: Entry, form: str = "") -> bool:
+        """`form` is the entry's canonical name, if the caller has it."""
         return (
-            canonical_name(entry.name) in self.names
+            (form or canonical_name(entry.name)) in self.names
             or (bool(self.uids) and entry.text("uid") in self.uids)
             or (bool(self.numbers) and entry.text(BY_NUMBER) in self.numbers)
         )

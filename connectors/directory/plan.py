@@ -111,11 +111,13 @@ def plan(
             elif each.active:
                 yield Change(Action.ADD, each.id, each.user_id, each.person, each.welcome)
 
+    return in_order((*departures(), *arrivals_and_updates()))
+
+
+def in_order(changes: Iterable[Change]) -> tuple[Change, ...]:
+    """The order in which changes must be applied."""
     order = {action: place for place, action in enumerate(Action)}
-    changes = sorted(
-        (*departures(), *arrivals_and_updates()), key=lambda change: (order[change.action], change.user_id)
-    )
-    return tuple(names_freed_first(changes))
+    return tuple(names_freed_first(sorted(changes, key=lambda change: (order[change.action], change.user_id))))
 
 
 def replaced_users(changes: Sequence[Change]) -> tuple[Problem, ...]:

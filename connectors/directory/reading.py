@@ -5,7 +5,7 @@ import json
 import re
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Protocol
@@ -19,7 +19,7 @@ from connectors.directory.connection import Connection
 from connectors.directory.domain_groups import Nesting, filters_for, nested_groups, nesting_of
 from connectors.directory.groups import BY_NUMBER, BY_UID, GROUPS, Members, all_groups, members_of
 from connectors.directory.options import ItemOptions, Options
-from connectors.directory.users import Entry, Problem, Trouble
+from connectors.directory.users import Entry, PackedValues, Problem, Trouble
 from connectors.errors import DirectoryRefused
 from connectors.ldap import InvalidFilter, Scope, parsed_filter
 from connectors.ldap_entries import LdapEntry, canonical_name, domain_of, escaped
@@ -217,6 +217,10 @@ class _Items(ABC):
         self.problems: list[Problem] = []
         self.possible: dict[ItemOptions, list[Entry]] = {}
         self._all_groups = sorted({group for item in options.items for group in item.groups} - missing)
+        self._entries: dict[str, Entry] = {}  # by distinguished name
+
+    @abstractmethod
+    def _entry_of(self, entry: LdapEntry, now_s: float) -> Entry: ...
 
     @abstractmethod
     async def selected(self, item: ItemOptions, newer: str = "") -> list[Entry]: ...
@@ -272,8 +276,21 @@ class _Items(ABC):
     def _note(self, problems: Iterable[Problem]) -> None:
         self.problems = [*dict.fromkeys((*self.problems, *problems))]
 
-    async def _search(self, item: ItemOptions, base: str, filter_text: str) -> Sequence[LdapEntry]:
-        return await self._connection.search(base, SCOPES[item.scope], filter_text, self._attributes)
+    async def _search(
+        self, item: ItemOptions, base: str, filter_text: str, keep: Callable[[LdapEntry], bool] = lambda _: True
+    ) -> list[Entry]:
+        def convert(page: list[LdapEntry]) -> list[Entry]:
+            now_s = time.time()
+            return [self._once(self._entry_of(each, now_s)) for each in page if keep(each)]
+
+        return await self._connection.converted(base, SCOPES[item.scope], filter_text, self._attributes, convert)
+
+    def _once(self, entry: Entry) -> Entry:
+        """The packed entry. One that several items or groups have is in memory only once."""
+        if (kept := self._entries.get(entry.name)) is None or kept != entry:
+            kept = Entry(entry.id, PackedValues(entry.values), entry.enabled, entry.name, entry.marks)
+            self._entries[kept.name] = kept
+        return kept
 
     async def _any(self, base: str, filter_text: str) -> bool:
         return bool(await self._connection.search(base, Scope.SUBTREE, filter_text, ["objectClass"]))
@@ -383,17 +400,17 @@ class ActiveDirectory(_Items):
         base = await self._checked_base(item)
         nesting, further = await self._nesting(item.groups), f"{item.filter}{newer}"
         members = [*filters_for("memberOf", nesting.parents), *filters_for("distinguishedName", nesting.missed)]
-        found: list[LdapEntry] = []
+        found: list[Entry] = []
         for any_of in members if item.groups else [""]:
             found += await self._search(item, base, f"(&{active_directory.USERS}{any_of}{further})")
         sids = {sid for group in nesting.groups if (sid := group.value(active_directory.SID))}
         if sids:
             others = f"(&{active_directory.USERS}{active_directory.with_primary(sids)}{further})"
-            by_primary_group = await self._search(item, base, others)
-            found = [*found, *(each for each in by_primary_group if active_directory.primary_group(each) in sids)]
-        now_s, is_catalog = time.time(), self._connection.is_catalog
-        unique = {each.name: each for each in found}.values()
-        return [active_directory.entry_of(each, now_s, is_catalog=is_catalog) for each in unique]
+            found += await self._search(item, base, others, lambda each: active_directory.primary_group(each) in sids)
+        return [*{each.name: each for each in found}.values()]
+
+    def _entry_of(self, entry: LdapEntry, now_s: float) -> Entry:
+        return active_directory.entry_of(entry, now_s, is_catalog=self._connection.is_catalog)
 
 
 class Ldap(_Items):
@@ -402,7 +419,7 @@ class Ldap(_Items):
     def __init__(self, connection: Connection, options: Options, missing: frozenset[str]) -> None:
         super().__init__(connection, options, missing)
         self._existing: frozenset[str] | None = None
-        self._everyone: list[LdapEntry] | None = None
+        self._everyone: list[tuple[Entry, str]] | None = None  # each with its canonical name
 
     async def mark(self) -> str:
         groups = digest(name.encode() for name in await self._groups()) if self._all_groups else ""
@@ -437,9 +454,11 @@ class Ldap(_Items):
         if self._everyone is None:
             users = f"(|{LDAP_USERS}{''.join(item.filter for item in self.options.items)})"
             found = [await self._search(ItemOptions(group), base, users) for base in await self.bases()]
-            self._everyone = [entry for entries in found for entry in entries]
+            self._everyone = [(entry, canonical_name(entry.name)) for entries in found for entry in entries]
         members = await members_of(self._connection, await self._groups(), [group], run_searches=True)
-        return GroupMembers(_ldap_entries(filter(members.has, self._everyone)), _problems_of(members))
+        return GroupMembers(
+            [entry for entry, form in self._everyone if members.has(entry, form)], _problems_of(members)
+        )
 
     async def foreign_members(self, members: Sequence[str]) -> GroupMembers:  # noqa: ARG002 - a subclass uses it
         """Only Active Directory domains have members in each other's groups."""
@@ -462,25 +481,21 @@ class Ldap(_Items):
             members = await members_of(self._connection, await self._groups(), item.groups)
             self._note(_problems_of(members))
             if members.hidden:
-                self.possible[item] = _ldap_entries(found)
+                self.possible[item] = found
             found = [each for each in found if members.has(each)]
             if not newer and not item.filter:
                 await self._note_others(item, base, members)
-        return _ldap_entries(found)
+        return found
+
+    def _entry_of(self, entry: LdapEntry, now_s: float) -> Entry:
+        enabled, marks = is_enabled(entry, now_s), marks_of_others(entry, now_s)
+        return Entry(entry.text(LDAP_ID), entry.texts(), enabled, entry.name, marks)
 
     async def _note_others(self, item: ItemOptions, base: str, members: Members) -> None:
         """Add a problem for each member entry that is not a person."""
         with suppress(DirectoryRefused):  # their number may exceed the account's size limit
             others = await self._search(item, base, f"(&(uid=*)(!{LDAP_USERS}))")
             self._note(Problem(each.text("uid"), Trouble.NO_DETAILS) for each in others if members.has(each))
-
-
-def _ldap_entries(found: Iterable[LdapEntry]) -> list[Entry]:
-    now_s = time.time()
-    return [
-        Entry(each.text(LDAP_ID), each.texts(), is_enabled(each, now_s), each.name, marks_of_others(each, now_s))
-        for each in found
-    ]
 
 
 def _problems_of(members: Members) -> tuple[Problem, ...]:

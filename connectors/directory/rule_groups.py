@@ -3,17 +3,23 @@
 The cluster stores these memberships apart from its users, so the items need not select the groups.
 """
 
+import asyncio
 from collections import deque
 from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Set as AbstractSet
+from functools import cache
 from typing import Final, NamedTuple
+
+from msgspec.structs import replace
 
 from cluster.state.core import features
 from cluster.state.rules.records import GROUP_CHARACTERS_MAX, MISSES_UNTIL_GONE
 from cluster.state.users.fields import FOREIGN, POSSIBLY
 from connectors.directory import group_entries
-from connectors.directory.cluster import known_users
+from connectors.directory.cluster import all_known, known_among, stored_memberships
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
+from connectors.directory.options import AttributeOptions
 from connectors.directory.reading import GroupMembers, Reader, reader_of
 from connectors.directory.users import NAME_BYTES_MAX, Trouble
 from connectors.errors import DirectoryRefused, DirectoryUnavailable
@@ -24,6 +30,7 @@ from watchword.v1.groups_pb2 import BoundGroup
 from watchword.v1.people_pb2 import HeldLease
 from watchword.v1.rules_pb2 import GetWantedGroupsResponse, RuleGroup
 
+NAMES_ASKED_MAX: Final = 5_000  # for more, a list of all users needs fewer calls
 PROBLEM_CHARACTERS_MAX: Final = 200
 PROBLEMS_MAX: Final = 20  # that are reported in full, so that the report fits into one request
 # The members from other domains that are passed to those domains' connectors: of one group, and of all.
@@ -65,12 +72,14 @@ async def follow_groups(
     new_users: Collection[str] = (),
     *,
     by_names: bool = False,
-    names_changed: bool = False,
+    reassigned: Collection[str] = (),
+    full: bool = False,
 ) -> list[BoundGroup]:
     """Store the members of each group in use. A group that can't be read keeps its last members.
 
     `new_users` are about to be added. The last members say nothing about them, so they are possibly in such a group.
-    With `names_changed`, members are compared by ID even if their names are as before, which needs a list of all users.
+    Members are compared with the users by ID if their groups have changed, or their names were `reassigned`. In a
+    `full` run, that is then done for all members.
     Returns the groups that the directory no longer has, and that are not gone yet, for `count_misses`.
     """
     wanted = await wanted_groups(client, lease.name)
@@ -91,7 +100,7 @@ async def follow_groups(
         gone = {each.name for each in missing if each.id and each.misses >= MISSES_UNTIL_GONE}
         unread = {name for name, each in before.items() if each.exists and _is_unread(found.get(name))} - gone
         possible = dict.fromkeys(new_users if unread else (), unread)
-        await _store_members(client, configuration, lease, found, possible, names_changed=names_changed)
+        await _store_members(client, configuration, lease, found, possible, reassigned, full=full)
     await client.bind_groups(lease, [each for each in changed if each.name in was_bound])
     await client.report_groups(lease.name, lease.epoch, _report(found, before))
     return [each for each in missing if wanted.binds and each.misses < MISSES_UNTIL_GONE]
@@ -116,21 +125,35 @@ async def _store_members(
     lease: HeldLease,
     found: Mapping[str, Found],
     possible: Mapping[str, set[str]],
+    reassigned: Collection[str],
     *,
-    names_changed: bool,
+    full: bool,
 ) -> None:
-    stored = await client.list_memberships(lease.name)
     attribute = configuration.options.attributes.user_name
-    desired = memberships_of(found, stored, attribute, {})
-    if names_changed or desired != stored:
-        users = {each.id: each.user_id for each in await known_users(client, lease.name)}
-        desired = memberships_of(found, stored, attribute, users)
+    # Long steps run in a thread, so that the lease can be renewed meanwhile.
+    desired = await asyncio.to_thread(memberships_of, found, {}, attribute, {})
+    stored = await stored_memberships(client, lease.name, desired)
+    if any(map(_is_unread, found.values())):
+        desired = await asyncio.to_thread(memberships_of, found, stored, attribute, {})
+    if names := {name for name, _ in desired.items() ^ stored.items()}.union(reassigned):
+        if full or len(names) > NAMES_ASKED_MAX:
+            pages = all_known(client, lease.name)
+        else:
+            pages = known_among(client, lease.name, await asyncio.to_thread(_ids_of, names, found, attribute), names)
+        users = {each.id: each.user_id async for page in pages for each in page}
+        desired = await asyncio.to_thread(memberships_of, found, stored, attribute, users)
     for name, groups in possible.items():
         desired[name] = _settled({*desired.get(name, ()), *(POSSIBLY + each for each in groups)})
     if desired != stored and (await client.get_status()).command_version < features.POSSIBLE_MEMBERSHIPS:
         desired = {name: own.intersection(found) for name, own in desired.items()}
     changed = {name: desired.get(name, ()) for name in {*stored, *desired} if stored.get(name) != desired.get(name)}
     await client.put_memberships(lease.name, lease.epoch, changed)
+
+
+def _ids_of(names: AbstractSet[str], found: Mapping[str, Found], attribute: Iterable[str]) -> set[str]:
+    """The IDs of the members with these names."""
+    entries = (each for members in found.values() if isinstance(members, GroupMembers) for each in members.entries)
+    return {each.id for each in entries if normalised_name(each.first(attribute).strip()) in names}
 
 
 def memberships_of(
@@ -153,10 +176,11 @@ def memberships_of(
                         groups[name].add(POSSIBLY + group)
                 elif 0 < len(name.encode()) <= NAME_BYTES_MAX and is_visible(name):
                     groups.setdefault(name, set()).add(group)
-    return {account: _settled(own) for account, own in groups.items() if own}
+    shared = cache(_settled)  # many accounts have the same groups
+    return {account: shared(frozenset(own)) for account, own in groups.items() if own}
 
 
-def _settled(groups: set[str]) -> frozenset[str]:
+def _settled(groups: AbstractSet[str]) -> frozenset[str]:
     """Drop the possible memberships that are also certain."""
     return frozenset(groups - {POSSIBLY + each for each in groups})
 
@@ -174,9 +198,10 @@ async def _read(configuration: Configuration, wanted: GetWantedGroupsResponse, *
     stored, foreign = {each.name: each for each in wanted.bound}, {each.name: each.foreign for each in wanted.foreign}
     result, waiting, servers = _Read({}, {}, []), deque([*wanted.names, *foreign]), configuration.access.servers
     stopped: list[str] = []  # the servers that have answered at first, but not for the first waiting group
+    only_names = AttributeOptions(configuration.options.attributes.user_name, (), (), (), (), (), ())
 
     async def read(connection: Connection) -> None:
-        reader = reader_of(connection, configuration.options)
+        reader = reader_of(connection, replace(configuration.options, attributes=only_names))
         await reader.top()  # a server that doesn't even answer this would fail for every group
         while waiting:
             name = waiting[0]

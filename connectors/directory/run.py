@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -13,13 +14,13 @@ from cluster.state.core import features
 from cluster.state.users.fields import FIELDS, PERSONAL_NAMES
 from connectors.directory.approval import Waiting, departures_allowed, required_approval
 from connectors.directory.attributes import check_losses, missing_attributes
-from connectors.directory.cluster import apply, known_users
+from connectors.directory.cluster import all_known, apply, known_among
+from connectors.directory.comparing import Comparing
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
 from connectors.directory.group_names import publish_names
-from connectors.directory.hidden_members import certain_users, possible_ids
 from connectors.directory.lockout_policy import read_policy
-from connectors.directory.plan import Action, Change, plan, replaced_users, still_enabled
+from connectors.directory.plan import Action, Change, plan, replaced_users
 from connectors.directory.reading import (
     Reader,
     Selection,
@@ -40,9 +41,8 @@ from connectors.directory.run_state import (
     unpacked,
 )
 from connectors.directory.unmatched import watch_accounts
-from connectors.directory.users import DesiredUsers, Problem, Trouble
+from connectors.directory.users import Problem, Trouble
 from connectors.errors import DirectoryRefused
-from connectors.ldap_entries import canonical_name
 from connectors.lease import under_lease
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, WatchwordError
@@ -69,6 +69,7 @@ class Comparison:
     put_off: int = 0  # the number of changes that wait for the approval while the others are applied
     policy: LockoutPolicy | None = None  # only a full comparison reads it
     own_user: str = ""  # the user whose entry has the distinguished name in `bind_name`
+    known: int = 0  # how many users the cluster had from this connector before the changes
 
     @property
     def departures(self) -> tuple[str, ...]:
@@ -105,47 +106,43 @@ async def compare(
     if reader.possible or hides_changes(options, found):
         mark = ""  # the next run compares all users
     if examined is not None and not examined and memory.waiting is None:
-        return Comparison((), (), 0, 0, full=False, mark=mark)
+        return Comparison((), (), 0, 0, full=False, mark=mark, known=memory.known)
     if examined is None:
         check_ids(found)
-    known = await known_users(client, options.lease)
     version = (await client.get_status()).command_version
     later = {name: () for name in PERSONAL_NAMES if version < FIELDS[name].since}  # during an upgrade
     attributes = msgspec.structs.replace(options.attributes, **later)
-    # This runs in a thread, so that the lease can be renewed meanwhile.
-    desired = await asyncio.to_thread(certain_users, found, reader.possible, attributes, known)
-    undecided = possible_ids(reader.possible) - desired.people.keys()  # these users stay as they are
-    known = [each for each in known if each.user_id not in desired.unidentified and each.id not in undecided]
-    if examined is None and not desired.people and not undecided and any(not each.left_ms for each in known):
-        raise DirectoryRefused(
-            "the items select no users in the directory, so nothing is changed",
-            advice="correct the items, or the account's permissions",
-        )
-    changes = await asyncio.to_thread(
+    planner = partial(
         plan,
-        desired.people,
-        known,
         now_ms=now_ms(),
         remove_after_ms=options.remove_after_days * DAY_MS,
         examined=examined,
         by_names=by_names,
         ends_overrides=version >= features.ENDED_OVERRIDES,
     )
-    allowed = departures_allowed(options.departures_max, len(known))
+    # These steps run in a thread, so that the lease can be renewed meanwhile.
+    comparing = await asyncio.to_thread(
+        Comparing, found, reader.possible, attributes, examined, planner, options.directory.bind_name
+    )
+    # Removals that wait for an approval are of users whose entries have not changed.
+    asks_all = examined is None or memory.waiting is not None or not memory.known
+    ask = all_known if asks_all else partial(known_among, ids=comparing.ids, names=comparing.names)
+    async for page in ask(client, options.lease):
+        await asyncio.to_thread(comparing.add, page)
+    changes = await asyncio.to_thread(comparing.finish)
+    if examined is None and not comparing.people and not comparing.undecided and comparing.present:
+        raise DirectoryRefused(
+            "the items select no users in the directory, so nothing is changed",
+            advice="correct the items, or the account's permissions",
+        )
+    known = comparing.known if asks_all else memory.known
+    allowed = departures_allowed(options.departures_max, known)
     if examined is None:
-        check_losses(found, options.attributes, changes, allowed)
-        problems += missing_attributes(found, options.attributes)
-    problems += replaced_users(changes)
-    problems += (*desired.problems, *(still_enabled(desired.people, known) if examined is None else ()))
-    compared = Comparison(changes, tuple(problems), len(desired.people), allowed, examined is None, mark, policy=policy)
-    return replace(compared, own_user=await asyncio.to_thread(_own_user, options.directory.bind_name, found, desired))
-
-
-def _own_user(bind_name: str, found: Selection, desired: DesiredUsers) -> str:
-    """Nodes recognize a logon name in `bind_name` themselves, but a distinguished name may not contain the user's."""
-    own = canonical_name(bind_name)
-    entries = (each for _, selected in found for each in selected if "=" in bind_name and each.id in desired.people)
-    return next((desired.people[each.id].user_id for each in entries if canonical_name(each.name) == own), "")
+        await asyncio.to_thread(check_losses, found, options.attributes, changes, allowed)
+        problems += await asyncio.to_thread(missing_attributes, found, options.attributes)
+    problems += (*replaced_users(changes), *comparing.problems)
+    compared = Comparison(changes, tuple(problems), comparing.people, allowed, examined is None, mark, policy=policy)
+    return replace(compared, own_user=comparing.own_user, known=known)
 
 
 async def _read(
@@ -208,8 +205,9 @@ class Run:
         memory = msgspec.structs.replace(memory, begun_ms=now_ms(), requested_ms=requested_ms)
         try:
             # Groups are followed even if the rest fails or waits.
-            missing = await follow_groups(self._client, self._configuration, self._lease, by_names=by_names)
-            full = full or by_names or bool(missing) or is_full(memory, options, memory.begun_ms)
+            full = full or by_names or is_full(memory, options, memory.begun_ms)
+            missing = await follow_groups(self._client, self._configuration, self._lease, by_names=by_names, full=full)
+            full = full or bool(missing)
             compared = await compare(self._client, self._configuration, memory, full=full, by_names=by_names)
             await publish_names(self._client, self._configuration, self._lease, 0 if full else last_ms)
             earlier = memory.waiting
@@ -228,7 +226,7 @@ class Run:
                     await self._report_policy(compared)
                     await self._remember(msgspec.structs.replace(memory, waiting=waiting, error="", refusals=0))
                     return compared
-            refused = await self._apply(compared.changes, memory)
+            refused = await self._apply(compared.changes, memory, full=compared.full)
             # Afterward, since most unmatched users of a first run have been adopted by then.
             refused += await watch_accounts(self._client, self._configuration, self._lease)
             await self._report_policy(compared)  # afterward, since it covers only the users who exist
@@ -242,7 +240,7 @@ class Run:
         await self._remember(self._after(memory, compared))
         return compared
 
-    async def _apply(self, changes: tuple[Change, ...], memory: Memory) -> list[Problem]:
+    async def _apply(self, changes: tuple[Change, ...], memory: Memory, *, full: bool) -> list[Problem]:
         async def progress(before: int, done: int) -> None:
             done += before
             self._progress(done, len(changes))
@@ -254,9 +252,11 @@ class Run:
         refused = await apply(self._client, self._lease, first, partial(progress, 0))
         added = [each for each in changes if each.action is Action.ADD]
         # An account may be newer than the groups that were read, or its name may have been another user's until now.
-        if added or any(each.former_user_id or each.former_id for each in first):
+        moved = [each for each in first if each.former_user_id or each.former_id]
+        if added or moved:
             new_users = [each.user_id for each in added]
-            await follow_groups(self._client, self._configuration, self._lease, new_users, names_changed=True)
+            names = [*new_users, *(name for each in moved for name in (each.user_id, each.former_user_id))]
+            await follow_groups(self._client, self._configuration, self._lease, new_users, reassigned=names, full=full)
         return refused + await apply(self._client, self._lease, added, partial(progress, len(first)))
 
     async def _report_policy(self, compared: Comparison) -> None:
@@ -269,10 +269,14 @@ class Run:
                 raise
 
     def _after(self, memory: Memory, compared: Comparison) -> Memory:
+        actions = Counter(each.action for each in compared.changes)
+        # Any refusal may be that of a new user. A number that is too low only asks for an approval sooner.
+        refused = sum(each.trouble is Trouble.REFUSED for each in compared.problems)
         memory = msgspec.structs.replace(
             memory,
             options=options_digest(self._configuration.options),
             mark=compared.mark,
+            known=max(0, compared.known + max(0, actions[Action.ADD] - refused) - actions[Action.REMOVE]),
             ended_ms=now_ms(),
             done=len(compared.changes),
             changes=len(compared.changes),

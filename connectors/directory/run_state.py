@@ -42,6 +42,7 @@ class Memory(Struct, frozen=True, omit_defaults=True):
     ended_ms: int = 0  # of the last complete run
     full_ms: int = 0  # the beginning of the last complete run with a full comparison
     people: int = 0  # how many users that run found
+    known: int = 0  # how many users the cluster has from this connector, for a percentage in `departures_max`
     done: int = 0  # changes applied by the current run, or by the last one
     changes: int = 0  # all changes of that run
     waiting: Waiting | None = None

@@ -4,9 +4,12 @@ If several items of the configuration select an entry, the first item determines
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, fields, replace
 from enum import StrEnum
+from functools import lru_cache
+
+import msgspec
 
 from cluster.state.users.fields import (
     FURTHER_GROUPS_BYTES_MAX,
@@ -29,6 +32,27 @@ _LANGUAGE = re.compile(rf"\s*({LANGUAGE_TAG})\s*(?:[,;].*)?")
 _CODE_LETTERS = 2
 
 
+class PackedValues(Mapping[str, tuple[str, ...]]):
+    """An entry's values in a fifth of a dict's memory, since a full comparison keeps those of all entries."""
+
+    __slots__ = ("_packed",)
+
+    def __init__(self, values: Mapping[str, tuple[str, ...]]) -> None:
+        self._packed = msgspec.msgpack.encode(values)
+
+    def __getitem__(self, name: str) -> tuple[str, ...]:
+        return _unpacked(self._packed)[name]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(_unpacked(self._packed))
+
+    def __len__(self) -> int:
+        return len(_unpacked(self._packed))
+
+
+_unpacked = lru_cache(maxsize=1)(msgspec.msgpack.Decoder(dict[str, tuple[str, ...]]).decode)
+
+
 @dataclass(frozen=True, slots=True)
 class Entry:
     """A user's directory entry. `id` never changes, and is "" if it is missing. `values` has lowercase keys.
@@ -42,6 +66,10 @@ class Entry:
     enabled: bool | None = True
     name: str = field(default="", repr=False)
     marks: tuple[str, ...] = ()
+
+    def text(self, name: str) -> str:
+        """The attribute's first value; "" if there is none."""
+        return next(iter(self.values.get(name.lower(), ())), "")
 
     def first(self, names: Iterable[str]) -> str:
         """The first value of the first attribute that has one."""

@@ -4,6 +4,8 @@ from cluster.state.rules import known_groups
 from cluster.state.site import directories
 from connectors.directory import (
     active_directory,
+    cluster,
+    comparing,
     domain_groups,
     groups,
     hidden_members,
@@ -22,6 +24,7 @@ from tools.site import local
 UNKNOWN = "what a directory hides enables no user, empties no group, and is reported"
 HIDDEN = "connectors/directory/test_hidden.py::test_"
 ENTRIES = "connectors/directory/test_group_entries.py::test_"
+CHANGES = "connectors/directory/test_changes.py::test_"
 NESTING = "connectors/directory/test_nesting.py::test_"
 FROM_SITE = "site/test_commands_from_site.py::test_"
 
@@ -42,13 +45,21 @@ MUTANTS = (
          ("hidden-foreign", domain_groups._not_counted, "in others:", "in ():", "were not reported"),
          ("hidden-nested", domain_groups.nesting_of, "sorted(hidden)", "()", "exactly the disabled"),
          ("hidden-keeps-disabled", hidden_members.possible_ids, "is not False", "or True", "exactly the disabled")),
+    *_of("pages change no result", f"{CHANGES}the_pages_do_not_change_the_result",
+         ("pages-shared-name", comparing._holders, "!= entry.id:", "is None:", "the result differs"),
+         ("pages-freed-name", comparing.Comparing.finish, "name not in taken", "True", "the result differs")),
+    *_of("many departures wait", f"{CHANGES}one_change_lists_no_other_users_and_many_departures_still_wait",
+         ("changes-list-all", run.compare, "or not memory.known", "or True", "other users were listed"),
+         ("changes-other-limit", run.compare, "else memory.known", "else 50", "limit is another one")),
+    *_of("a departure is found during an upgrade", f"{CHANGES}a_node_that_ignores_the_lists_hides_no_departure",
+         ("changes-first-page", cluster.known_among, "if page.next_page_token", "if False", "departure was missed")),
     *_of("nested groups count", f"{NESTING}the_members_are_those_that_the_controller_finds_itself",
          ("nested-one-level", domain_groups.nesting_of, "if _WITH_MEMBERS & _classes(each)", "if False", "differs")),
     *_of("one group's failure costs no other", f"{NESTING}a_group_that_times_out_keeps_its_members_and_others_change",
          ("one-group-fails-all", rule_groups._read, "if not stopped or", "if True or", "was not updated")),
     *_of(UNKNOWN, f"{HIDDEN}an_ldap_group_with_hidden_members_is_not_empty",
          ("hidden-ldap", groups._is_empty, "not absent", "True", "lost its members"),
-         ("hidden-leaves", run.compare, "each.id not in undecided", "True", "hidden member has left"),
+         ("hidden-leaves", comparing.Comparing._compare, "each.id not in undecided", "True", "member has left"),
          ("hidden-known", rule_groups._report, "last.known and not is_new", "True", "unread group is known")),
     *_of(UNKNOWN, f"{ENTRIES}a_deleted_group_that_selects_users_is_gone_and_they_stay",
          ("missing-selects-all", reading._Items._certain, "if rest.groups", "if True", "it was a guess"),

@@ -133,6 +133,8 @@ async def test_users_are_listed_in_pages(operator: Administrator, monkeypatch: p
     disabled = await operator("ListUsers", state=messages.USER_STATE_DISABLED)
     assert [user.user_id for user in disabled.users] == ["user-03"]
     assert len((await operator("ListUsers", state=messages.USER_STATE_ENABLED)).users) == 7
+    named = await operator("ListUsers", user_ids=["user-05", "nobody", "another"], source_ids=["no-entry"])
+    assert [user.user_id for user in named.users] == ["another", "user-05"]
     assert len((await operator("ListUsers", locked=True)).users) == 0
     assert len((await operator("ListUsers", locked=False)).users) == 8
     assert len((await operator("ListUsers")).users) == 8

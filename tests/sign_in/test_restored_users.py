@@ -4,7 +4,7 @@ import json
 from unittest.mock import AsyncMock
 
 from cluster.services.users import deleted_users
-from connectors.directory.cluster import apply, known_users
+from connectors.directory.cluster import all_known, apply
 from connectors.directory.plan import plan
 from connectors.directory.users import DirectoryUser, UserDetails
 from tests.support.rules.directory import Connector
@@ -125,6 +125,7 @@ async def test_the_connector_enables_only_the_restored_users_whose_accounts_it_f
         f"id-{name}": DirectoryUser(f"id-{name}", name, UserDetails(enabled=enabled), active=enabled)
         for name, enabled in (("anna", True), ("expired", False), ("disabled", True))
     }
-    changes = plan(accounts, await known_users(client, "directory"), now_ms=org.node.now_ms, remove_after_ms=1)
+    known = [each async for page in all_known(client, "directory") for each in page]
+    changes = plan(accounts, known, now_ms=org.node.now_ms, remove_after_ms=1)
     assert await apply(client, directory.lease, changes, AsyncMock()) == []
     assert [await org.verify(name, "vpn") for name in names] == ["ACCEPTED", *["DISABLED"] * 3]

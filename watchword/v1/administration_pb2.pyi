@@ -635,6 +635,8 @@ class ListUsersRequest(_message.Message):
     STATE_FIELD_NUMBER: _builtins.int
     LOCKED_FIELD_NUMBER: _builtins.int
     SOURCE_FIELD_NUMBER: _builtins.int
+    USER_IDS_FIELD_NUMBER: _builtins.int
+    SOURCE_IDS_FIELD_NUMBER: _builtins.int
     page_size: _builtins.int
     """1 to 1,000; 0 means 100."""
     page_token: _builtins.str
@@ -647,6 +649,14 @@ class ListUsersRequest(_message.Message):
     """Only locked users (true), or only users who are not locked (false)."""
     source: _builtins.str
     """Only users whom this connector maintains."""
+    @_builtins.property
+    def user_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """If either list is given, only users with one of these normalized names, or one of these IDs in their source.
+        At most 100 together. A node before release 0.6.0 ignores both.
+        """
+
+    @_builtins.property
+    def source_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     def __init__(
         self,
         *,
@@ -656,10 +666,12 @@ class ListUsersRequest(_message.Message):
         state: Global___UserState.ValueType = ...,
         locked: _builtins.bool | None = ...,
         source: _builtins.str = ...,
+        user_ids: _abc.Iterable[_builtins.str] | None = ...,
+        source_ids: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_locked", b"_locked", "locked", b"locked"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_locked", b"_locked", "locked", b"locked", "page_size", b"page_size", "page_token", b"page_token", "prefix", b"prefix", "source", b"source", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_locked", b"_locked", "locked", b"locked", "page_size", b"page_size", "page_token", b"page_token", "prefix", b"prefix", "source", b"source", "source_ids", b"source_ids", "state", b"state", "user_ids", b"user_ids"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__locked: _TypeAlias = _typing.Literal["locked"]  # noqa: Y015
     _WhichOneofArgType__locked: _TypeAlias = _typing.Literal["_locked", b"_locked"]  # noqa: Y015

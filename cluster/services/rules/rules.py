@@ -1,6 +1,6 @@
 """The Rules service: operators read, replace and explain the access rules, and connectors store directory groups."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from hashlib import sha256
 from itertools import islice
 from typing import Any, Final, TypeAlias
@@ -16,6 +16,7 @@ from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.rules import group_calls, group_checks, repeating, review, rule_file, time_zones, traits
 from cluster.services.rules.assessing import requirement_message
 from cluster.services.rules.current_file import with_names
+from cluster.services.rules.membership_parts import MembershipParts
 from cluster.services.rules.reviewing import Reviews
 from cluster.services.sign_in.hashing import HashPool
 from cluster.state.apply import State
@@ -34,6 +35,7 @@ from cluster.state.rules import (
 )
 from cluster.state.rules.commands import PutMemberships, PutRulesPart, ReplaceRules, ReportGroups
 from cluster.state.rules.deciding import RuleIndex, folded, packed_address
+from cluster.state.rules.group_lists import LIST_PARTS
 from cluster.state.rules.records import (
     DIRECTORY_REPORTS,
     FORWARDED,
@@ -75,6 +77,7 @@ class RulesService(group_calls.GroupCalls):
     ) -> None:
         self._reviews = Reviews(gateway, pool, samples)
         self._gateway = gateway
+        self._parts = MembershipParts()
         self._pool = pool
         self._wall_ms = wall_ms
 
@@ -222,7 +225,13 @@ class RulesService(group_calls.GroupCalls):
     ) -> messages.ListMembershipsResponse:
         lease, state = fields.lease_name(request.lease), await self._gateway.fresh(context)
         answer, size = messages.ListMembershipsResponse(), 0
-        for number, key in enumerate(state.keys_from(MEMBERSHIPS, _after(request.after)), 1):
+        if request.only_digests:
+            return messages.ListMembershipsResponse(digests=await self._parts.digests(state, lease))
+        keys: Iterable[bytes] = state.keys_from(MEMBERSHIPS, _after(request.after))
+        if request.HasField("part"):
+            part = fields.within("part", request.part, 0, LIST_PARTS - 1)
+            keys = await self._parts.keys_from(state, part, _after(request.after))
+        for number, key in enumerate(keys, 1):
             stored = state.read(MEMBERSHIPS, key)
             if groups := dict(stored or ()).get(lease):
                 size += answer.accounts.add(user_id=key.decode(), groups=groups).ByteSize()

@@ -10,13 +10,14 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Generator, Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import cache, reduce
-from itertools import compress, islice, zip_longest
+from itertools import compress, islice
 from operator import and_, or_
 from typing import Any, Final, NamedTuple
 from unicodedata import combining, normalize
 
 import msgspec
 
+from cluster.services.core.changed_keys import changed_keys, changed_pieces
 from cluster.services.rules import traits
 from cluster.services.rules.traits import Traits
 from cluster.state.apply import State
@@ -82,7 +83,6 @@ _IS_IN: Final[Mapping[int, tuple[Table[Any], Callable[[State, bytes, int], bool]
     IS_STAFF: (STAFF, lambda state, key, _now_ms: state.packed(STAFF, key) is not None),
 }
 
-_NOTHING: Final[dict[bytes, bytes]] = {}
 
 Steps = Generator[None, None, None]
 
@@ -255,8 +255,8 @@ class UserIndex:
         tables: tuple[Table[Any], ...] = (GROUP_METHODS, FORMER_USERS, *_OWNERS)
         pieces = {table: state.pieces(table) for table in tables}
         before = self._seen
-        for piece, former in _changed(pieces[FORMER_USERS], before.get(FORMER_USERS, ())):
-            for key in _keys(piece, former):
+        for piece, former in changed_pieces(pieces[FORMER_USERS], before.get(FORMER_USERS, ())):
+            for key in changed_keys(piece, former):
                 self._name(state, key)
             yield
         changed: dict[int, set[bytes]] = defaultdict(set)
@@ -266,8 +266,8 @@ class UserIndex:
             for number, part in enumerate(self._parts):  # some of these users may have been deleted meanwhile
                 changed[number].update(part.keys)
                 yield
-        for table, owners in _OWNERS.items() if before else [(USERS, _keys)]:
-            for piece, former in _changed(pieces[table], before.get(table, ())):
+        for table, owners in _OWNERS.items() if before else [(USERS, changed_keys)]:
+            for piece, former in changed_pieces(pieces[table], before.get(table, ())):
                 for key in owners(piece, former):
                     if table is ATTEMPTS:
                         self._note_attempt(state, key)
@@ -505,17 +505,6 @@ def _bytes_in(states: frozenset[int], set_up: int) -> bytes:
 # Finding the users whose records have changed, from the pieces of a table
 
 
-def _changed(pieces: Frozen, former: Frozen) -> list[tuple[Mapping[bytes, bytes], Mapping[bytes, bytes]]]:
-    """Return the pieces that are no longer the same object, each paired with its predecessor."""
-    return [pair for pair in zip_longest(pieces, former, fillvalue=_NOTHING) if pair[0] is not pair[1]]
-
-
-def _keys(piece: Mapping[bytes, bytes], former: Mapping[bytes, bytes]) -> Iterable[bytes]:
-    changed = [key for key, record in piece.items() if former.get(key) is not record]
-    new = sum(key not in former for key in changed)
-    return changed if len(piece) - new == len(former) else [*changed, *(former.keys() - piece.keys())]
-
-
 def _of_tokens(piece: Mapping[bytes, bytes], former: Mapping[bytes, bytes]) -> Iterator[bytes]:
     """Yield the users of tokens whose traits may have changed. Removing a token also changes the user's record."""
     for key, record in piece.items():
@@ -526,19 +515,19 @@ def _of_tokens(piece: Mapping[bytes, bytes], former: Mapping[bytes, bytes]) -> I
 
 
 def _of_links(piece: Mapping[bytes, bytes], former: Mapping[bytes, bytes]) -> Iterator[bytes]:
-    for key in _keys(piece, former):
+    for key in changed_keys(piece, former):
         yield LINKS.decode(piece.get(key) or former[key]).user_id.encode()
 
 
 _OWNERS: Final[Mapping[Table[Any], Callable[[Mapping[bytes, bytes], Mapping[bytes, bytes]], Iterable[bytes]]]] = {
-    USERS: _keys,
-    USER_DETAILS: _keys,
-    ATTEMPTS: _keys,
-    PINS: _keys,
-    MEMBERSHIPS: _keys,
-    LOCAL_USERS: _keys,
-    RECOVERY_CODES: _keys,
-    ADDED_WITH: _keys,
+    USERS: changed_keys,
+    USER_DETAILS: changed_keys,
+    ATTEMPTS: changed_keys,
+    PINS: changed_keys,
+    MEMBERSHIPS: changed_keys,
+    LOCAL_USERS: changed_keys,
+    RECOVERY_CODES: changed_keys,
+    ADDED_WITH: changed_keys,
     TOKENS: _of_tokens,
     LINKS: _of_links,
 }

@@ -12,6 +12,7 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.users.unbound_users import UnboundUsers
 from cluster.state.apply import State
 from cluster.state.browsers import forgetting
 from cluster.state.core import features
@@ -21,7 +22,7 @@ from cluster.state.rules.sourced_groups import SourcedGroup, is_spelling
 from cluster.state.tokens.commands import LinkPasskey
 from cluster.state.users import claims, identities, watched_accounts
 from cluster.state.users.commands import AccountState, BindAccount, ReleaseAccount, ReportAccounts, SetLocal
-from cluster.state.users.reads import USERS_SCANNED_MAX, get_details
+from cluster.state.users.reads import get_details
 from cluster.state.users.records import ACCOUNT_CHARACTERS_MAX, ACCOUNTS_REPORTED_MAX, BINDINGS, BOUND_USERS, USERS
 from cluster.state.users.selections import SELECTIONS
 from watchword.v1 import administration_pb2_grpc, authentication_pb2_grpc
@@ -31,6 +32,7 @@ from watchword.v1 import identities_pb2 as messages
 
 Context: TypeAlias = aio.ServicerContext[Any, Any]
 
+USERS_SCANNED_MAX: Final = 500
 _SELECTIONS: Final = {messages.UserSelection.Value(f"USER_SELECTION_{name}"): each for name, each in SELECTIONS.items()}
 
 
@@ -94,6 +96,7 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
     """A part of `AdministrationService`."""
 
     _gateway: StateGateway
+    _unbound: UnboundUsers
 
     async def GetIdentity(self, request: messages.GetIdentityRequest, context: Context) -> messages.GetIdentityResponse:
         user_id = fields.user_id(request.user_id)
@@ -151,7 +154,11 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
             raise invalid("selection", "must be a value of UserSelection")
         after = fields.bounded("after", request.after, limits.USER_ID_BYTES_MAX).encode()
         state = await self._gateway.fresh(context)
-        keys = list(islice(state.keys_from(USERS, after + b"\0"), USERS_SCANNED_MAX))
+        if request.selection == messages.USER_SELECTION_UNMATCHED:  # each synchronization asks for these
+            candidates = await self._unbound.keys_from(state, after + b"\0")
+        else:
+            candidates = state.keys_from(USERS, after + b"\0")
+        keys = list(islice(candidates, USERS_SCANNED_MAX))
         return messages.SelectUsersResponse(
             user_ids=[key.decode() for key in keys if is_selected(state, key)],
             next_after=keys[-1].decode() if len(keys) == USERS_SCANNED_MAX else "",

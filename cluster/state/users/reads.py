@@ -1,5 +1,6 @@
 """Read-only queries about users, for services and nodes."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
@@ -12,9 +13,9 @@ from cluster.state.sign_in.records import BYPASSES, FAILURES, PINS, RECOVERY_COD
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, User, UserDetails
 from factors.lockout import Lockout, decayed
 
-# These keep a page under 10 ms: the number of users returned, and the number compared with the filter.
-USERS_SHOWN_MAX: Final = 200
-USERS_SCANNED_MAX: Final = 500
+# These keep a page under 3 ms: the number of users returned, and the number compared with the filter.
+USERS_SHOWN_MAX: Final = 25
+USERS_SCANNED_MAX: Final = 125
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -48,6 +49,8 @@ class UserFilter:
     enabled: bool | None = None
     locked: bool | None = None
     source: str = ""  # the connector that manages the user
+    user_ids: tuple[str, ...] = ()  # with `source_ids`: a user must have one of these, if there are any
+    source_ids: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -73,7 +76,7 @@ def list_users(state: State, after: str, limit: int, now_ms: int, wanted: UserFi
     prefix, before = wanted.prefix.encode(), after.encode()
     found: list[UserView] = []
     scanned, last = 0, ""
-    for key in state.keys_from(USERS, max(prefix, before)):
+    for key in _keys_from(state, max(prefix, before), wanted):
         if key == before:
             continue
         if not key.startswith(prefix):
@@ -90,6 +93,14 @@ def list_users(state: State, after: str, limit: int, now_ms: int, wanted: UserFi
         ):
             found.append(view)
     return UserPage(tuple(found), None)
+
+
+def _keys_from(state: State, first: bytes, wanted: UserFilter) -> Iterable[bytes]:
+    if not wanted.user_ids and not wanted.source_ids:
+        return state.keys_from(USERS, first)
+    keys = {key for each in wanted.source_ids for key in state.find(USER_DETAILS, each.encode())}
+    keys.update(each.encode() for each in wanted.user_ids if has_user(state, each))
+    return sorted(key for key in keys if key >= first)
 
 
 def user_count(state: State) -> int:

@@ -10,7 +10,6 @@ from connectors.directory.cluster import BATCH, TRIES, apply
 from connectors.directory.plan import Action, Change
 from connectors.directory.users import Problem, Trouble
 from watchword.errors import FailedPrecondition, NoQuorum, WatchwordError
-from watchword.v1.administration_pb2 import ListUsersResponse
 from watchword.v1.people_pb2 import HeldLease, PersonChange
 
 
@@ -22,9 +21,6 @@ class FakeCluster:
         self.silent = silent
         self.added: list[str] = []
         self.waits: list[float] = []
-
-    async def list_users(self, *, page_size: int, page_token: str, source: str) -> ListUsersResponse:
-        return ListUsersResponse()
 
     async def put_people(self, changes: Sequence[PersonChange], *, lease: HeldLease) -> Sequence[WatchwordError | None]:
         assert lease.epoch == 7

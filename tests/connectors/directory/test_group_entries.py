@@ -9,7 +9,7 @@ import pytest
 from cluster.state.rules.group_lists import LIST_PART_BYTES_MAX
 from cluster.state.rules.records import GROUP_NAMES
 from connectors.directory import active_directory, group_names
-from connectors.directory.cluster import known_users
+from connectors.directory.cluster import all_known
 from connectors.directory.configuration import load_configuration
 from connectors.directory.connection import read_from_any
 from connectors.directory.reading import reader_of
@@ -127,7 +127,8 @@ async def test_a_deleted_group_that_selects_users_is_gone_and_they_stay(tmp_path
         slapd.change(change)
         for _ in range(2):
             await connector.sync(full=False)
-        return [each.user_id for each in await known_users(org.operator, "directory") if each.person.enabled]
+        pages = all_known(org.operator, "directory")
+        return [each.user_id async for page in pages for each in page if each.person.enabled]
 
     async with with_openldap(tmp_path) as (org, slapd, connector):
         connector.text += f'\ngroups = ["{written}"]\n[[items]]\nname = "sales"\ngroups = ["Sales"]'

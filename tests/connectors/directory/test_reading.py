@@ -25,6 +25,9 @@ class WithoutIds:
     async def search(self, *_: object) -> list[LdapEntry]:
         return [LdapEntry(f"uid={name}", {"uid": (name.encode(),)}) for name in ("anna", "berta")]
 
+    async def converted(self, *arguments: Any) -> Any:
+        return arguments[-1](await self.search())
+
 
 @pytest.mark.parametrize("kind", [ActiveDirectory, Ldap])
 async def test_entries_without_an_id_are_refused(kind: Any) -> None:

@@ -1,0 +1,21 @@
+"""Finds the records that have changed between two results of `State.pieces`, at a cost that follows the changes."""
+
+from collections.abc import Iterable, Mapping
+from itertools import zip_longest
+
+from cluster.state.core.copy_on_write import Frozen
+
+Piece = Mapping[bytes, bytes]
+
+
+def changed_pieces(pieces: Frozen, former: Frozen) -> list[tuple[Piece, Piece]]:
+    """Return the pieces that are no longer the same object, each paired with its predecessor."""
+    nothing: Piece = {}
+    return [pair for pair in zip_longest(pieces, former, fillvalue=nothing) if pair[0] is not pair[1]]
+
+
+def changed_keys(piece: Piece, former: Piece) -> Iterable[bytes]:
+    """The keys that were written or removed. A key that has only moved to another piece is among those of both."""
+    changed = [key for key, record in piece.items() if former.get(key) is not record]
+    new = sum(key not in former for key in changed)
+    return changed if len(piece) - new == len(former) else [*changed, *(former.keys() - piece.keys())]
