@@ -10,6 +10,7 @@ import gc
 import logging
 import os
 import ssl
+import sys
 from collections.abc import Generator, Iterator
 from functools import lru_cache
 
@@ -27,6 +28,7 @@ pytest.register_assert_rewrite("tests.support")
 
 # As in `watchword` itself. With the default, tests that make many objects spend much time on collections.
 gc.set_threshold(20_000)
+sys.modules.setdefault("sniffio", None)  # otherwise httpx searches the disk for it with each request
 
 # Tests don't measure speed. Hypothesis would, outside CI, and fail on a busy machine or while it fills its caches.
 settings.register_profile("untimed", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow])

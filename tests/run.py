@@ -6,9 +6,9 @@ Without arguments it runs only copies, for its parent, which listens for itself 
 copies with another clock.
 """
 
+import ast
 import gc
 import importlib
-import json
 import os
 import shutil
 import signal
@@ -38,6 +38,15 @@ PROGRAMS = (
     "frontends.radius.running",
     "frontends.web_server.running",
     "demo.telephones",
+    "tools.agent_child",
+    "tools.cluster.services_view",
+    "tools.cluster.view",
+    "tools.nodes.joining",
+    "tools.restore.drill_run",
+    "anyio._backends._asyncio",
+    "httpcore",
+    "uvicorn.protocols.http.httptools_impl",
+    *(f"frontends.{each.parent.name}.service" for each in Path(__file__).parents[1].glob("frontends/*/service.py")),
 )
 
 
@@ -51,6 +60,7 @@ def import_all() -> None:
     importlib.import_module("demo.web")
     for name in (*(f"tools.{name}" for name in MODULES), *PROGRAMS):
         importlib.import_module(name)
+    importlib.import_module("frontends.web.languages").catalogues()
     importlib.import_module("frontends.web.pages").templates()
     importlib.import_module("connectors.mail.templates").Templates.load(None, "en", {"organisation": "", "contact": ""})
 
@@ -110,7 +120,7 @@ def copy_for(connection: socket.socket) -> BaseProcess:
     """Start the copy that is asked for, and tell its number."""
     _, files, _, _ = socket.recv_fds(connection, 1, 4)
     length = int.from_bytes(connection.recv(LENGTH_BYTES, socket.MSG_WAITALL), "big")
-    asked = json.loads(connection.recv(length, socket.MSG_WAITALL))
+    asked = ast.literal_eval(connection.recv(length, socket.MSG_WAITALL).decode())
     # It ends without freeing all objects, which would take most of its time.
     copy = get_context("fork").Process(target=run, args=(files, *asked))
     signal.pthread_sigmask(signal.SIG_BLOCK, ENDING)

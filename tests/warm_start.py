@@ -13,13 +13,12 @@ Where such a copy could behave differently, as on a terminal, the command starts
 `tests.run`.
 """
 
-import json
+# This file starts over a thousand times. json, signal, socket and subprocess would more than double its time.
+import _signal as signal
+import _socket as socket
 import os
 import resource
 import select
-import signal
-import socket
-import subprocess
 import sys
 
 ADDRESS = "WATCHWORD_TESTS_WARM"
@@ -55,24 +54,24 @@ class WarmProcess:
         self.returncode: int | None = None
         umask = os.umask(0)
         os.umask(umask)
-        asked = json.dumps([arguments, environment, os.getcwd(), umask]).encode()
+        asked = ascii([arguments, environment, os.getcwd(), umask]).encode()
         connection.sendall(len(asked).to_bytes(LENGTH_BYTES, "big") + asked)
         self.pid = int.from_bytes(connection.recv(LENGTH_BYTES), "big")
 
     def wait(self, timeout: float | None = None) -> int:
         if self.returncode is None:
             if not select.select([self.connection], [], [], timeout)[0]:
-                raise subprocess.TimeoutExpired("watchword", timeout or 0)
+                from subprocess import TimeoutExpired
+
+                raise TimeoutExpired("watchword", timeout or 0)
             answer = self.connection.recv(LENGTH_BYTES)
             self.returncode = int.from_bytes(answer, "big", signed=True) if answer else -signal.SIGKILL
             self.connection.close()
         return self.returncode
 
     def poll(self) -> int | None:
-        try:
-            return self.wait(0)
-        except subprocess.TimeoutExpired:
-            return None
+        is_running = self.returncode is None and not select.select([self.connection], [], [], 0)[0]
+        return None if is_running else self.wait()
 
     def send_signal(self, number: int) -> None:
         if self.poll() is None:
@@ -103,7 +102,8 @@ def started_copy(
     except OSError:
         return None
     with open(network) as namespace:
-        socket.send_fds(connection, [b"F"], [*files, namespace.fileno()])
+        numbers = b"".join(each.to_bytes(4, sys.byteorder) for each in (*files, namespace.fileno()))
+        connection.sendmsg([b"F"], [(socket.SOL_SOCKET, socket.SCM_RIGHTS, numbers)])
     return WarmProcess(connection, arguments, environment)
 
 

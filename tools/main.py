@@ -9,6 +9,7 @@ import os
 import re
 import sys
 from collections.abc import Collection, Sequence
+from copy import copy
 from io import TextIOWrapper
 from typing import Annotated, Any, Final, NoReturn
 
@@ -39,7 +40,8 @@ denied; 3 no response from the cluster; 4 unexpected error."""
 # short command.
 NEW_OBJECTS = 20_000
 # httpx and structlog import these if they can, for a command line and for colored tracebacks that no program here uses.
-UNUSED_MODULES: Final = ("httpx._main", "rich.console", "rich.pretty")
+# For each request, httpx would also search the disk for sniffio, which it needs only without asyncio.
+UNUSED_MODULES: Final = ("httpx._main", "rich.console", "rich.pretty", "sniffio")
 
 HOW: Final = "see --help for usage"
 # Synonyms that users type, with the commands to suggest for them.
@@ -167,6 +169,17 @@ def application(words: Collection[str] = ()) -> typer.Typer:
     return app
 
 
+def narrow(app: typer.Typer, words: list[str]) -> None:
+    """If the words begin with a group and one of its commands, leave out the others, which take time to build."""
+    for added in app.registered_groups:
+        group = added.typer_instance
+        if group and (
+            asked := [each for each in group.registered_commands if [group.info.name, each.name] == words[:2]]
+        ):
+            added.typer_instance = copy(group)
+            added.typer_instance.registered_commands = asked
+
+
 def outermost(
     context: typer.Context,
     profile: ProfileOption = None,
@@ -273,7 +286,9 @@ def run(arguments: Sequence[str]) -> int:
         os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would print lines of its own beside the error
     try:
         shown = () if words and words[0] in HELP_OPTIONS else words  # `--help user` lists all commands
-        return int(application(shown)(args=list(arguments), prog_name="watchword", standalone_mode=False) or 0)
+        app = application(shown)
+        narrow(app, list(shown))
+        return int(app(args=list(arguments), prog_name="watchword", standalone_mode=False) or 0)
     except typer.Abort:
         output.note("stopped")
         return ExitCode.INTERRUPTED

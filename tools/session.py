@@ -237,6 +237,9 @@ def command(
     """
 
     def register(function: Function) -> Function:
+        if any(each.name == name for each in app.registered_commands):
+            return function  # groups are kept in their modules, and a process may build its commands more than once
+
         def run(context: typer.Context, **given: Any) -> None:
             before = context.obj if isinstance(context.obj, Common) else Common()
             common = before.then(given.pop("profile"), given.pop("as_json"), given.pop("verbose"))

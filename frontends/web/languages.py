@@ -24,6 +24,7 @@ ENGLISH: Final = "en"
 COOKIE: Final = "__Host-language"
 NAMES: Final = {"en": "English", "de": "Deutsch", "fr": "Français"}  # other languages are shown by their tag
 HEADER_MAX = 256
+_PLAIN: Final = re.compile(r'"[^"\\\0]*"')  # nearly all texts, and far cheaper to read than with Python's parser
 _PLACEHOLDER: Final = re.compile(r"%\(\w+\)s|%")
 
 Catalogs = Mapping[str, Mapping[str, str]]  # the translations of each language, by its tag
@@ -47,7 +48,7 @@ def messages_of(path: Path) -> dict[str, str]:
                 continue
             word, _, text = (part, "", line) if line.startswith('"') else line.partition(" ")
             try:
-                texts[word] += ast.literal_eval(text)
+                texts[word] += text[1:-1] if _PLAIN.fullmatch(text) else ast.literal_eval(text)
             except (KeyError, SyntaxError, TypeError, ValueError) as error:
                 raise ValueError(f"{path}: only msgid and msgstr are understood, and not {line[:60]!r}") from error
             part = word

@@ -6,8 +6,11 @@ import subprocess
 import sys
 from collections.abc import Callable
 
+import typer
+
 from tests.support.end_to_end.fixtures import start
 from tests.support.end_to_end.running import Cluster
+from tools.main import application
 
 __all__ = ["start"]  # fixtures
 
@@ -38,3 +41,11 @@ def test_status_imports_no_other_library_than_a_list_of_users(start: Callable[..
 def test_a_service_does_not_import_what_its_libraries_offer_for_terminals() -> None:
     modules = imported("radius", "--config", "missing.toml", code=2)
     assert {"httpx", "structlog", "click", "pygments", "rich.text"} & modules == {"httpx", "structlog"}
+
+
+def test_commands_do_not_pile_up_in_a_process_that_runs_many() -> None:
+    def count(app: typer.Typer | None) -> int:
+        assert app is not None
+        return len(app.registered_commands) + sum(count(each.typer_instance) for each in app.registered_groups)
+
+    assert count(application()) == count(application())

@@ -28,10 +28,10 @@ For example: watchword web --config /var/lib/watchword-web/web.toml
 """
 
 web = typer.Typer(name="web", help=paragraphs(HELP), add_completion=False, rich_markup_mode=None, cls=Group)
+web.add_typer(entra)
 
 
 def register(app: typer.Typer) -> None:
-    web.add_typer(entra)
     command(web, "languages")(languages)
     app.add_typer(web)
 
