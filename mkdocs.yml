@@ -86,6 +86,7 @@ nav:
           - oauth2-proxy.md
           - Passwords and passwordless sign-in: first-factor.md
           - Single sign-on: single-sign-on.md
+          - Disconnect users: disconnects.md
           - Expired passwords: expired-passwords.md
           - ldap.md
           - program.md

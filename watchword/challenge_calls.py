@@ -1,12 +1,14 @@
 """The client's calls for sign-ins by call, text message and app approval."""
 
 import time
+from collections.abc import Iterable
 
 from watchword import errors
 from watchword.access import AccessContext
-from watchword.calls import Calls
+from watchword.calls import Calls, newer_call
 from watchword.challenge import Challenge, challenge_of
 from watchword.v1 import challenges_pb2 as challenges
+from watchword.v1 import disconnects_pb2 as disconnects
 from watchword.v1 import people_pb2 as people
 from watchword.verification import describe_client, name_of, text
 
@@ -120,6 +122,28 @@ class ChallengeCalls(Calls):
             request_id=self._request_id(request_id), challenge_id=text("challenge_id", challenge_id)
         )
         await self._call(lambda stubs: stubs.challenges.Cancel, request)
+
+    async def record_signed_in(self, user_id: str, application: str, name: bytes, place: bytes) -> bool:
+        """Internal: Record the name under which an application lets a user in. Returns False if it must not."""
+        request = disconnects.RecordSignedInRequest(
+            request_id=self._request_id(None),
+            user_id=text("user_id", user_id),
+            application=application,
+            name=name,
+            place=place,
+        )
+        with newer_call():
+            return (await self._call(lambda stubs: stubs.challenges.RecordSignedIn, request)).admitted
+
+    async def take_disconnects(
+        self, applications: Iterable[str], finished: Iterable[disconnects.FinishedDisconnect]
+    ) -> disconnects.TakeDisconnectsResponse:
+        """Internal: Report the answers to earlier disconnects, and take those that are due."""
+        request = disconnects.TakeDisconnectsRequest(
+            request_id=self._request_id(None), applications=applications, finished=finished
+        )
+        with newer_call():
+            return await self._call(lambda stubs: stubs.challenges.TakeDisconnects, request)
 
 
 def method_of(name: str) -> people.Method.ValueType:

@@ -6,6 +6,7 @@ from typing import Literal, NamedTuple
 from watchword.calls import Calls, newer_call
 from watchword.errors import WatchwordError
 from watchword.grpc_errors import failed_of
+from watchword.v1 import disconnects_pb2 as disconnects
 from watchword.v1 import people_pb2 as people
 from watchword.verification import text
 
@@ -139,6 +140,14 @@ class PeopleCalls(Calls):
             request_id=self._request_id(request_id), name=text("name", name), run=text("run", run)
         )
         await self._call(lambda stubs: stubs.people.ApproveConnector, request)
+
+    async def settle_disconnects(self, lease: people.HeldLease, allowed: int) -> int:
+        """Internal: Release the disconnects that a synchronization has caused so far, and return their number."""
+        request = disconnects.SettleDisconnectsRequest(
+            request_id=self._request_id(None), lease=lease.name, epoch=lease.epoch, allowed=allowed
+        )
+        with newer_call():
+            return (await self._call(lambda stubs: stubs.people.SettleDisconnects, request)).users
 
     async def request_sync(self, name: str, *, request_id: str | None = None) -> None:
         """Ask the directory connector with this lease to compare all users now."""

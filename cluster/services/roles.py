@@ -56,6 +56,7 @@ from cluster.state.clients.commands import (
 from cluster.state.core.commands import Access, Passkey, allow
 from cluster.state.core.names import KEY, STAFF_USER
 from cluster.state.core.records import Role
+from cluster.state.disconnects.commands import RecordSignedIn, SettleDisconnects, TakeDisconnects
 from cluster.state.first_factor.commands import (
     BeginPasswordChange,
     FinishPasswordChange,
@@ -318,6 +319,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "ReportLockoutPolicy": ReportLockoutPolicy.ACCESS,
         "RequestSync": RequestSync.ACCESS,
         "ApproveConnector": ApproveConnector.ACCESS,
+        "SettleDisconnects": SettleDisconnects.ACCESS,
     },
     "Challenges": {
         "Assess": Assess.ACCESS,
@@ -326,6 +328,8 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "FinishSignIn": FinishSignIn.ACCESS,
         "UseWebSession": UseWebSession.ACCESS,
         "EndWebSession": EndWebSession.ACCESS,
+        "RecordSignedIn": RecordSignedIn.ACCESS,
+        "TakeDisconnects": TakeDisconnects.ACCESS,
         "UseBrowser": UseBrowser.ACCESS,
         "RequestSetupLink": RequestSetupLink.ACCESS,
         "Begin": BeginChallenge.ACCESS,

@@ -49,6 +49,7 @@ from cluster.state.core.results import (
 )
 from cluster.state.core.store import IDENTITY, REQUEST_KEY, Store, Table, Transaction
 from cluster.state.core.vocabulary import Vocabulary
+from cluster.state.disconnects import triggers as disconnects
 from cluster.state.first_factor.records import LOCKOUT_POLICIES
 from cluster.state.handlers import CURRENT
 from cluster.state.loading import load_store
@@ -470,6 +471,8 @@ class State:
             if context.command_version >= features.REVOCATION:
                 result = revocation.follow(self, transaction, command, result, context)
             group_uses.follow(transaction, context)
+            if context.command_version >= features.DISCONNECTS:
+                disconnects.follow(self, transaction, command, result, context)
             result = exempt_groups.follow(self, transaction, result, context)
             result = event_values.add(self, transaction, command, result, context)
         except Refused as refused:

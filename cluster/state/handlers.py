@@ -40,6 +40,7 @@ FEATURES: Final = (
     "browsers",
     "challenges",
     "clients",
+    "disconnects",
     "first_factor",
     "mail",
     "members",

@@ -10,6 +10,7 @@ from structlog.typing import FilteringBoundLogger
 
 from connectors.certificates import cluster_client
 from connectors.directory.configuration import Configuration
+from connectors.directory.disconnects import DisconnectAllowance
 from connectors.directory.rule_groups import follow_groups, wanted_groups
 from connectors.directory.run import now_ms, synchronise
 from connectors.directory.run_state import due_ms, unpacked
@@ -17,6 +18,7 @@ from connectors.errors import ConfigurationError
 from connectors.lease import HELD, under_lease
 from watchword.client import TIMEOUT_S_MAX, Client
 from watchword.errors import NotAllowed, ProfileError, WatchwordError
+from watchword.v1.people_pb2 import HeldLease
 from watchword.v1.rules_pb2 import GetWantedGroupsResponse
 
 POLL_S = 10.0  # between checks for an approval
@@ -64,8 +66,16 @@ async def _follow_new_groups(
             if wanted is not None and wanted.requested_ms > known_request_ms and seconds > POLL_S:
                 return  # a shorter wait may follow a failed run, which must not be repeated any sooner
             if wanted is not None and (new := _new_groups(wanted) - tried):
-                await under_lease(client, lease, partial(follow_groups, client, configuration))
+                await under_lease(client, lease, partial(_read_groups, client, configuration))
                 tried.update(new)
+
+
+async def _read_groups(client: Client, configuration: Configuration, lease: HeldLease) -> None:
+    """This also finds who has left the groups that were already in use."""
+    await follow_groups(client, configuration, lease)
+    connector = await client.get_connector(lease.name)
+    users = unpacked(connector.memory if connector else b"").people
+    await DisconnectAllowance(client, lease, configuration.options, users).settle()
 
 
 def _new_groups(wanted: GetWantedGroupsResponse) -> set[str]:

@@ -18,6 +18,7 @@ from connectors.directory.cluster import all_known, apply, known_among
 from connectors.directory.comparing import Comparing
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
+from connectors.directory.disconnects import DisconnectAllowance
 from connectors.directory.group_names import publish_names
 from connectors.directory.lockout_policy import read_policy
 from connectors.directory.plan import Action, Change, plan, replaced_users
@@ -203,10 +204,12 @@ class Run:
         full = full or requested_ms != memory.requested_ms
         last_ms = memory.full_ms if memory.error else memory.begun_ms
         memory = msgspec.structs.replace(memory, begun_ms=now_ms(), requested_ms=requested_ms)
+        disconnects = DisconnectAllowance(self._client, self._lease, options, memory.people)
         try:
             # Groups are followed even if the rest fails or waits.
             full = full or by_names or is_full(memory, options, memory.begun_ms)
             missing = await follow_groups(self._client, self._configuration, self._lease, by_names=by_names, full=full)
+            await disconnects.settle()
             full = full or bool(missing)
             compared = await compare(self._client, self._configuration, memory, full=full, by_names=by_names)
             await publish_names(self._client, self._configuration, self._lease, 0 if full else last_ms)
@@ -227,6 +230,8 @@ class Run:
                     await self._remember(msgspec.structs.replace(memory, waiting=waiting, error="", refusals=0))
                     return compared
             refused = await self._apply(compared.changes, memory, full=compared.full)
+            if compared.changes:
+                await disconnects.settle()
             # Afterward, since most unmatched users of a first run have been adopted by then.
             refused += await watch_accounts(self._client, self._configuration, self._lease)
             await self._report_policy(compared)  # afterward, since it covers only the users who exist

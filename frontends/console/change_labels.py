@@ -88,6 +88,9 @@ KINDS: Final = {
         "link_shown": said("Setup link shown"),
         "link_used": said("Setup link used"),
         "web_session_ended": said("Single sign-on session ended"),
+        "user_disconnected": said("User disconnected"),
+        "disconnect_failed": said("User could not be disconnected"),
+        "disconnects_waiting": said("Disconnects waiting for approval"),
         "browser_forgotten": said("Remembered browser removed"),
     },
     "rules": {

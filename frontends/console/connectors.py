@@ -151,7 +151,7 @@ class ConnectorPages:
         form = await form_of(request)
         name, run = form.get("name", ""), form.get("run", "")
         await staff.client.approve_connector(name, run, request_id=self.console.request_id(form, name, run))
-        return self.console.back(staff.visit, "approved")
+        return self.console.back(staff.visit, "disconnecting" if form.get("disconnects") else "approved")
 
 
 def memory_of(stored: bytes) -> Memory:

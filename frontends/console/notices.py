@@ -29,6 +29,7 @@ DONE: Final[Mapping[str, str]] = {
     "device_confirmed": said("The device was confirmed."),
     "device_given": said("The token was assigned to this user."),
     "person_changed": said("Saved."),
+    "disconnecting": said("Approved. The users are being disconnected."),
     "approved": said("Approved. The synchronization continues within a minute."),
     "country_opened": said("Calls and text messages to this country are allowed again."),
     "settings_changed": said("The settings were saved for all servers."),

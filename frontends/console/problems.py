@@ -60,6 +60,12 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("Review"),
         "/directory",
     ),
+    "disconnects_wait": Plain(
+        said("A synchronization has taken many users out of an application’s permitted groups: %(count)s."),
+        said("They can’t sign in, but stay connected until an operator approves it."),
+        said("Review"),
+        "/directory",
+    ),
     "run_failed": Plain(
         said("The directory %(subject)s can’t be synchronized."),
         said("Reason: “%(text)s”."),

@@ -30,6 +30,7 @@ EFFECTS: Final = {
     ("remember", False): said("Can no longer have a browser remembered"),
     ("remember_longer", True): said("Can have a browser remembered for longer"),
     ("weaker_methods", True): said("May use weaker methods"),
+    ("connection", False): said("Are disconnected, if still connected"),
     ("option", True): said("An option lets more sign-ins through"),
 }
 _METHODS: Final = {name: LABELS[method] for method, name in NAMES.items()} | {NAMES[BYPASS]: said("Bypass code")}

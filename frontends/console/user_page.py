@@ -14,7 +14,7 @@ from frontends.console import attempts, remedies, sign_in_problems
 from frontends.console.devices import device_of
 from frontends.console.notices import REFUSED, WRONG
 from frontends.console.pages import Console, Staff, signed_in
-from frontends.console.words import REASONS, ROLES, STATES
+from frontends.console.words import DISCONNECTS, FAILED_DISCONNECTS, REASONS, ROLES, STATES
 from frontends.web.forms import form_of
 from frontends.web.languages import said, translated
 from frontends.web.method_labels import METHODS
@@ -23,6 +23,7 @@ from watchword.client import Client
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import console_pb2 as console
+from watchword.v1.disconnects_pb2 import DISCONNECT_RESULT_SENDING
 from watchword.v1.identities_pb2 import STANDING_LOCAL, STANDING_UNMATCHED
 
 THE_DEVICE: Final = said("The device")  # without a name, at the beginning of a sentence
@@ -123,13 +124,15 @@ class UserPage:
             bypass_buttons=remedies.for_bypass(found.may),
             devices=devices,
             described=attempts.described,
+            sending=DISCONNECT_RESULT_SENDING,
             sign_out=lambda session: remedies.Button(said("Sign out"), "end-session", token_id=session.browser_id),
             forget=lambda browser: remedies.Button(said("Forget"), "forget-browser", token_id=browser.browser_id),
             deciding=remedies.for_former_group,
             page_of=remedies.page_of,
             accepted=authentication.DECISION_ACCEPT,
             last=next((each for each in found.attempts if each.decision == authentication.DECISION_ACCEPT), None),
-            words={"states": STATES, "reasons": REASONS, "methods": METHODS, "roles": ROLES},
+            words={"states": STATES, "reasons": REASONS, "methods": METHODS, "roles": ROLES}
+            | {"disconnects": DISCONNECTS, "failed_disconnects": FAILED_DISCONNECTS},
             active=administration.TOKEN_STATE_ACTIVE,
             pending=administration.TOKEN_STATE_PENDING,
         )

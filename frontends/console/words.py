@@ -7,6 +7,7 @@ from frontends.web.languages import said
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import console_pb2 as console
+from watchword.v1 import disconnects_pb2 as disconnects
 
 ROLES: Final[Mapping[int, str]] = {
     administration.ROLE_OPERATOR: said("operator"),
@@ -23,6 +24,23 @@ STATES: Final[Mapping[int, str]] = {
     console.PERSON_STATE_NEVER_SIGNED_IN: said("never signed in"),
     console.PERSON_STATE_STAFF: said("staff"),
 }
+DISCONNECTS: Final[Mapping[int, str]] = {
+    disconnects.DISCONNECT_RESULT_NEEDS_APPROVAL: said("Waiting for an operator’s approval"),
+    disconnects.DISCONNECT_RESULT_SENDING: said("Disconnecting…"),
+    disconnects.DISCONNECT_RESULT_ENDED: said("Disconnected"),
+    disconnects.DISCONNECT_RESULT_NOTHING_OPEN: said("Nothing was open"),
+    disconnects.DISCONNECT_RESULT_REFUSED: said("Refused. End the sessions in the application."),
+    disconnects.DISCONNECT_RESULT_NO_ANSWER: said("No answer. End the sessions in the application."),
+    disconnects.DISCONNECT_RESULT_RETRYING: said("No answer yet. Watchword keeps trying."),
+    disconnects.DISCONNECT_RESULT_NOT_SENT: said("Not sent. End the sessions in the application."),
+    disconnects.DISCONNECT_RESULT_SIGNED_IN_AGAIN: said("Has signed in again since"),
+    disconnects.DISCONNECT_RESULT_NO_SIGN_IN: said("No sign-in since disconnects were set up"),
+    disconnects.DISCONNECT_RESULT_UNREACHABLE: said("Can’t be reached. End the sessions in the application."),
+}
+FAILED_DISCONNECTS: Final = frozenset(
+    {disconnects.DISCONNECT_RESULT_REFUSED, disconnects.DISCONNECT_RESULT_NO_ANSWER}
+    | {disconnects.DISCONNECT_RESULT_RETRYING, disconnects.DISCONNECT_RESULT_NOT_SENT}
+)
 # The reasons for a rejected sign-in. An accepted one needs no reason.
 REASONS: Final[Mapping[int, str]] = {
     authentication.REASON_WRONG: said("incorrect code"),

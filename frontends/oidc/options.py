@@ -5,11 +5,13 @@ from typing import Annotated, Literal
 from msgspec import Meta, Struct, field
 
 from connectors.configuration import Secret
+from connectors.outgoing import Proxy
+from frontends.disconnects import ANSWER_S
 from frontends.errors import ConfigurationError
 from frontends.names import Domains
 from frontends.options import DomainAliases, Groups, MethodNames, Name, Text
 from frontends.password.options import LdapTables
-from frontends.web_applications import SessionSeconds, Uri, Uris, check_groups, check_return_urls
+from frontends.web_applications import SessionSeconds, Uri, Uris, check_groups, check_return_urls, is_return_url
 from watchword.methods import ALL_NAMES, FALLBACKS, methods_of
 
 Value = Annotated[str, Meta(pattern=r"^[!-~]{1,200}\Z")]
@@ -43,6 +45,11 @@ class OidcClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     single_sign_on: bool = False
     session_lifetime_s: SessionSeconds | None = None
     post_logout_redirect_uris: Annotated[tuple[Uri, ...], Meta(max_length=32)] = ()
+    backchannel_logout_uri: Annotated[str, Meta(pattern=r"^[!-~]{0,512}\Z")] = ""
+
+    @property
+    def key(self) -> str:
+        return self.application_key or self.id
 
     def __post_init__(self) -> None:
         if self.passwordless and self.first_factor != "directory":
@@ -63,6 +70,12 @@ class OidcOptions(Struct, frozen=True, forbid_unknown_fields=True):
     domains: Annotated[dict[str, Name], Meta(max_length=100)] = field(default_factory=dict)
     domain_aliases: DomainAliases = field(default_factory=dict)
     ldap: LdapTables = None
+    ca_file: str = ""
+    proxy: Proxy = ""
+
+    @property
+    def timeout_s(self) -> float:
+        return ANSWER_S
 
     def check(self) -> None:
         """Check all that needs no secret, also before a site file is stored. Raises ConfigurationError."""
@@ -71,6 +84,11 @@ class OidcOptions(Struct, frozen=True, forbid_unknown_fields=True):
             where = f"applications.{each.application_key}" if each.application_key else f"oidc.clients: {each.id}"
             check_return_urls(each.redirect_uris, f"{where}.redirect_uris", is_posted=False)
             check_return_urls(each.post_logout_redirect_uris, f"{where}.post_logout_redirect_uris", is_posted=False)
+            if (uri := each.backchannel_logout_uri) and not is_return_url(uri, is_posted=True):
+                raise ConfigurationError(
+                    f"{where}.backchannel_logout_uri: logouts can't be sent to {uri[:150]}",
+                    advice="write https://HOST/PATH (http: only for loopback)",
+                )
             check_groups(each.groups, where)
         for acr, names in self.acr_methods.items():
             if acr not in self.acr_values:

@@ -14,7 +14,7 @@ class OidcRefusalLog:
 
     def __init__(self, log: FilteringBoundLogger, clients: Mapping[str, OidcClient]) -> None:
         self._log = log
-        self._names = {name: each.options.application_key or name for name, each in clients.items()}
+        self._names = {name: each.options.key for name, each in clients.items()}
 
     def log(self, client: str, error: str, cause: str, sent: str = "") -> None:
         log_refusal(self._log, self._names.get(client, ""), error, cause, sent)

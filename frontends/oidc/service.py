@@ -1,5 +1,7 @@
 """The pages of the authorization code flow: the request, the user name, the second factor, and the redirect."""
 
+from collections.abc import Callable, Coroutine
+from functools import partial
 from urllib.parse import urlsplit
 
 import msgspec
@@ -9,10 +11,12 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 
+from connectors.outgoing import http_access
 from frontends.names import Domains
 from frontends.oidc import asked, sign_out, user_claims
 from frontends.oidc.acr import AcrValues
 from frontends.oidc.asked import OidcRefusal, OidcRequest, Unanswerable
+from frontends.oidc.back_channel import deliver_logouts
 from frontends.oidc.clients import browser_origins, load_clients
 from frontends.oidc.codes import CodeContents, Codes
 from frontends.oidc.options import OidcClientOptions, OidcOptions, is_phishing_resistant
@@ -70,6 +74,7 @@ def oidc_service(options: OidcOptions, site: WebSite) -> WebService:
         from_other_sites=(AUTHORIZE, END_SESSION),
         from_programs=(TOKEN, USERINFO, PUSH),
         without_cookies=(NAME, ANSWER),
+        background=pages.background,
     )
 
 
@@ -92,6 +97,10 @@ class OidcPages:
         self.origins = browser_origins(self._clients.values())
         self.pushed = PushedRequests(site, self._clients, self._acr_values)
         self.tokens = Tokens(self._issuer, self._clients, self._codes, self._signing_keys, site)
+        self.background: tuple[Callable[[], Coroutine[None, None, None]], ...] = ()
+        if reachable := [each for each in options.clients if each.backchannel_logout_uri]:
+            access = http_access(options, site.directory, "oidc.")
+            self.background = (partial(deliver_logouts, site, self._issuer, reachable, self._signing_keys, access),)
         self.sign_out = sign_out.OidcSignOut(site, self._issuer, self._clients, self._signing_keys)
 
     async def oidc_discovery(self, _: Request) -> Response:
@@ -104,6 +113,8 @@ class OidcPages:
                 "token_endpoint": f"{base}{TOKEN}",
                 "userinfo_endpoint": f"{base}{USERINFO}",
                 "end_session_endpoint": f"{base}{END_SESSION}",
+                "backchannel_logout_supported": True,
+                "backchannel_logout_session_supported": True,
                 "pushed_authorization_request_endpoint": f"{base}{PUSH}",
                 "jwks_uri": f"{self._issuer}/keys",
                 "scopes_supported": user_claims.scopes_of(user_claims.NAMES),
@@ -209,7 +220,7 @@ class OidcPages:
             phones=wanted.password_checked or has_first_factor,
             passkeys=True,
             methods=tuple(sorted(methods)),
-            key=client.application_key or client.id,
+            key=client.key,
             needs_factor=wanted.essential,
             max_age_s=0 if needs_passkey else wanted.max_age_s,
             permanent_id=await self._site.sign_ins.permanent_id(user) if user and wanted.claims else "",

@@ -45,7 +45,7 @@ class OidcSignOut:
         if (client := self._clients.get(client_id)) is None:
             return SignOutRequest()
         options, uri, state = client.options, fields.get("post_logout_redirect_uri", ""), fields.get("state", "")
-        asked = SignOutRequest(options.application_key or options.id, options.name, index)
+        asked = SignOutRequest(options.key, options.name, index)
         if uri in options.post_logout_redirect_uris and len(state) <= STATE_CHARACTERS_MAX:
             return msgspec.structs.replace(asked, context=msgspec.msgpack.encode((client_id, uri, state)))
         if uri:

@@ -11,6 +11,7 @@ from frontends.oidc.clients import OidcClient, authenticated, credentials_in, wh
 from frontends.oidc.codes import CodeContents, Codes
 from frontends.oidc.refusals import OidcRefusalLog, error_answer
 from frontends.oidc.user_claims import NAMES, UserClaims, scopes_of
+from frontends.sign_in.cluster import until_upgraded
 from frontends.web.forms import FormError, form_of
 from frontends.web.signing import SigningKeys
 from frontends.web.site import WebSite
@@ -79,6 +80,11 @@ class Tokens:
             )
         of_user = {name: value for name, value in answered.claims.items() if name in NAMES}
         access = Access(answered.subject, of_user, answered.client, answered.user, answered.holder, answered.generation)
+        try:
+            if client.options.backchannel_logout_uri and not await self._record(client, access, answered):
+                return self._refusals.answer(claimed, "invalid_grant", "the user has lost access since the sign-in")
+        except WatchwordError as error:
+            return self._unavailable(error)
         lifetime_s = client.options.token_lifetime_s
         return JSONResponse(
             {
@@ -89,6 +95,14 @@ class Tokens:
                 "id_token": self._id_token(answered, lifetime_s),
             }
         )
+
+    async def _record(self, client: OidcClient, access: Access, answered: CodeContents) -> bool:
+        """Tell the cluster what a logout must name. A revocation before that has sent none, so it refuses the code."""
+        subject, index = access.subject.encode(), bytes.fromhex(str(answered.claims.get("sid", "")))
+        with until_upgraded():
+            if not await self._site.cluster.record_signed_in(access.user, client.options.key, subject, index):
+                return False
+        return await self._site.sign_ins.is_active(access.user, access.holder, access.generation)
 
     def _id_token(self, answered: CodeContents, lifetime_s: int) -> str:
         now_s = int(self._site.now_s())

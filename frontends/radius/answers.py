@@ -20,12 +20,16 @@ _UNBROKEN = str.maketrans("\u00a0\u2007\u202f\u2010\u2011", "   --")  # as in th
 
 @dataclass(frozen=True, slots=True)
 class Accepted:
-    """An Access-Accept. `replaced` and `disputed` name attributes for the log; see the functions in `merging`."""
+    """An Access-Accept. `replaced` and `disputed` name attributes for the log; see the functions in `merging`.
+
+    `user` is the name in the cluster, if the client takes disconnects.
+    """
 
     attributes: tuple[Attribute, ...] = ()
     because: str = "decided"
     replaced: frozenset[str] = frozenset()
     disputed: frozenset[str] = frozenset()
+    user: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +70,8 @@ def accept(
     attributes += further
     if len(attribute_bytes(attributes)) > attempt.request.answer_bytes_max:
         return Rejected("too_many_attributes")
-    return Accepted(attributes, because, replaced(upstream, attributes), unclear)
+    user = (progress.user or attempt.user) if client.disconnect_servers and because != "unavailable" else ""
+    return Accepted(attributes, because, replaced(upstream, attributes), unclear, user)
 
 
 def groups_of(accepted: steps.Answer) -> str:

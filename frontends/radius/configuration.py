@@ -49,6 +49,7 @@ class RadiusClient:
     exempt_networks: tuple[Network, ...] = ()
     groups: dict[str, tuple[Attribute, ...]] = field(default_factory=dict)
     address_attribute: dictionary.AddressAttribute = field(default_factory=dictionary.AddressAttribute)
+    disconnect_servers: tuple[Address, ...] = ()
 
     def has_identifier(self, nas_identifier: str | None) -> bool:
         return not self.options.nas_identifiers or nas_identifier in self.options.nas_identifiers
@@ -209,6 +210,7 @@ def _client(options: ClientOptions, names: Any, base: Path) -> RadiusClient:
             attributes=dictionary.encoded(names, options.attributes),
             exempt_networks=tuple(parse_network(each) for each in options.exempt_networks),
             address_attribute=dictionary.address_attribute(names, options.address_attribute),
+            disconnect_servers=tuple(parse_address(each, "disconnect_servers") for each in options.disconnect_servers),
             groups={form(group): each for form in (_as_meant, str.casefold, str) for group, each in groups.items()},
         )
 

@@ -134,4 +134,4 @@ class Forwarding:
                 if is_other and not await self._forwarded(attempt, account.name, "forwarded as"):
                     return Rejected("forwarded_as_other_user")
                 accepted = Progress(Stage.CODE, attribute_bytes(account.attributes), group=groups_of(granted.result))
-                return accept(attempt, accepted, "forwarded")
+                return accept(attempt, replace(accepted, user=granted.resolved_user), "forwarded")

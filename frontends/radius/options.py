@@ -47,6 +47,7 @@ class ClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     trust_address: bool = True
     address_attribute: AttributeText = "Calling-Station-Id"
     on_unavailable: OnUnavailable = "silent"
+    disconnect_servers: Annotated[tuple[str, ...], Meta(max_length=256)] = ()
     attributes: Attributes = field(default_factory=dict)
     groups: Annotated[dict[str, Attributes], Meta(max_length=1000)] = field(default_factory=dict)
 

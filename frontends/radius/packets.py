@@ -24,7 +24,7 @@ NO_AUTHENTICATOR = bytes(16)  # stands in for an Accounting-Request's authentica
 
 
 class Code(IntEnum):
-    """RFC 2865, section 4, and RFC 5997."""
+    """RFC 2865, section 4, RFC 5176 and RFC 5997."""
 
     ACCESS_REQUEST = 1
     ACCESS_ACCEPT = 2
@@ -33,6 +33,9 @@ class Code(IntEnum):
     ACCOUNTING_RESPONSE = 5
     ACCESS_CHALLENGE = 11
     STATUS_SERVER = 12
+    DISCONNECT_REQUEST = 40
+    DISCONNECT_ACK = 41
+    DISCONNECT_NAK = 42
 
 
 class Type(IntEnum):
@@ -50,11 +53,13 @@ class Type(IntEnum):
     ACCT_STATUS_TYPE = 40
     ACCT_SESSION_ID = 44
     ACCT_SESSION_TIME = 46
+    EVENT_TIMESTAMP = 55
     CHAP_CHALLENGE = 60
     TUNNEL_PASSWORD = 69
     PROMPT = 76
     EAP_MESSAGE = 79
     MESSAGE_AUTHENTICATOR = 80
+    ERROR_CAUSE = 101
 
 
 ALWAYS_PROVEN = frozenset({Type.PROXY_STATE, Type.EAP_MESSAGE})
@@ -73,12 +78,16 @@ class Hop:
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A packet whose sender has the client's secret. It `arrived` at the socket at this time of the event loop."""
+    """A packet whose sender has the client's secret.
+
+    It `arrived` at the socket at this time of the event loop, from the packed IP address `source`.
+    """
 
     code: Code
     attributes: tuple[Attribute, ...]
     _packet: Any = field(repr=False, compare=False)
     arrived: float | None = field(default=None, compare=False)
+    source: bytes = field(default=b"", compare=False)
 
     @property
     def identifier(self) -> int:
@@ -206,7 +215,7 @@ def reply(request: Request, code: Code, attributes: Iterable[Attribute] = ()) ->
 
 
 def accounting_packet(code: Code, identifier: int, attributes: Iterable[Attribute], hop: Hop) -> bytes:
-    """The bytes of an Accounting-Request or an Accounting-Response. They need no Message-Authenticator."""
+    """The bytes of a packet for accounting or a disconnect, whose authenticator covers all of it."""
     body = attribute_bytes(attributes)
     head = bytes([code, identifier]) + (HEADER_BYTES + len(body)).to_bytes(2, "big")
     return head + _authenticator(head, body, hop) + body

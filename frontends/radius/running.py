@@ -2,13 +2,16 @@
 
 import asyncio
 from collections.abc import Callable
+from functools import partial
 
 from structlog.typing import FilteringBoundLogger
 
 from connectors.certificates import cluster_client
 from connectors.reporting import reporting
+from frontends.disconnects import delivering
 from frontends.names import Domains
 from frontends.password.options import tables_of
+from frontends.radius import disconnects
 from frontends.radius.configuration import Configuration
 from frontends.radius.configuration_warnings import warnings_about
 from frontends.radius.eap import EapSignIn
@@ -35,8 +38,9 @@ async def run(
     """
     async with cluster_client(configuration.profile, timeout_s=TIMEOUT_S_MAX, prefer_leader=True) as client:
         sign_in = sign_in_of(configuration, WatchwordCluster(client, client.stream()), log)
-        server = Server(configuration, sign_in, log)
-        async with reporting(client, server.load), sign_in.admission.asking(client):
+        server = Server(configuration, sign_in, log, partial(disconnects.recorded, client))
+        sending = delivering(client, disconnects.senders_of(configuration.clients), log)
+        async with reporting(client, server.load), sign_in.admission.asking(client), sending:
             sockets = listen_on_all(server.receive, configuration.listen)
             log.info("listening", addresses=list(configuration.options.listen), clients=len(configuration.clients))
             for warning in warnings_about(configuration):

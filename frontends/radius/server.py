@@ -5,7 +5,7 @@ or at another server, it gets the same decision because the cluster remembers th
 """
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from ipaddress import IPv6Address, ip_address
@@ -63,7 +63,15 @@ SENDERS_MAX = 8  # the number of senders that get the response to one packet
 class Server:
     """Handles the packets of all sockets."""
 
-    def __init__(self, configuration: Configuration, sign_in: RequestHandler, log: FilteringBoundLogger) -> None:
+    def __init__(
+        self,
+        configuration: Configuration,
+        sign_in: RequestHandler,
+        log: FilteringBoundLogger,
+        record: Callable[[Accepted, Request, RadiusClient], Awaitable[Answer]] | None = None,
+    ) -> None:
+        """`record` has the last word on an acceptance for a client that takes disconnects."""
+        self._record = record
         self._clients = ClientTable(configuration.clients)
         self._encryptions = configuration.encryptions
         self._sign_in = sign_in
@@ -134,7 +142,7 @@ class Server:
             if (answer := _without_decision(request, client)) is not None:
                 sender.answer(answer)
             raise Discarded("a replay of an earlier packet")
-        request = replace(request, arrived=now - sender.waited_s)
+        request = replace(request, arrived=now - sender.waited_s, source=host.packed)
         self._in_progress[packet_hash] = {sender}
         task = asyncio.get_running_loop().create_task(self._serve(request, client, packet_hash, sender.address))
         self._tasks.add(task)
@@ -219,7 +227,9 @@ class Server:
     ) -> Answer | None:
         """Return the answer, or None to send none. No error leads to an acceptance."""
         try:
-            return await self._sign_in.answer(request, client, request_id)
+            answer = await self._sign_in.answer(request, client, request_id)
+            if isinstance(answer, Accepted) and answer.user and self._record:
+                answer = await self._record(answer, request, client)
         except NoDecision as why:
             log.warning("no_decision", why=str(why))
             return Rejected("unavailable") if client.options.on_unavailable == "reject" else None
@@ -233,6 +243,7 @@ class Server:
         except WatchwordError as error:
             log.warning("refused", why=error.reason, advice=error.advice)
             return Rejected("refused") if client.options.on_unavailable == "reject" else None
+        return answer
 
     async def drain(self) -> None:
         """Finish the requests in progress, and accept no new ones.

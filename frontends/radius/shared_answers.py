@@ -43,6 +43,7 @@ class _StoredAnswer(msgspec.Struct, frozen=True, array_like=True):
     because: str
     attributes: bytes = b""
     state: bytes = b""
+    user: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,7 +173,7 @@ def _now() -> float:
 def _packed(answer: Answer) -> _StoredAnswer:
     match answer:
         case Accepted():
-            return _StoredAnswer("accepted", answer.because, attribute_bytes(answer.attributes))
+            return _StoredAnswer("accepted", answer.because, attribute_bytes(answer.attributes), user=answer.user)
         case Challenged():
             return _StoredAnswer("challenged", answer.because, attribute_bytes(answer.attributes), answer.state)
         case Rejected():
@@ -183,7 +184,7 @@ def _unpacked(packed: _StoredAnswer) -> Answer:
     attributes = tuple(attributes_of(packed.attributes))
     match packed.kind:
         case "accepted":
-            return Accepted(attributes, packed.because)
+            return Accepted(attributes, packed.because, user=packed.user)
         case "challenged":
             return Challenged(attributes, packed.state, packed.because)
         case _:

@@ -179,7 +179,7 @@ class AccessRequests:
             return Rejected("pin_needs_pap", ms_chap.rejection(response))
         if not verified.verification.accepted:
             return Rejected("decided", ms_chap.rejection(response), "passcode_refused")
-        progress = Progress(Stage.CODE, group=groups_of(verified.verification))
+        progress = Progress(Stage.CODE, group=groups_of(verified.verification), user=dialog.sign_in.user)
         return accept(attempt, progress, "decided", ms_chap.acceptance(response, verified))
 
     def _first_progress(self, attempt: Attempt, dialog: GatewayDialog, attributes: bytes = b"") -> Progress:

@@ -72,10 +72,10 @@ class SigningKeys:
         known = (each for each in self._keys if self._now_s() >= each.since_s + PUBLISHED_FIRST_S)
         return next(known, self._keys[-1])
 
-    def sign(self, claims: Mapping[str, Any]) -> str:
+    def sign(self, claims: Mapping[str, Any], kind: str = "JWT") -> str:
         """Sign a JWT. The same claims give the same token."""
         key = self.signing().key
-        return jwt.encode({"typ": "JWT", "alg": ALGORITHM, "kid": key.kid}, dict(claims), key, algorithms=[ALGORITHM])
+        return jwt.encode({"typ": kind, "alg": ALGORITHM, "kid": key.kid}, dict(claims), key, algorithms=[ALGORITHM])
 
     def verified(self, token: str) -> dict[str, Any] | None:
         """The claims of a token that one of the keys has signed, whether or not it has expired."""

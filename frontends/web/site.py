@@ -9,7 +9,7 @@ from collections.abc import Callable, Coroutine
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final, TypedDict
+from typing import Final, Protocol, TypedDict
 from urllib.parse import quote, urlencode, urlsplit
 
 from starlette.requests import Request
@@ -18,6 +18,7 @@ from starlette.routing import Route
 from structlog.typing import FilteringBoundLogger
 
 from frontends.addresses import Network
+from frontends.disconnects import DisconnectQueue
 from frontends.sign_in.admission import PAGE_WAIT_S, Arrival, within
 from frontends.sign_in.browser import WebSignIns
 from frontends.sign_in.cluster import Storage
@@ -30,6 +31,10 @@ from watchword.access import AccessContext
 
 SENT_ON: Final = "sent-on"
 IS_OWN_ADDRESS: Final = "watchword.is_own_address"  # the guard sets this in the request's scope
+
+
+class ProtocolCluster(Storage, DisconnectQueue, Protocol):
+    """The calls that a service makes itself. Those of a sign-in go through `frontends.sign_in`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +51,7 @@ class WebSite:
 
     base: str
     directory: Path
-    cluster: Storage
+    cluster: ProtocolCluster
     sign_ins: WebSignIns
     pages: Pages
     forms: FormSealer

@@ -8,6 +8,8 @@ from __future__ import annotations
 import asyncio
 import subprocess
 import sys
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 from tests.support.end_to_end.running import Process, wait_for
@@ -51,13 +53,14 @@ secrets {{ eap-a {{ id = alice
 class Charon:
     """One of strongSwan's daemons. Each has a /run of its own, where its process id is."""
 
-    def __init__(self, directory: Path, settings: str, further: str) -> None:
+    def __init__(self, directory: Path, settings: str, further: str, of_radius: str = "") -> None:
+        (directory / "vici").unlink(missing_ok=True)
         self._socket = f"unix://{directory}/vici"
         self._environment = {"STRONGSWAN_CONF": str(directory / "strongswan.conf"), "SWANCTL_DIR": str(directory)}
         (directory / "strongswan.conf").write_text(
             f"charon {{ load = {PLUGINS}\n install_routes = no\n filelog {{ stderr {{ default = 1 }} }}\n"
             f" {further}\n plugins {{ vici {{ socket = {self._socket} }}\n"
-            f"  eap-radius {{ servers {{ watchword {{ address = 127.0.0.1\n secret = {SECRET!r}\n"
+            f"  eap-radius {{ {of_radius}\n servers {{ watchword {{ address = 127.0.0.1\n secret = {SECRET!r}\n"
             f"   auth_port = {directory.parent.joinpath('port').read_text()} }} }} }} }} }}\n".replace("'", '"')
         )
         (directory / "swanctl.conf").write_text(settings)
@@ -75,26 +78,29 @@ class Charon:
         return ["env", *(f"{name}={value}" for name, value in self._environment.items())]
 
 
-def connected(directory: Path, method: str) -> str:
+@contextmanager
+def daemons(directory: Path, method: str, code: str, of_radius: str = "") -> Iterator[tuple[Charon, Charon]]:
+    """The gateway and the client. `of_radius` are further settings of the gateway's plug-in eap-radius."""
     authority = Authority()
     leaf = authority.leaf(host=NAME)
     sides = {name: directory / name for name in ("gateway", "person")}
     for side in sides.values():
-        (side / "x509ca").mkdir(parents=True)
+        (side / "x509ca").mkdir(parents=True, exist_ok=True)
         (side / "x509ca" / "ca.pem").write_bytes(authority.certificate_pem)
     for folder, data in {"x509": leaf.certificate_pem, "private": leaf.key_pem}.items():
-        (sides["gateway"] / folder).mkdir()
+        (sides["gateway"] / folder).mkdir(exist_ok=True)
         (sides["gateway"] / folder / "cert.pem").write_bytes(data)
-    gateway = Charon(sides["gateway"], GATEWAY, "")
-    try:
-        settings = PERSON.format(name=NAME, method=method, code=CODE)
+    gateway = Charon(sides["gateway"], GATEWAY, "", of_radius)
+    with closing(gateway.process):
+        settings = PERSON.format(name=NAME, method=method, code=code)
         person = Charon(sides["person"], settings, "port = 0\n port_nat_t = 0")
-        try:
-            return person.tell("--initiate", "--ike", "vpn")
-        finally:
-            person.process.close()
-    finally:
-        gateway.process.close()
+        with closing(person.process):
+            yield gateway, person
+
+
+def connected(directory: Path, method: str) -> str:
+    with daemons(directory, method, CODE) as (_, person):
+        return person.tell("--initiate", "--ike", "vpn")
 
 
 async def main(directory: Path, method: str) -> None:

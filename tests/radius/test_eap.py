@@ -49,6 +49,17 @@ def test_strongswan_as_gateway_and_client(tmp_path: Path) -> None:
     assert "initiate completed successfully" in done.stdout, done.stdout + done.stderr
 
 
+@pytest.mark.skipif(not may_have_a_network(), reason="machine: only root may have a network of its own")
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_disabling_a_user_ends_a_strongswan_tunnel(tmp_path: Path) -> None:
+    packages(*STRONGSWAN)
+    command = ["unshare", "--net", "--mount", sys.executable, "-m", "tests.radius.ended_tunnel", str(tmp_path)]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=800, check=False)
+    sys.stdout.write(done.stdout)
+    assert (done.returncode, "with a killed machine" in done.stdout) == (0, True), done.stderr[-6000:]
+
+
 class AnyPassword:
     """An upstream server that accepts every password."""
 

@@ -163,6 +163,8 @@ def test_a_helpdesk_sees_no_secrets_and_an_auditor_changes_nothing() -> None:
         "/watchword.v1.Authentication/CheckOfflineKey",
         "/watchword.v1.Challenges/UseWebSession",
         "/watchword.v1.Challenges/EndWebSession",
+        "/watchword.v1.Challenges/RecordSignedIn",
+        "/watchword.v1.Challenges/TakeDisconnects",
         "/watchword.v1.Authentication/ChangePin",
         "/watchword.v1.Authentication/PutContinuation",
         "/watchword.v1.Authentication/GetContinuation",

@@ -78,6 +78,7 @@ PLAIN_TEXTS = (
     "applications.radius.groups.[*].[*]",
     "backups.recipients",
     "applications.radius.encoding",
+    "applications.radius.disconnect_servers",
 )
 # Paths that the agent gives to no program. It must confine them to locally allowed folders before it does.
 UNDELIVERED_PATHS = ("backups.directory",)

@@ -33,9 +33,10 @@ CONNECTIONS = {
     "frontends/entra/graph.py": "confined",
     "frontends/entra/hint_keys.py": "confined",
     "frontends/ldap_proxy/connection.py": "checks passwords, and `requests.in_trial` passes on no change",
+    "frontends/oidc/back_channel.py": "confined, and a trial queues no disconnects",
     "frontends/password/directory.py": "checks passwords",
     "frontends/radius/sockets.py": "answers",
-    "frontends/radius/upstream_servers.py": "checks passwords; the other servers are LEFT_OUT",
+    "frontends/radius/upstream_servers.py": "checks passwords; the other servers are LEFT_OUT, or get nothing",
     "frontends/sign_in/binds.py": "checks passwords",
     "watchword/calls.py": "to the nodes of the profile, which is the trial's own",
 }

@@ -27,11 +27,12 @@ _SIGN_IN: Final = {f"frontends/sign_in/{each.name}" for each in (ROOT / "fronten
 PACKAGES: Final = {
     "Nodes": ("cluster",),
     "Connectors and agents": ("connectors", "agent", "demo", "tools", "cluster/node/signals.py"),
-    "RADIUS servers": ("frontends/radius", _GATEWAYS, *_OF_FRONT_ENDS),
+    "RADIUS servers": ("frontends/radius", "frontends/disconnects.py", _GATEWAYS, *_OF_FRONT_ENDS),
     "LDAP proxies": ("frontends/ldap_proxy", *_OF_FRONT_ENDS),
     "Web programs": (
         "frontends/web",
         "frontends/web_server",
+        "frontends/disconnects.py",
         *_OF_FRONT_ENDS,
         *sorted(_SIGN_IN - {_GATEWAYS}),
         *(f"frontends/{each.parent.name}" for each in sorted((ROOT / "frontends").glob("*/service.py"))),

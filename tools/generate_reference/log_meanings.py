@@ -238,12 +238,16 @@ OF_WEB_PROGRAMS: Final = {
         "`sent` has the refused value. Microsoft's logs have the same `correlation_id`."
     ),
 }
+OF_DISCONNECTS: Final = {
+    "disconnect_failed": "An application has refused a [disconnect](disconnects.md), or has not answered it.",
+    "disconnects_unavailable": "The cluster can't be asked for disconnects. This server keeps trying.",
+}
 MEANINGS: Final = {
     "Nodes": OF_ALL_SERVERS | OF_NODES,
     "Connectors and agents": OF_ALL_SERVERS | OF_CONNECTORS,
     "LDAP proxies": OF_ALL_SERVERS | OF_PASSWORD_CHECKS | OF_LDAP_PROXIES,
-    "RADIUS servers": OF_ALL_SERVERS | OF_PASSWORD_CHECKS | OF_RADIUS_SERVERS,
-    "Web programs": OF_ALL_SERVERS | OF_PASSWORD_CHECKS | OF_WEB_PROGRAMS,
+    "RADIUS servers": OF_ALL_SERVERS | OF_PASSWORD_CHECKS | OF_DISCONNECTS | OF_RADIUS_SERVERS,
+    "Web programs": OF_ALL_SERVERS | OF_PASSWORD_CHECKS | OF_DISCONNECTS | OF_WEB_PROGRAMS,
 }
 
 # The levels of events whose names are not in the call that logs them.

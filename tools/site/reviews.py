@@ -30,6 +30,7 @@ _EFFECTS: Final = {
     "remember": ("be able to have a browser remembered", "no longer have a browser remembered"),
     "remember_longer": ("be able to have a browser remembered for longer", ""),
     "weaker_methods": ("be able to use weaker methods", ""),
+    "connection": ("", "be disconnected, if still connected"),
 }
 _NO_CHANGE: Final = "No user gains or loses access, an exemption or a last method, or may use weaker methods."
 _WARNING_FIELDS: Final = ("kind", "rule", "subject", "users", "from_ms", "text")

@@ -161,7 +161,8 @@ async def status(session: Session, lease: LeaseOption = "directory") -> ExitCode
     Exit codes: 1 if the connector has never run.
 
     With --json: {"ended_ms", "full_ms", "people", "done", "changes", "running", "run", "departures", "replaced",
-    "error", "failed_servers", "problem_count", "problems"}; "run" is null if no approval is needed
+    "error", "failed_servers", "problem_count", "problems", "disconnects": [{"run", "application", "users"}]}; "run" is
+    null if no approval is needed
     """
     from connectors.directory.run_state import unpacked
     from tools.users.directory_view import status_document, status_lines
@@ -175,6 +176,10 @@ async def status(session: Session, lease: LeaseOption = "directory") -> ExitCode
             f"the connector {lease} has never run", advice="add a directory with `watchword setup directory`"
         )
     document = status_document(unpacked(connector.memory), connector.approved, running=running)
+    document["disconnects"] = [
+        {"run": each.run, "application": each.application, "users": each.users}
+        for each in connector.waiting_disconnects
+    ]
     session.output.answer(document, *status_lines(document))
     return ExitCode.OK
 
@@ -195,7 +200,7 @@ async def approve(
     """Approve a run that would disable or remove many users.
 
     The connector repeats the run within seconds. The approval covers only the users whom this run would disable or
-    remove.
+    remove. With the ID of disconnects that wait, it approves those instead.
 
     Exit codes: 1 if no such run is awaiting approval.
 
@@ -207,6 +212,12 @@ async def approve(
     async with session.client() as client:
         connector = await client.get_connector(lease)
         waiting = unpacked(connector.memory).waiting if connector else None
+        for each in connector.waiting_disconnects if connector else ():
+            if each.run == run:
+                await client.approve_connector(lease, run)
+                text = f"disconnecting {each.users} users from {each.application}"
+                session.output.answer({"run": run, "departures": each.users}, text)
+                return ExitCode.OK
         if waiting is None or run not in {"", waiting.run}:
             raise NotFound(
                 f"no run {run} waits for an approval".replace("  ", " "),

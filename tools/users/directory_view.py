@@ -217,6 +217,9 @@ def status_lines(document: dict[str, Any]) -> list[str]:
         )
         lines += _about_replaced(document["replaced"])
         lines.append(f"to approve: watchword directory approve {document['run']}")
+    for each in document.get("disconnects", ()):
+        lines.append(f"{each['users']} users left the permitted groups of {each['application']}")
+        lines.append(f"to disconnect them: watchword directory approve {each['run']}")
     return [*lines, *problem_lines(document["problems"], document["problem_count"])]
 
 

@@ -225,19 +225,21 @@ async def show(session: Session, user: UserArgument) -> ExitCode:
 
 
 async def _problem_lines(client: "Client", user: str) -> list[str]:
-    """Return the console's explanation of the user's sign-in problems; nothing if the cluster can't provide it."""
+    """Return the console's text on the user's sign-in problems and disconnects; nothing if the cluster can't say."""
     import shlex
     import textwrap
     from datetime import UTC, datetime
 
     from frontends.console.clock import Clock
     from frontends.console.sign_in_problems import text_of, title_of
+    from frontends.console.words import DISCONNECTS
     from watchword.v1.console_pb2 import REMEDY_UNBLOCK, REMEDY_UNLOCK
 
     try:
-        problems = (await client.explain_person(user)).hindrances
+        explained = await client.explain_person(user)
     except WatchwordError:
         return []
+    problems = explained.hindrances
     now = datetime.now(UTC).astimezone()
     clock, commands = Clock(now.tzinfo or UTC, now), {REMEDY_UNLOCK: "unlock", REMEDY_UNBLOCK: "unblock"}
     lines = [] if problems else ["No sign-in problems found."]
@@ -246,6 +248,10 @@ async def _problem_lines(client: "Client", user: str) -> list[str]:
         verbs = [commands[remedy] for remedy in each.remedies if remedy in commands]
         lines += [title[:1].upper() + title[1:], *(f"  {line}" for line in textwrap.wrap(text, 78))]
         lines += [f"  To end this now, run: watchword user {verb} {shlex.quote(user)}" for verb in verbs]
+    lines += ["", "Disconnects"] * bool(explained.disconnects)
+    for receipt in explained.disconnects:
+        text = f"{', '.join(receipt.applications)}: {DISCONNECTS.get(receipt.result, '')}"
+        lines += textwrap.wrap(text, 80, initial_indent="  ", subsequent_indent="    ")
     return [*lines, ""]
 
 
@@ -338,6 +344,8 @@ async def _search(client: "Client", text: str, limit: int, page: str) -> tuple[l
 @command(users, "disable")
 async def disable(session: Session, user: UsersArgument) -> ExitCode:
     """Stop users from signing in; their tokens are kept.
+
+    They are also disconnected at the applications that are set up for it. `watchword user show` has the results.
 
     With --json: {"user_id", "state"}; for several users {"users": [{"user_id", "state"}], "failed": [{"user_id",
     "error", "message", "advice"}]}

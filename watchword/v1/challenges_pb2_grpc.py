@@ -5,6 +5,7 @@ import warnings
 
 from watchword.v1 import browsers_pb2 as watchword_dot_v1_dot_browsers__pb2
 from watchword.v1 import challenges_pb2 as watchword_dot_v1_dot_challenges__pb2
+from watchword.v1 import disconnects_pb2 as watchword_dot_v1_dot_disconnects__pb2
 
 GRPC_GENERATED_VERSION = '1.85.1'
 GRPC_VERSION = grpc.__version__
@@ -69,6 +70,16 @@ class ChallengesStub:
                 '/watchword.v1.Challenges/EndWebSession',
                 request_serializer=watchword_dot_v1_dot_browsers__pb2.EndWebSessionRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_browsers__pb2.EndWebSessionResponse.FromString,
+                _registered_method=True)
+        self.RecordSignedIn = channel.unary_unary(
+                '/watchword.v1.Challenges/RecordSignedIn',
+                request_serializer=watchword_dot_v1_dot_disconnects__pb2.RecordSignedInRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_disconnects__pb2.RecordSignedInResponse.FromString,
+                _registered_method=True)
+        self.TakeDisconnects = channel.unary_unary(
+                '/watchword.v1.Challenges/TakeDisconnects',
+                request_serializer=watchword_dot_v1_dot_disconnects__pb2.TakeDisconnectsRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_disconnects__pb2.TakeDisconnectsResponse.FromString,
                 _registered_method=True)
         self.RequestSetupLink = channel.unary_unary(
                 '/watchword.v1.Challenges/RequestSetupLink',
@@ -154,6 +165,21 @@ class ChallengesServicer:
 
     def EndWebSession(self, request, context):
         """Internal: Ends a session of single sign-on. It needs command version 10.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RecordSignedIn(self, request, context):
+        """Internal: Records the name under which an application that takes disconnects is about to let a user in. It needs
+        command version 10.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def TakeDisconnects(self, request, context):
+        """Internal: Records the answers to earlier disconnects, and returns those that are due. It needs command version 10.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -247,6 +273,16 @@ def add_ChallengesServicer_to_server(servicer, server):
                     servicer.EndWebSession,
                     request_deserializer=watchword_dot_v1_dot_browsers__pb2.EndWebSessionRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_browsers__pb2.EndWebSessionResponse.SerializeToString,
+            ),
+            'RecordSignedIn': grpc.unary_unary_rpc_method_handler(
+                    servicer.RecordSignedIn,
+                    request_deserializer=watchword_dot_v1_dot_disconnects__pb2.RecordSignedInRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_disconnects__pb2.RecordSignedInResponse.SerializeToString,
+            ),
+            'TakeDisconnects': grpc.unary_unary_rpc_method_handler(
+                    servicer.TakeDisconnects,
+                    request_deserializer=watchword_dot_v1_dot_disconnects__pb2.TakeDisconnectsRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_disconnects__pb2.TakeDisconnectsResponse.SerializeToString,
             ),
             'RequestSetupLink': grpc.unary_unary_rpc_method_handler(
                     servicer.RequestSetupLink,
@@ -468,6 +504,60 @@ class Challenges:
             '/watchword.v1.Challenges/EndWebSession',
             watchword_dot_v1_dot_browsers__pb2.EndWebSessionRequest.SerializeToString,
             watchword_dot_v1_dot_browsers__pb2.EndWebSessionResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RecordSignedIn(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Challenges/RecordSignedIn',
+            watchword_dot_v1_dot_disconnects__pb2.RecordSignedInRequest.SerializeToString,
+            watchword_dot_v1_dot_disconnects__pb2.RecordSignedInResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def TakeDisconnects(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Challenges/TakeDisconnects',
+            watchword_dot_v1_dot_disconnects__pb2.TakeDisconnectsRequest.SerializeToString,
+            watchword_dot_v1_dot_disconnects__pb2.TakeDisconnectsResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -20,6 +20,7 @@ from collections import abc as _abc
 from grpc import aio as _aio
 from watchword.v1 import browsers_pb2 as _browsers_pb2
 from watchword.v1 import challenges_pb2 as _challenges_pb2
+from watchword.v1 import disconnects_pb2 as _disconnects_pb2
 import abc as _abc_1
 import grpc as _grpc
 import sys
@@ -68,6 +69,12 @@ class ChallengesStub:
     """
     EndWebSession: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.EndWebSessionRequest, _browsers_pb2.EndWebSessionResponse]
     """Internal: Ends a session of single sign-on. It needs command version 10."""
+    RecordSignedIn: _grpc.UnaryUnaryMultiCallable[_disconnects_pb2.RecordSignedInRequest, _disconnects_pb2.RecordSignedInResponse]
+    """Internal: Records the name under which an application that takes disconnects is about to let a user in. It needs
+    command version 10.
+    """
+    TakeDisconnects: _grpc.UnaryUnaryMultiCallable[_disconnects_pb2.TakeDisconnectsRequest, _disconnects_pb2.TakeDisconnectsResponse]
+    """Internal: Records the answers to earlier disconnects, and returns those that are due. It needs command version 10."""
     RequestSetupLink: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.RequestSetupLinkRequest, _browsers_pb2.RequestSetupLinkResponse]
     """Gives a user the setup link that Assess has offered."""
     Begin: _grpc.UnaryUnaryMultiCallable[_challenges_pb2.BeginRequest, _challenges_pb2.Challenge]
@@ -121,6 +128,12 @@ class ChallengesAsyncStub(ChallengesStub):
     """
     EndWebSession: _aio.UnaryUnaryMultiCallable[_browsers_pb2.EndWebSessionRequest, _browsers_pb2.EndWebSessionResponse]  # type: ignore[assignment]
     """Internal: Ends a session of single sign-on. It needs command version 10."""
+    RecordSignedIn: _aio.UnaryUnaryMultiCallable[_disconnects_pb2.RecordSignedInRequest, _disconnects_pb2.RecordSignedInResponse]  # type: ignore[assignment]
+    """Internal: Records the name under which an application that takes disconnects is about to let a user in. It needs
+    command version 10.
+    """
+    TakeDisconnects: _aio.UnaryUnaryMultiCallable[_disconnects_pb2.TakeDisconnectsRequest, _disconnects_pb2.TakeDisconnectsResponse]  # type: ignore[assignment]
+    """Internal: Records the answers to earlier disconnects, and returns those that are due. It needs command version 10."""
     RequestSetupLink: _aio.UnaryUnaryMultiCallable[_browsers_pb2.RequestSetupLinkRequest, _browsers_pb2.RequestSetupLinkResponse]  # type: ignore[assignment]
     """Gives a user the setup link that Assess has offered."""
     Begin: _aio.UnaryUnaryMultiCallable[_challenges_pb2.BeginRequest, _challenges_pb2.Challenge]  # type: ignore[assignment]
@@ -213,6 +226,24 @@ class ChallengesServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_browsers_pb2.EndWebSessionResponse, _abc.Awaitable[_browsers_pb2.EndWebSessionResponse]]:
         """Internal: Ends a session of single sign-on. It needs command version 10."""
+
+    @_abc_1.abstractmethod
+    def RecordSignedIn(
+        self,
+        request: _disconnects_pb2.RecordSignedInRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_disconnects_pb2.RecordSignedInResponse, _abc.Awaitable[_disconnects_pb2.RecordSignedInResponse]]:
+        """Internal: Records the name under which an application that takes disconnects is about to let a user in. It needs
+        command version 10.
+        """
+
+    @_abc_1.abstractmethod
+    def TakeDisconnects(
+        self,
+        request: _disconnects_pb2.TakeDisconnectsRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_disconnects_pb2.TakeDisconnectsResponse, _abc.Awaitable[_disconnects_pb2.TakeDisconnectsResponse]]:
+        """Internal: Records the answers to earlier disconnects, and returns those that are due. It needs command version 10."""
 
     @_abc_1.abstractmethod
     def RequestSetupLink(

@@ -25,6 +25,7 @@ from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from watchword.v1 import administration_pb2 as _administration_pb2
 from watchword.v1 import authentication_pb2 as _authentication_pb2
 from watchword.v1 import browsers_pb2 as _browsers_pb2
+from watchword.v1 import disconnects_pb2 as _disconnects_pb2
 from watchword.v1 import events_pb2 as _events_pb2
 from watchword.v1 import groups_pb2 as _groups_pb2
 from watchword.v1 import people_pb2 as _people_pb2
@@ -1010,6 +1011,7 @@ class ExplainPersonResponse(_message.Message):
     STATES_FIELD_NUMBER: _builtins.int
     BROWSERS_FIELD_NUMBER: _builtins.int
     WEB_SESSIONS_FIELD_NUMBER: _builtins.int
+    DISCONNECTS_FIELD_NUMBER: _builtins.int
     MAY_FORGET_BROWSERS_FIELD_NUMBER: _builtins.int
     REFUSAL_FIELD_NUMBER: _builtins.int
     SIGN_INS_HIDDEN_FIELD_NUMBER: _builtins.int
@@ -1059,6 +1061,10 @@ class ExplainPersonResponse(_message.Message):
     def web_sessions(self) -> _containers.RepeatedCompositeFieldContainer[_browsers_pb2.RememberedBrowser]:
         """The sessions of single sign-on. Administration.ForgetBrowser ends one."""
 
+    @_builtins.property
+    def disconnects(self) -> _containers.RepeatedCompositeFieldContainer[_disconnects_pb2.DisconnectReceipt]:
+        """For 30 days after the user has lost access. Failures come first."""
+
     def __init__(
         self,
         *,
@@ -1073,13 +1079,14 @@ class ExplainPersonResponse(_message.Message):
         states: _abc.Iterable[Global___PersonState.ValueType] | None = ...,
         browsers: _abc.Iterable[_browsers_pb2.RememberedBrowser] | None = ...,
         web_sessions: _abc.Iterable[_browsers_pb2.RememberedBrowser] | None = ...,
+        disconnects: _abc.Iterable[_disconnects_pb2.DisconnectReceipt] | None = ...,
         may_forget_browsers: _builtins.bool = ...,
         refusal: _builtins.str = ...,
         sign_ins_hidden: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["user", b"user"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "browsers", b"browsers", "hindrances", b"hindrances", "mails", b"mails", "may", b"may", "may_forget_browsers", b"may_forget_browsers", "phones", b"phones", "refusal", b"refusal", "sign_ins_hidden", b"sign_ins_hidden", "states", b"states", "tokens", b"tokens", "user", b"user", "web_sessions", b"web_sessions", "works", b"works"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "browsers", b"browsers", "disconnects", b"disconnects", "hindrances", b"hindrances", "mails", b"mails", "may", b"may", "may_forget_browsers", b"may_forget_browsers", "phones", b"phones", "refusal", b"refusal", "sign_ins_hidden", b"sign_ins_hidden", "states", b"states", "tokens", b"tokens", "user", b"user", "web_sessions", b"web_sessions", "works", b"works"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -12,6 +12,7 @@ from google.protobuf import message as _message
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.rpc import status_pb2 as _status_pb2
+from watchword.v1 import disconnects_pb2 as _disconnects_pb2
 import builtins as _builtins
 import sys
 import typing as _typing
@@ -830,6 +831,7 @@ class Connector(_message.Message):
     APPROVED_FIELD_NUMBER: _builtins.int
     APPROVED_BY_FIELD_NUMBER: _builtins.int
     REQUESTED_MS_FIELD_NUMBER: _builtins.int
+    WAITING_DISCONNECTS_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     """The name of the connector's lease."""
     memory: _builtins.bytes
@@ -841,6 +843,8 @@ class Connector(_message.Message):
     approved_by: _builtins.str
     requested_ms: _builtins.int
     """The time of the last RequestSync; 0 if there was none."""
+    @_builtins.property
+    def waiting_disconnects(self) -> _containers.RepeatedCompositeFieldContainer[_disconnects_pb2.WaitingDisconnects]: ...
     def __init__(
         self,
         *,
@@ -850,10 +854,11 @@ class Connector(_message.Message):
         approved: _builtins.str = ...,
         approved_by: _builtins.str = ...,
         requested_ms: _builtins.int = ...,
+        waiting_disconnects: _abc.Iterable[_disconnects_pb2.WaitingDisconnects] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["approved", b"approved", "approved_by", b"approved_by", "memory", b"memory", "name", b"name", "requested_ms", b"requested_ms", "updated_ms", b"updated_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["approved", b"approved", "approved_by", b"approved_by", "memory", b"memory", "name", b"name", "requested_ms", b"requested_ms", "updated_ms", b"updated_ms", "waiting_disconnects", b"waiting_disconnects"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -3,6 +3,7 @@
 import grpc
 import warnings
 
+from watchword.v1 import disconnects_pb2 as watchword_dot_v1_dot_disconnects__pb2
 from watchword.v1 import groups_pb2 as watchword_dot_v1_dot_groups__pb2
 from watchword.v1 import people_pb2 as watchword_dot_v1_dot_people__pb2
 
@@ -89,6 +90,11 @@ class PeopleStub:
                 '/watchword.v1.People/ApproveConnector',
                 request_serializer=watchword_dot_v1_dot_people__pb2.ApproveConnectorRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_people__pb2.ApproveConnectorResponse.FromString,
+                _registered_method=True)
+        self.SettleDisconnects = channel.unary_unary(
+                '/watchword.v1.People/SettleDisconnects',
+                request_serializer=watchword_dot_v1_dot_disconnects__pb2.SettleDisconnectsRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_disconnects__pb2.SettleDisconnectsResponse.FromString,
                 _registered_method=True)
         self.RequestSync = channel.unary_unary(
                 '/watchword.v1.People/RequestSync',
@@ -179,6 +185,14 @@ class PeopleServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def SettleDisconnects(self, request, context):
+        """Internal: Releases the disconnects of users who have left permitted groups, or makes them wait for an approval. It
+        needs command version 10.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def RequestSync(self, request, context):
         """Asks a directory connector to compare all users now. Role: operator.
         """
@@ -243,6 +257,11 @@ def add_PeopleServicer_to_server(servicer, server):
                     servicer.ApproveConnector,
                     request_deserializer=watchword_dot_v1_dot_people__pb2.ApproveConnectorRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_people__pb2.ApproveConnectorResponse.SerializeToString,
+            ),
+            'SettleDisconnects': grpc.unary_unary_rpc_method_handler(
+                    servicer.SettleDisconnects,
+                    request_deserializer=watchword_dot_v1_dot_disconnects__pb2.SettleDisconnectsRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_disconnects__pb2.SettleDisconnectsResponse.SerializeToString,
             ),
             'RequestSync': grpc.unary_unary_rpc_method_handler(
                     servicer.RequestSync,
@@ -547,6 +566,33 @@ class People:
             '/watchword.v1.People/ApproveConnector',
             watchword_dot_v1_dot_people__pb2.ApproveConnectorRequest.SerializeToString,
             watchword_dot_v1_dot_people__pb2.ApproveConnectorResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SettleDisconnects(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.People/SettleDisconnects',
+            watchword_dot_v1_dot_disconnects__pb2.SettleDisconnectsRequest.SerializeToString,
+            watchword_dot_v1_dot_disconnects__pb2.SettleDisconnectsResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -8,6 +8,7 @@ Connectors are clients that synchronize users from a directory or send email. Ea
 
 from collections import abc as _abc
 from grpc import aio as _aio
+from watchword.v1 import disconnects_pb2 as _disconnects_pb2
 from watchword.v1 import groups_pb2 as _groups_pb2
 from watchword.v1 import people_pb2 as _people_pb2
 import abc as _abc_1
@@ -61,6 +62,10 @@ class PeopleStub:
     """Stores the lockout policy of a directory connector's domain, for the setting follow_directory_lockout."""
     ApproveConnector: _grpc.UnaryUnaryMultiCallable[_people_pb2.ApproveConnectorRequest, _people_pb2.ApproveConnectorResponse]
     """Lets a connector continue a run that it paused until an operator approves it."""
+    SettleDisconnects: _grpc.UnaryUnaryMultiCallable[_disconnects_pb2.SettleDisconnectsRequest, _disconnects_pb2.SettleDisconnectsResponse]
+    """Internal: Releases the disconnects of users who have left permitted groups, or makes them wait for an approval. It
+    needs command version 10.
+    """
     RequestSync: _grpc.UnaryUnaryMultiCallable[_people_pb2.RequestSyncRequest, _people_pb2.RequestSyncResponse]
     """Asks a directory connector to compare all users now. Role: operator."""
 
@@ -93,6 +98,10 @@ class PeopleAsyncStub(PeopleStub):
     """Stores the lockout policy of a directory connector's domain, for the setting follow_directory_lockout."""
     ApproveConnector: _aio.UnaryUnaryMultiCallable[_people_pb2.ApproveConnectorRequest, _people_pb2.ApproveConnectorResponse]  # type: ignore[assignment]
     """Lets a connector continue a run that it paused until an operator approves it."""
+    SettleDisconnects: _aio.UnaryUnaryMultiCallable[_disconnects_pb2.SettleDisconnectsRequest, _disconnects_pb2.SettleDisconnectsResponse]  # type: ignore[assignment]
+    """Internal: Releases the disconnects of users who have left permitted groups, or makes them wait for an approval. It
+    needs command version 10.
+    """
     RequestSync: _aio.UnaryUnaryMultiCallable[_people_pb2.RequestSyncRequest, _people_pb2.RequestSyncResponse]  # type: ignore[assignment]
     """Asks a directory connector to compare all users now. Role: operator."""
 
@@ -188,6 +197,16 @@ class PeopleServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_people_pb2.ApproveConnectorResponse, _abc.Awaitable[_people_pb2.ApproveConnectorResponse]]:
         """Lets a connector continue a run that it paused until an operator approves it."""
+
+    @_abc_1.abstractmethod
+    def SettleDisconnects(
+        self,
+        request: _disconnects_pb2.SettleDisconnectsRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_disconnects_pb2.SettleDisconnectsResponse, _abc.Awaitable[_disconnects_pb2.SettleDisconnectsResponse]]:
+        """Internal: Releases the disconnects of users who have left permitted groups, or makes them wait for an approval. It
+        needs command version 10.
+        """
 
     @_abc_1.abstractmethod
     def RequestSync(

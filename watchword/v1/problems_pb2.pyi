@@ -87,7 +87,7 @@ class SiteProblem(_message.Message):
     until_ms: _builtins.int
     count: _builtins.int
     run: _builtins.str
-    """For run_waits: the run to pass to People.ApproveConnector."""
+    """For run_waits and disconnects_wait: the run to pass to People.ApproveConnector."""
     def __init__(
         self,
         *,

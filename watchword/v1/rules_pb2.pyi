@@ -135,6 +135,7 @@ class AccessChange(_message.Message):
     - remember: a browser can be remembered.
     - remember_longer: it can be remembered for longer than before. This is always a gain.
     - weaker_methods: the user may newly use `methods`, whether or not the user has them yet. This is always a gain.
+    - connection: what the user has open at the application is ended. This is always a loss.
     - option: an option of the application lets more sign-ins through, also of unknown users. So `users` is 0.
     """
     gain: _builtins.bool

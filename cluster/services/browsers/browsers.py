@@ -117,7 +117,7 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         if isinstance(command, FinishWithSession) and not cause:
             if session := web_sessions.after_finish(state, command, state.position.stamp_ms):
                 application = enforcement.place_of(command, access_of(request.client)).key
-                response.session_index = web_sessions.index_of(session, application)
+                response.session_index = session.index_at(application)
                 response.signed_in_ms = session.signed_in_ms
             elif command.uses_session:
                 return messages.FinishSignInResponse(cause=finishing.ENDED)

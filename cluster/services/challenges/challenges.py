@@ -18,6 +18,7 @@ from cluster.services.core.deadline import less_margin_s
 from cluster.services.core.gate import current_caller
 from cluster.services.core.refusals import check
 from cluster.services.core.state_gateway import StateGateway
+from cluster.services.disconnects.calls import DisconnectCalls
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.roles import may_know_reasons
 from cluster.services.rules.assessing import assessed
@@ -125,7 +126,7 @@ class Beginner:
         return checked.right[0]
 
 
-class ChallengesService(BrowserCalls):
+class ChallengesService(BrowserCalls, DisconnectCalls):
     """Implements Challenges. It needs the node's clock (`wall_ms`), because log time stops in an idle cluster."""
 
     def __init__(

@@ -72,6 +72,11 @@ class StateGateway:
         """
         return self.state.trial(self._packed(command, TRIAL, client or current_caller().identity, generated, access))
 
+    def if_unchanged(self, command: Command) -> Result | None:
+        """The result of the caller's command if it would succeed without changing anything in this node's state."""
+        result, transaction = self.state.tried(self._packed(command, TRIAL, current_caller().identity, b"", NO_ACCESS))
+        return result if transaction is not None and not transaction.writes else None
+
     def after(self, state: State, command: Command, generated: bytes = b"") -> State:
         """Return `state` as it would be after the caller's command, which is refused as `change` would refuse it."""
         result, transaction = state.tried(self._packed(command, TRIAL, current_caller().identity, generated, NO_ACCESS))

@@ -7,6 +7,7 @@ from typing import Final
 import msgspec
 
 from cluster.services.challenges.phone_operations import routes_of
+from cluster.services.disconnects import receipts
 from cluster.services.problems import groups, unmatched
 from cluster.services.rules import review
 from cluster.state.api_keys.records import API_KEYS
@@ -158,6 +159,14 @@ def _of_directories(state: State) -> Iterator[SiteProblem]:
         if connector is not None and run is not None and run.run and run.run != connector.approved:
             text = f"{run.departures} users left {directory}: approve the change, or fix the directory"
             yield warning("run_waits", text, subject=name, run=run.run, count=run.departures, since_ms=memory.begun_ms)
+        for each in receipts.waiting(state, name):
+            subject = f"{name} {each.application} {each.run}"
+            approve = f"watchword directory approve {each.run}" + f" --lease {name}" * (name != DIRECTORY)
+            text = (
+                f"{each.users} users left the permitted groups of {each.application}, and may still be connected:"
+                f" run `{approve}` to disconnect them, or fix {directory}"
+            )
+            yield warning("disconnects_wait", text, subject=subject, run=each.run, count=each.users)
         if memory.error:
             text = f"{directory} can't be synchronized: {memory.error}"
             level = critical if ACCOUNT_REFUSED in memory.error else warning

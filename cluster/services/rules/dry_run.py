@@ -7,6 +7,7 @@ from itertools import chain, islice
 from typing import Final, NamedTuple
 
 from cluster.services.core.slices import at_once
+from cluster.services.disconnects.receipts import is_reachable
 from cluster.services.rules import policies, population, review, totals, traits
 from cluster.services.rules.applications import Application, Options, application_of, has_address
 from cluster.services.rules.comparing import Change, Comparison, Finding, Stranding
@@ -17,6 +18,7 @@ from cluster.services.rules.review import WARNINGS_MAX, counted, listed
 from cluster.services.rules.rule_file import last_day
 from cluster.services.site.file_facts import display_name_of
 from cluster.state.apply import State
+from cluster.state.disconnects import signed_in
 from cluster.state.rules import enforcement, permitted, revisions
 from cluster.state.rules.deciding import RuleIndex
 from cluster.state.rules.records import MEMBERSHIPS
@@ -90,6 +92,8 @@ def tried(sides: Sides, samples: traits.Samples, now_ms: int, *, waits: bool = T
         for finding in sorted(one for one in each.findings if isinstance(one, Change)):
             rows.append(_row(_change(name, options, finding), each.findings[finding]))
             yield
+        if before.permitted.get(name) != after.permitted.get(name) and is_reachable(after.applications.get(name, {})):
+            rows += yield from _disconnected(users, name, options, unread)
         if keeps_rules or (name in before.of_site and name not in after.of_site):
             continue
         stranded += _stranded(name, each.findings)
@@ -102,6 +106,21 @@ def tried(sides: Sides, samples: traits.Samples, now_ms: int, *, waits: bool = T
     # Many rules can have many overlaps, which must not push the other warnings out.
     shown = [*first[: WARNINGS_MAX // 2], *stranded, *warnings, *first[WARNINGS_MAX // 2 :]][:WARNINGS_MAX]
     return DryRun(shown, tightened[:WARNINGS_MAX], rows, sorted(before.of_site - after.of_site))
+
+
+def _disconnected(users: Population, name: str, options: Options, unread: int) -> Generator[None, None, list[Row]]:
+    """The row of the users who have signed in to the application, and are outside of its new permitted groups."""
+    state, limit, found = users.before.state, users.after.limit(name), list[bytes]()
+    for kind, own in (yield from users.at(name)).items():
+        facts = users.after.facts(kind)
+        if limit & ~facts.groups & (unread | ~facts.unknown_groups):
+            for key in chain.from_iterable(own):
+                if any(e.application == name and not e.progress for e in signed_in.of(state, key).signed_in):
+                    found.append(key)
+                yield
+    change = AccessChange(application=name, display_name=display_name_of(name, options), kind="connection")
+    change.unconfirmed = bool(limit & unread)
+    return [_row(change, [found])] if found else []
 
 
 def with_interim(final: DryRun, interim: DryRun) -> Generator[None, None, DryRun]:

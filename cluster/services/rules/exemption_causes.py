@@ -149,7 +149,7 @@ OPTIONS: Final[Mapping[str, Mapping[str, str | None]]] = {
         on_unavailable="on_unavailable",
         nobody="""addresses secret nas_identifiers application code_in_password code_digits method_in_password encoding
             change_pin require_message_authenticator timeout_s phones trust_address address_attribute attributes
-            groups""",
+            groups disconnect_servers""",
     ),
     "ldap": _options(
         service_accounts=SERVICE_ACCOUNTS,
@@ -163,7 +163,7 @@ OPTIONS: Final[Mapping[str, Mapping[str, str | None]]] = {
         password_checked=CODE_ONLY,
         single_sign_on=SINGLE_SIGN_ON,
         nobody="""id name redirect_uris secret methods subject passwordless groups token_lifetime_s session_lifetime_s
-            post_logout_redirect_uris""",
+            post_logout_redirect_uris backchannel_logout_uri""",
     ),
     "saml": _options(
         single_sign_on=SINGLE_SIGN_ON,

@@ -6,6 +6,7 @@ from typing import Final
 
 from cluster.services.challenges.phones import country_of
 from cluster.services.core.state_gateway import TRIAL, StateGateway
+from cluster.services.disconnects import receipts
 from cluster.services.errors import CallError
 from cluster.services.users.user_details import mail_message
 from cluster.services.views import (
@@ -76,6 +77,7 @@ def explained(gateway: StateGateway, user_id: str, now_ms: int, *, has_quorum: b
     answer.mails.extend(_mails(state, user_id))
     answer.browsers.extend(browser_messages(state, user_id, now_ms))
     answer.web_sessions.extend(web_session_messages(state, user_id, now_ms))
+    answer.disconnects.extend(receipts.of_user(state, user_id, now_ms))
     has_browsers = bool(answer.browsers or answer.web_sessions)
     answer.may_forget_browsers = has_browsers and gateway.trial(ForgetBrowser(user_id, "")).code is Code.OK
     answer.may.extend(map(messages.Remedy.ValueType, _allowed(gateway, user, tokens)))

@@ -18,6 +18,7 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.paging import decode_page_token, encode_page_token
 from cluster.services.core.refusals import refusal, status_of_one
 from cluster.services.core.state_gateway import StateGateway
+from cluster.services.disconnects import receipts
 from cluster.services.errors import CallError, invalid
 from cluster.services.roles import READERS
 from cluster.services.sign_in import hashing
@@ -30,6 +31,7 @@ from cluster.state.clients.commands import ApproveConnector, PutConnector, Reque
 from cluster.state.core import expiring
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Result
+from cluster.state.disconnects.commands import SettleDisconnects
 from cluster.state.first_factor.commands import ReportLockoutPolicy
 from cluster.state.mail import reads as mail_reads
 from cluster.state.mail.commands import FinishMail, Outcome, RetryMail, TakeMail, TakeUrgentMail
@@ -47,6 +49,7 @@ from cluster.state.users.records import Method
 from factors import pin as pins
 from watchword.v1 import people_pb2 as messages
 from watchword.v1 import people_pb2_grpc
+from watchword.v1.disconnects_pb2 import SettleDisconnectsRequest, SettleDisconnectsResponse
 from watchword.v1.groups_pb2 import SetMembershipRequest, SetMembershipResponse
 
 # ruff: noqa: N802 - methods are named as in the contract
@@ -226,6 +229,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
                 approved=found.approved,
                 approved_by=found.approved_by,
                 requested_ms=found.requested_ms,
+                waiting_disconnects=receipts.waiting(self._gateway.state, name),
             )
         )
 
@@ -263,6 +267,12 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         command = ApproveConnector(fields.lease_name(request.name), run)
         await self._gateway.change(command, request.request_id, context)
         return messages.ApproveConnectorResponse()
+
+    async def SettleDisconnects(self, request: SettleDisconnectsRequest, context: Context) -> SettleDisconnectsResponse:
+        epoch = fields.within("epoch", request.epoch, 1, limits.LEASE_EPOCH_MAX)
+        command = SettleDisconnects(fields.lease_name(request.lease), epoch, request.allowed)
+        result = await self._gateway.change(command, request.request_id, context)
+        return SettleDisconnectsResponse(users=command.ANSWER.of(result))
 
     async def RequestSync(self, request: messages.RequestSyncRequest, context: Context) -> messages.RequestSyncResponse:
         await self._gateway.change(RequestSync(fields.lease_name(request.name)), request.request_id, context)

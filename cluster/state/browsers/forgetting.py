@@ -18,6 +18,7 @@ from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import RESULT_OK, Code, Event, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.disconnects import queue
 from cluster.state.sessions import sessions
 from cluster.state.sign_in.records import ATTEMPTS
 from cluster.state.users.records import USERS, existing_user
@@ -36,6 +37,9 @@ def web_sessions(reads: Reads, user_id: str, now_ms: int) -> tuple[WebSession, .
 
 
 def end_session(transaction: Transaction, user_id: str, ended: WebSession, cause: EndCause, context: Context) -> Event:
+    """Only a sign-out reaches the session's applications."""
+    for application in ended.applications if cause is EndCause.SIGNED_OUT else ():
+        queue.put_sign_out(transaction, user_id, application, bytes.fromhex(ended.index_at(application)), context)
     left = tuple(each for each in web_sessions(transaction, user_id, context.now_ms) if each.digest != ended.digest)
     transaction.write(WEB_SESSIONS, user_id.encode(), WebSessions(left, context.now_ms))
     return context.change("web_session_ended", f"{ended.id} {cause.name.lower()}", user_id)

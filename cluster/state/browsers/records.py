@@ -1,5 +1,6 @@
 """The records and the tables of remembered browsers and of single sign-on. The rules in `core.records` apply."""
 
+from hashlib import blake2b
 from typing import Final
 
 from cluster.state.core.records import Record
@@ -77,6 +78,10 @@ class WebSession(Record, frozen=True):
     @property
     def id(self) -> str:
         return self.digest[:_ID_BYTES].hex()
+
+    def index_at(self, application: str) -> str:
+        """The session's name at one application, which no other application can guess."""
+        return blake2b(application.encode(), key=self.seed, digest_size=16).hexdigest()
 
 
 class WebSessions(Record, frozen=True):

@@ -65,11 +65,6 @@ def is_first_factor(reads: Reads, session: WebSession, *, passwordless: bool) ->
     )
 
 
-def index_of(session: WebSession, application: str) -> str:
-    """The session's name at one application, which no other application can guess."""
-    return blake2b(application.encode(), key=session.seed, digest_size=16).hexdigest()
-
-
 @handles(UseWebSession)
 def use_session(transaction: Transaction, command: UseWebSession, context: Context) -> Result:
     """A cookie that doesn't count is no failure: the user signs in as usual."""
@@ -176,7 +171,7 @@ def end_session(transaction: Transaction, command: EndWebSession, context: Conte
     session = next((each for each in own if compare_digest(each.digest, command.digest)), None)
     if session is None:
         return Result(Code.OK, value=command.ANSWER.encode(0))
-    index = index_of(session, enforcement.place_of(command, context.access).key)
+    index = session.index_at(enforcement.place_of(command, context.access).key)
     if command.index is not None and not compare_digest(command.index.encode(), index.encode()):
         return Result(Code.OK, value=command.ANSWER.encode(1))
     event = forgetting.end_session(transaction, command.user_id, session, command.cause, context)

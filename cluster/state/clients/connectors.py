@@ -9,6 +9,7 @@ from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.disconnects import triggers
 
 
 @handles(PutConnector)
@@ -25,9 +26,14 @@ def put_connector(transaction: Transaction, command: PutConnector, context: Cont
 
 @handles(ApproveConnector)
 def approve_connector(transaction: Transaction, command: ApproveConnector, context: Context) -> Result:
-    """Approve a run that a connector has paused. The connector checks that the approval is for that run."""
+    """Approve a run that a connector has paused. The connector checks that the approval is for that run.
+
+    The ID of disconnects that wait releases these instead.
+    """
     if not 0 < len(command.run) <= RUN_CHARACTERS_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "run")
+    if triggers.approve(transaction, command.name, command.run, context):
+        return context.changed("connector_approved", command.name)
     key = command.name.encode()
     before = transaction.read(CONNECTORS, key)
     if before is None:

@@ -45,6 +45,7 @@ EVENT_KINDS: Final[Mapping[str, Kind]] = {
     "settings_changed": Kind("Security setting changed", only_if=_is_security_setting),
     "tokens_exported": Kind("Tokens exported"),
     "problem_acknowledged": Kind("Problem acknowledged"),
+    "disconnect_failed": Kind("A user could not be disconnected"),
     "destination_added": Kind("Backup recipient or server added"),
     "destination_removed": Kind("Backup recipient or server removed"),
     "change_waits": Kind("Change waiting for approval"),
@@ -136,6 +137,8 @@ EVENT_KINDS: Final[Mapping[str, Kind]] = {
     "link_shown": Kind(NO_ALERT),
     "setup_link_requested": Kind(NO_ALERT),
     "browser_remembered": Kind(NO_ALERT, routine=True),
+    "user_disconnected": Kind(NO_ALERT),
+    "disconnects_waiting": Kind(NO_ALERT),  # the problem `disconnects_wait` alerts
     "web_session_ended": Kind(NO_ALERT, routine=True),
     "browser_forgotten": Kind(NO_ALERT, own=True),
     "sign_in_refused": Kind(NO_ALERT),

@@ -91,6 +91,7 @@ UNCOUNTED_TESTS: Final = 9  # verifying a phone number or a caller is no sign-in
 # Version 10, release 0.6.0
 ASSESSING_KEYS: Final = 10  # an API key can ask what the access rules require
 CONTINUING_RULES: Final = 10  # an access rule can add to the later ones, with `continue = true`
+DISCONNECTS: Final = 10  # a user who loses access is disconnected at the applications
 RETURNING_BINDINGS: Final = 10  # each revision of the site file keeps the bindings of its group names
 ERASED_ADDRESSES: Final = 10  # a revocation also forgets the user's familiar IP addresses
 OWN_METHOD_FIRST: Final = 10  # after a checked password, a sign-in begins with a method that the user has

@@ -266,6 +266,14 @@ class Transaction:
         """The number of records that have this term, without this transaction's changes."""
         return self._store.count_of(table, term)
 
+    def find_before(self, table: Table[Any], term: bytes) -> list[bytes]:
+        """As `find`, without this transaction's changes."""
+        return self._store.find(table, term)
+
+    def keys_from(self, table: Table[Any], key: bytes) -> Iterator[bytes]:
+        """As `Store.keys_from`, without this transaction's changes."""
+        return self._store.keys_from(table, key)
+
     def before(self, table: Table[Any]) -> Sequence[bytes]:
         """Return the sorted keys of a large table, without this transaction's changes. Use them immediately."""
         return self._store.ordered(table)

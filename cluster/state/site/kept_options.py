@@ -9,7 +9,7 @@ from typing import Final
 from cluster.state.core.records import Record
 
 SINGLE_SIGN_ON: Final = b"single_sign_on = true\n"
-_OF_SESSIONS: Final = ("single_sign_on", "session_lifetime_s", "slo_url")
+_OF_SESSIONS: Final = ("single_sign_on", "session_lifetime_s", "slo_url", "backchannel_logout_uri")
 NAMES: Final = ("token_lifetime_s", "name_id", "acs_indexes", "idp_entity_id", "attributes", *_OF_SESSIONS)
 NEW_TOKEN_LIFETIME_S: Final = 3600
 ATTRIBUTES: Final = ("username", "name", "email", "groups", "amr", "given_name", "family_name")  # and their defaults

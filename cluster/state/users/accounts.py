@@ -13,6 +13,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import RESULT_OK, Code, Event, Refused, Result
 from cluster.state.core.store import OF_A_USER, Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.disconnects import signed_in
 from cluster.state.first_factor import allowance
 from cluster.state.mail import outbox
 from cluster.state.rules import named_users
@@ -128,6 +129,7 @@ def erase_records(transaction: Transaction, user_id: str, user: User, context: C
 def rename_user(transaction: Transaction, former: str, user_id: str, user: User) -> None:
     """Rename the user to an unused id. All of the user's records move to that id."""
     outbox.rename(transaction, former, user_id)
+    signed_in.follow_rename(transaction, former.encode())
     challenge_ends.drop(transaction, former.encode())
     sessions.drop(transaction, former)
     for token_id in user.token_ids:

@@ -1,0 +1,1 @@
+"""The calls of disconnects, and their receipts."""

@@ -1,0 +1,357 @@
+"""Who is disconnected and who isn't, and what the cluster does with the answers."""
+
+import asyncio
+from contextlib import closing
+
+import pytest
+
+from cluster.services.disconnects import receipts
+from cluster.state.disconnects import queue, triggers
+from cluster.state.disconnects.records import DISCONNECTS, HOLDS, NAMES_MAX, PLACES_MAX, SIGNED_IN
+from cluster.state.invariants import violations
+from cluster.state.members.records import Trial
+from cluster.state.restored_state import Options
+from cluster.state.users.fields import POSSIBLY
+from tests.support.directory import examples, hidden, openldap
+from tests.support.directory.examples import GROUPS, PEOPLE
+from tests.support.directory.servers import ldif
+from tests.support.rules.directory import Connector
+from tests.support.rules.examples import BY_PHONE
+from tests.support.rules.organization import DAY_MS, problems
+from tests.support.rules.permitting import permit
+from tests.support.rules.reviews import changes_in
+from tests.support.state.restored import restore
+from watchword import errors
+from watchword.rule_calls import ProposedChange
+from watchword.v1 import disconnects_pb2 as messages
+from watchword.v1 import people_pb2 as people
+from watchword.v1.challenges_pb2 import OUTCOME_FRAUD
+from watchword.v1.errands_pb2 import Errand
+from watchword.v1.groups_pb2 import BoundGroup
+
+GATEWAY = bytes([192, 0, 2, 1])
+APPLICATIONS = {
+    "vpn": {"kind": "radius", "disconnect_servers": ["192.0.2.1:3799"]},
+    "wifi": {"kind": "radius", "disconnect_servers": ["192.0.2.2:3799"]},
+    "intranet": {"kind": "saml", "name": "Intranet"},
+}
+STAYED, KICKED = "a user who has lost access stays connected", "a user was disconnected without cause"
+
+
+class Gateways:
+    """The calls of a site's RADIUS server."""
+
+    async def start(self, org):
+        self.org = org
+        await self.permit()
+        self.client = await org.service("radius")
+        return self
+
+    async def permit(self, *groups):
+        await permit(self.org, {"vpn": groups}, APPLICATIONS, radius=["vpn", "wifi"], saml=["intranet"], directory=[])
+
+    async def connect(self, *users, name=""):
+        for each in users:
+            assert await self.client.record_signed_in(each, "vpn", (name or each).encode(), GATEWAY)
+
+    async def take(self, *finished):
+        """All that is due, as a server takes it."""
+        found = []
+        while (taken := await self.client.take_disconnects(["vpn", "wifi"], finished)).more:
+            found, finished = [*found, *taken.disconnects], ()
+        return found
+
+    async def answer(self, result="ENDED"):
+        """Answer all that is due, and return the names."""
+        taken, value = await self.take(), messages.DisconnectResult.Value(f"DISCONNECT_RESULT_{result}")
+        await self.take(*(messages.FinishedDisconnect(disconnect_id=e.disconnect_id, result=value) for e in taken))
+        return sorted(each.name.decode() for each in taken)
+
+    async def receipts(self, user="anna"):
+        found = (await self.org.operator.explain_person(user)).disconnects
+        return {name: messages.DisconnectResult.Name(e.result)[18:] for e in found for name in e.applications}
+
+    def events(self, *kinds):
+        return [(e.kind, e.user_id, e.subject) for e in self.org.node.recorded if e.kind in kinds]
+
+
+@pytest.fixture
+async def gateways(org):
+    made = await Gateways().start(org)
+    await org.add("anna", group="VPN")
+    await org.add("ben", group="VPN")
+    await made.permit("local:VPN")
+    await made.connect("anna", name="CORP\\Anna")
+    await made.connect("ben")
+    assert await made.take() == []
+    yield made
+    assert not list(violations(org.node.state))
+
+
+@pytest.fixture
+async def directory(org, gateways):
+    """Eight synchronized users are connected, as members of a directory's group."""
+    connector = await Connector.of(org)
+    connector.users = [f"user{number}" for number in range(8)]
+    for each in connector.users:
+        assert not await connector.put(each, f"id-{each}")
+    await org.role("connector").put_connector(connector.lease, b"")
+    await connector.store_groups(dict.fromkeys(connector.users, ("remote",)), ["remote"])
+    await gateways.permit("local:VPN", "directory:remote")
+    await gateways.connect(*connector.users)
+    assert await gateways.take() == []
+    return connector
+
+
+async def synchronize(directory, memberships, allowed=2):
+    await directory.store_groups(memberships, ["remote"])
+    return await directory.org.role("connector").settle_disconnects(directory.lease, allowed)
+
+
+async def set_group(org, user, group):
+    assert await org.operator.put_people([people.PersonChange(user_id=user, person=people.Person(group=group))]) == [
+        None
+    ]
+
+
+TRIGGERS = {
+    "disabled": lambda org: org.operator.disable_user("anna"),
+    "deleted": lambda org: org.operator.delete_user("anna"),
+    "blocked": lambda org: org.operator.block_user("anna", "investigation"),
+    "phone lost": lambda org: org.operator.report_lost("anna"),
+    "left the group": lambda org: set_group(org, "anna", "Sales"),
+}
+
+
+@pytest.mark.parametrize("trigger", TRIGGERS)
+async def test_a_user_who_loses_access_is_disconnected_under_the_name_that_was_typed(org, gateways, trigger):
+    await TRIGGERS[trigger](org)
+    taken = [(e.application, e.name, *e.places) for e in await gateways.take()]
+    assert taken == [("vpn", b"CORP\\Anna", GATEWAY)], STAYED
+
+
+@pytest.mark.parametrize("presence", [people.PRESENCE_LEFT, people.PRESENCE_REMOVED])
+async def test_so_is_one_who_leaves_the_directory_but_only_once(org, gateways, directory, presence):
+    async def depart(how):
+        change = people.PersonChange(user_id="user0", source_id="id-user0", presence=how)
+        assert await org.role("connector").put_people([change], lease=directory.lease) == [None]
+
+    await depart(presence)
+    assert await gateways.answer() == ["user0"], STAYED
+    await depart(people.PRESENCE_REMOVED)
+    assert await gateways.answer() == [], KICKED
+    assert gateways.events("user_disconnected") == [("user_disconnected", "user0", "ended")]
+
+
+async def reports_fraud(org, user):
+    change = people.PersonChange(user_id=user, person=people.Person(**BY_PHONE))
+    leases, _ = await org.open_phones(), await org.operator.put_people([change])
+    job = Errand(challenge_id=(await org.frontend.begin(user, bytes(16))).challenge_id, attempt=1)
+    await org.role("caller").report(leases["voice"], job, OUTCOME_FRAUD)
+
+
+async def test_nothing_else_disconnects_anybody(org, gateways, directory):
+    await org.lock_out("anna")
+    for pin in ("739184", "481937"):
+        await org.operator.set_pin("anna", pin)
+    await org.operator.delete_token((await org.operator.get_user("anna")).tokens[0].token_id)
+    await reports_fraud(org, "ben")
+    assert (await org.operator.get_user("ben")).user.HasField("block")
+    await org.apply('[[rules]]\nname = "nobody"\naction = "deny"\napplications = ["vpn"]')
+    assert not await directory.put("renamed", "id-user1", former="user1")
+    await synchronize(directory, {"user0": [f"{POSSIBLY}remote"]})
+    await org.role("connector").bind_groups(directory.lease, [BoundGroup(name="remote", id="1", misses=2)])
+    assert await org.verify("user2", "vpn", "000000") == "NOT_PERMITTED", "the group was deleted"
+    await gateways.permit("local:VPN", "directory:remote", "local:Sales")
+    await synchronize(directory, {})
+    assert await gateways.answer() == [], KICKED
+
+
+async def test_a_restore_sends_nothing_and_a_trial_never_does(org, gateways):
+    await org.operator.disable_user("anna")
+    backup, now_ms = org.node.state, org.node.now_ms
+    org.node.state = restore(backup, now_ms).driver.state
+    assert org.node.state.count(DISCONNECTS) == 0, KICKED
+    assert receipts.of_user(org.node.state, "anna", now_ms)[0].result == messages.DISCONNECT_RESULT_NOT_SENT
+    await org.operator.disable_user("anna")
+    assert org.node.state.count(DISCONNECTS) == 1, STAYED
+    org.node.state = restore(backup, now_ms, Options(trial=Trial(now_ms, ()))).driver.state
+    await org.operator.disable_user("ben")
+    assert org.node.state.count(DISCONNECTS) == 0, KICKED
+
+
+async def test_the_page_has_a_receipt_for_every_application(org, gateways):
+    assert await gateways.receipts() == {}
+    await org.operator.disable_user("anna")
+    assert await gateways.receipts() == {"vpn": "SENDING", "wifi": "NO_SIGN_IN", "Intranet": "UNREACHABLE"}
+    await gateways.answer("NOTHING_OPEN")
+    assert (await gateways.receipts())["vpn"] == "NOTHING_OPEN"
+    assert gateways.events("disconnect_failed") == []
+    await org.operator.enable_user("anna")
+    await gateways.connect("anna", name="CORP\\Anna")
+    assert (await gateways.receipts())["vpn"] == "SIGNED_IN_AGAIN"
+    org.node.now_ms += 30 * DAY_MS
+    assert await gateways.receipts() == {}
+
+
+async def test_a_connection_that_was_still_being_made_is_ended_a_minute_later(org, gateways):
+    await org.operator.disable_user("anna")
+    assert not await gateways.client.record_signed_in("anna", "vpn", b"anna", GATEWAY), STAYED
+    await gateways.answer("NOTHING_OPEN")
+    org.node.now_ms += queue.REPEATED_MS
+    assert await gateways.answer() == ["CORP\\Anna"], STAYED
+    assert (await gateways.receipts())["vpn"] == "ENDED"
+    assert org.node.state.count(DISCONNECTS) == 0
+
+
+async def test_another_server_takes_over_and_failures_are_repeated_for_a_day(org, gateways):
+    await org.operator.disable_user("anna")
+    (first,) = await gateways.take()
+    assert await gateways.take() == []
+    org.node.now_ms += queue.TAKEN_MS
+    assert await gateways.answer("NO_ANSWER") == ["CORP\\Anna"], STAYED
+    await gateways.take(
+        messages.FinishedDisconnect(disconnect_id=first.disconnect_id, result=messages.DISCONNECT_RESULT_ENDED)
+    )
+    assert ((await gateways.receipts())["vpn"], gateways.events("disconnect_failed")) == ("RETRYING", [])
+    for _ in range(12):
+        org.node.now_ms += queue.RETRY_MS_MAX
+        assert await gateways.answer("NO_ANSWER") == ["CORP\\Anna"], STAYED
+    assert gateways.events("disconnect_failed") == [("disconnect_failed", "anna", "no_answer")]
+    org.node.now_ms += DAY_MS
+    assert (await gateways.take(), org.node.state.count(DISCONNECTS)) == ([], 0)
+    assert (await gateways.receipts())["vpn"] == "NO_ANSWER"
+
+
+async def test_a_late_message_is_dropped_when_the_name_signs_in_again(org, gateways):
+    await org.operator.report_lost("anna")
+    await org.operator.delete_user("ben")
+    await org.add("ben", group="VPN")
+    await gateways.connect("anna", name="CORP\\Anna")
+    await gateways.connect("ben")
+    assert await gateways.answer() == [], KICKED
+
+
+async def test_a_renamed_user_is_disconnected_under_the_old_name_unless_it_has_passed_on(org, gateways, directory):
+    for each in ("user0", "user1"):
+        assert not await directory.put(f"new-{each}", f"id-{each}", former=each)
+    await org.operator.disable_user("new-user0")
+    assert not await directory.put("newest", "id-user0", former="new-user0")
+    assert await gateways.answer() == ["user0"], STAYED
+    assert (await gateways.receipts("newest"))["vpn"] == "ENDED"
+    await gateways.connect("anna", name="user1")
+    await org.operator.disable_user("new-user1")
+    assert await gateways.answer() == [], KICKED
+
+
+async def test_a_synchronization_disconnects_a_few_users_and_many_only_after_an_approval(org, gateways, directory):
+    assert await synchronize(directory, dict.fromkeys(["user0", "user1"], ())) == 2
+    assert await gateways.answer() == ["user0", "user1"], STAYED
+    await directory.store_groups({"user2": [], "user3": []}, ["remote"])
+    assert await gateways.answer() == [], KICKED
+    assert await synchronize(directory, dict.fromkeys(["user4", "user5"], ())) == 4
+    assert await gateways.answer() == [], KICKED
+    assert await org.verify("user2", "vpn", "000000") == "NOT_PERMITTED"
+    assert (await gateways.receipts("user2"), problems(org)) == ({"vpn": "NEEDS_APPROVAL"}, ["disconnects_wait"])
+
+    await synchronize(directory, {"user2": ["remote"], "user6": []})
+    await org.operator.disable_user("user3")
+    await gateways.permit("directory:remote", "local:VPN")
+    assert await gateways.answer() == ["user3", "user6"]
+    (waiting,) = (await org.operator.get_connector("directory")).waiting_disconnects
+    assert (waiting.application, waiting.users) == ("vpn", 2)
+    assert await org.command("directory", "approve") == 1, "an approval must name the disconnects"
+    assert await org.command("directory", "approve", waiting.run) == 0
+    assert await gateways.answer() == ["user4", "user5"], STAYED
+    assert (problems(org), org.node.state.count(HOLDS)) == ([], 0)
+
+
+async def test_the_warning_ends_when_the_users_are_back(org, gateways, directory):
+    await synchronize(directory, dict.fromkeys(directory.users, ()))
+    await synchronize(directory, dict.fromkeys(directory.users, ("remote",)))
+    assert (await gateways.answer(), problems(org), org.node.state.count(HOLDS)) == ([], [], 0), KICKED
+
+
+async def test_many_users_are_disconnected_in_steps(org, gateways, directory, monkeypatch):
+    monkeypatch.setattr(triggers, "SWEPT_MAX", 3)
+    await synchronize(directory, dict.fromkeys(directory.users, ()), allowed=8)
+    assert await gateways.answer() == directory.users, STAYED
+
+
+async def test_a_review_counts_those_whom_the_change_then_disconnects(org, gateways, directory, monkeypatch):
+    monkeypatch.setattr(triggers, "SWEPT_MAX", 3)
+    await org.add("carl", group="VPN")  # has never connected
+    checked = await org.operator.review_change(ProposedChange(permitted_groups={"vpn": ["directory:remote"]}))
+    assert changes_in(checked) == [("vpn", "access", 3, "anna", "ben", "carl"), ("vpn", "connection", 2, "anna", "ben")]
+    assert await gateways.answer() == []
+    await gateways.permit("directory:remote")
+    assert await gateways.answer() == ["CORP\\Anna", "ben"], STAYED
+
+
+async def test_a_repeated_sign_in_and_an_empty_queue_need_no_log_entry(org, gateways):
+    before = org.node.state.position.index
+    await gateways.connect("ben")
+    await gateways.take()
+    assert org.node.state.position.index == before
+
+
+async def test_only_the_applications_own_servers_record_and_take_its_disconnects(org, gateways):
+    await org.operator.disable_user("anna")
+    for other in (org.frontend, await org.service("saml")):
+        await other.record_signed_in("ben", "vpn", b"CORP\\Anna", GATEWAY)
+        assert not (await other.take_disconnects(["vpn"], ())).disconnects, STAYED
+    with pytest.raises(errors.NotAllowed):
+        await org.role("helpdesk").take_disconnects(["vpn"], ())
+    assert await gateways.answer() == ["CORP\\Anna"], STAYED
+
+
+async def test_a_user_has_a_limited_number_of_names_and_gateways(org, gateways):
+    for number in range(8):
+        await gateways.connect("anna", name=f"anna{number}")
+        await gateways.client.record_signed_in("ben", "vpn", b"ben", bytes([number]))
+    assert len(org.node.state.read(SIGNED_IN, b"anna").signed_in) == NAMES_MAX
+    assert len(org.node.state.read(SIGNED_IN, b"ben").signed_in[0].places) == PLACES_MAX
+    with pytest.raises(errors.InvalidArgument):
+        await gateways.connect("anna", name="a" * 257)
+
+
+USERS = [f"user{number}" for number in range(8)]
+REMOTE = f"cn=Remote,{GROUPS}"
+
+
+def without(*users):
+    members = "".join(f"member: uid={each},{PEOPLE}\n" for each in users)
+    return f"dn: {REMOTE}\nchangetype: modify\ndelete: member\n{members}\n"
+
+
+async def test_a_run_disconnects_up_to_departures_max_and_a_deleted_group_nobody(org, tmp_path):
+    units = (ldif(each, "organizationalUnit") for each in (PEOPLE, GROUPS))
+    remote = ldif(REMOTE, "groupOfNames", member=[f"uid={each},{PEOPLE}" for each in USERS])
+    entries = "".join((*units, *map(examples.entry, USERS), remote))
+    with closing(await asyncio.to_thread(openldap.Slapd, tmp_path, entries)) as slapd:
+        items = f'[[items]]\nname = "all"\nbase = "{PEOPLE}"'
+        text = examples.ldap(slapd).partition("[[items]]")[0] + items
+        connector = hidden.Connector(org, tmp_path, openldap.READER_PASSWORD, text)
+        connector.departures_max, gateways = 2, await Gateways().start(org)
+        await connector.sync()
+        await gateways.permit("directory:Remote")
+        await connector.sync()
+        await gateways.connect(*USERS)
+
+        slapd.change(without(*USERS[:2]))
+        await connector.sync(full=False)
+        assert await gateways.answer() == USERS[:2], STAYED
+
+        slapd.change(without(*USERS[2:5]))
+        for _ in range(2):
+            await connector.sync()
+            assert (await gateways.answer(), problems(org)) == ([], ["disconnects_wait"]), KICKED
+        (waiting,) = (await org.operator.get_connector("directory")).waiting_disconnects
+        await org.operator.approve_connector("directory", waiting.run)
+        assert await gateways.answer() == USERS[2:5], STAYED
+
+        slapd.change(without(USERS[5]) + f"dn: {REMOTE}\nchangetype: delete\n\n")
+        for _ in range(3):
+            await connector.sync()
+        assert await org.verify(USERS[7], "vpn", "000000") == "NOT_PERMITTED"
+        assert (await gateways.answer(), "disconnects_wait" in problems(org)) == ([], False), KICKED
