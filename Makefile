@@ -22,9 +22,10 @@ ARGS ?=
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help install up quick quick-tests test test-long flakes test-install test-site docs deb image all-tests audit lint format proto soak power-cuts faults fuzz mutants bench clean
+.PHONY: help install demo up quick quick-tests test test-long flakes test-install test-site docs deb image all-tests audit lint format proto soak power-cuts faults fuzz mutants bench clean
 
 help:
+	@echo "make demo                    run the demo: a cluster with sample applications, users and a simulated phone"
 	@echo "make up [ARGS=...]           run a three-node cluster on this machine, in the foreground"
 	@echo "make install                 make .venv for development, with .venv/bin/watchword"
 	@echo "make quick                   run all checks, and the tests that are new or were quick in the last make test"
@@ -59,6 +60,10 @@ install: .venv/.installed
 # An environment for development is brought up to date, since it holds the server's packages, too.
 up: $(if $(wildcard .venv/.installed),.venv/.installed,.venv/.server)
 	@exec .venv/bin/watchword up $(ARGS)
+
+# It has its own folder and ports, so it can run beside `make up`.
+demo:
+	@$(MAKE) --no-print-directory up ARGS="--web --phones --dir .watchword-demo --port 7500 $(ARGS)"
 
 ifeq ($(strip $(TESTS)),)
 # The types are checked while the tests are collected, which keeps one core busy each.

@@ -29,7 +29,8 @@ from demo.directory.server import LdapServer
 from demo.files import COMPANY, OTHER_PORTS, DevelopmentDirectory
 from demo.program import WATCHWORD, DevelopmentProgram, is_listening
 from demo.site import store
-from demo.users import mail_of
+from demo.tour.application import SAMPLES
+from demo.users import NEWCOMER_GROUP, mail_of
 from demo.web import APPS_FILE
 from frontends.site import reading, texts
 from frontends.site.machine_options import MachineOptions
@@ -79,11 +80,15 @@ class DevelopmentCompany(DevelopmentProgram):
         present = await client.get_site()
         oldest, _ = await unfinished_upgrade(client)
         tables = self.completed(reading.parsed(present.file), takes_alerts=oldest != FIRST_WITH_AGENTS)
+        for each in SAMPLES if self.is_demo and oldest is None else ():
+            logout = f"http://{self.place.layout.demo}{each.logout}"
+            own = tables["applications"][each.key]
+            own.update({"single_sign_on": True, "backchannel_logout_uri": logout} | own)
         text = texts.with_tables(present.file.decode(errors="replace"), tables)
         await store(client, present, text, {site.SECRET: entries.PASSWORD.encode})
         await site.bind_unsynchronized(client)
         if self.is_demo and not self.had_users:  # the tour's user can then choose between a call and a text message
-            await client.set_group_methods(entries.NEW_EMPLOYEE.department, ["TEXT_MESSAGE"])
+            await client.set_group_methods(NEWCOMER_GROUP, ["TEXT_MESSAGE"])
         node = next(iter(self.place.configurations().values()))
         return {"node": str(node), "backup_folders": [str(self.directory), *MachineOptions().backup_folders]}
 

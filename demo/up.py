@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import ipaddress
+import math
 import multiprocessing
 import os
 import signal
@@ -298,6 +299,8 @@ class DevelopmentCluster:
         for line in () if self._demo else _addresses(self._configurations, self._programs):  # the demo shows them
             print(line)
         print(f"profile  {shown_path(self._place.profile)}", flush=True)
+        if self._demo:
+            print("Starting the nodes and the services, which can take a minute or two…", flush=True)
 
     def run(self, stop: StopRequest) -> None:
         """Wait until `stop` is set, or until no node runs any more."""
@@ -325,12 +328,15 @@ class DevelopmentCluster:
         deadline = time.monotonic() + READY_S
         while self._running and not stop.made:
             self._report_ended_nodes()
-            if all(each.is_ready() for each in self._programs) and asyncio.run(self._is_ready()):
+            is_ready = all(each.is_ready() for each in self._programs) and asyncio.run(self._is_ready())
+            if is_ready and (self._demo is None or self._demo.web.answers()):
                 self._print_first_steps()
                 return
             if time.monotonic() > deadline:
                 self._output.note("the cluster is not ready yet; see the logs of the nodes and the agent")
-                return
+                if self._demo is None:
+                    return
+                deadline = math.inf
             stop.wait(POLL_S)
 
     async def _is_ready(self) -> bool:

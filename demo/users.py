@@ -21,7 +21,8 @@ WITH_APP: Final = (*STAFF, "dora", "emil", "fritz", "hugo", "ida", "jonas", "kar
 UNCONFIRMED, INVITED, WITHOUT_MAIL = "nora", "gina", "max"
 NAMES: Final = (*WITH_APP, UNCONFIRMED, INVITED, WITHOUT_MAIL)
 NEWCOMER: Final = "alex"  # the demo page enrolls this user
-NEWCOMER_GROUP: Final = "Sales"
+NEWCOMER_GROUP: Final = "Phone users"  # a local group; the departments are in the directory
+SAMPLE_PLUGIN: Final = "Sample SSH"  # what the demo calls its plug-in
 VPN_GROUP: Final = "Remote workers"
 VPN_MEMBER, VPN_OUTSIDER = "lena", "karla"
 LOCKED_YESTERDAY: Final = "maria.rossi"  # in the sample history
@@ -34,8 +35,11 @@ def mail_of(name: str) -> str:
     return "" if name == WITHOUT_MAIL else f"{name}@example.org"
 
 
-async def prepare_users(client: Client) -> dict[str, str]:
-    """Add the users and return their authenticator secrets. `client` needs the operator and frontend roles."""
+async def prepare_users(client: Client, application: str) -> dict[str, str]:
+    """Add the users, with their sign-ins at `application`, and return their authenticator secrets.
+
+    `client` needs the operator and frontend roles.
+    """
     users = [
         PersonChange(
             user_id=name,
@@ -58,18 +62,18 @@ async def prepare_users(client: Client) -> dict[str, str]:
     added = dict(zip(apps, await client.put_tokens(tokens), strict=True))
     await asyncio.gather(
         *(client.set_user_role(name, STAFF[name]) for name in STAFF.keys() & new),
-        *(make_trouble(client, name, app, added[name]) for name, app in apps.items()),
+        *(make_trouble(client, application, name, app, added[name]) for name, app in apps.items()),
     )
     return {name: app.secret for name, app in apps.items()}
 
 
-async def make_trouble(client: Client, name: str, app: pyotp.TOTP, token: object) -> None:
+async def make_trouble(client: Client, application: str, name: str, app: pyotp.TOTP, token: object) -> None:
     """Cause a user's sign-in problem. `lena` stands for a wrong password, which the cluster never sees."""
     now_s = int(time.time())
 
     async def type_codes(*codes: str) -> None:
         for code in codes:
-            await client.verify(name, code, application="VPN", address=ADDRESS)
+            await client.verify(name, code, application=application, address=ADDRESS)
 
     match name:
         case "dora":

@@ -2,7 +2,7 @@
 
     DIR/web/addresses.json    the addresses for browsers, plug-ins and a stand-in for Microsoft Entra ID
     DIR/web/apps.json         the authenticator secrets of the demo users in users.py
-    DIR/web/demo-secret       the client secret of the demo's sample application
+    DIR/web/NAME-secret       the client secrets of the demo's sample applications
     DIR/web/web.pem web.key   copies of the site's certificate from the cluster's root, and of its key
     DIR/web/stand-in.pem      the stand-in's key; the site has only its public part
     DIR/app/chromium          starts a browser that trusts the certificate
@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import os
 import shlex
+import ssl
 from base64 import b64encode
 from collections.abc import Callable
 from contextlib import suppress
@@ -44,8 +45,8 @@ from demo import agent
 from demo.files import NAME, OTHER_PORTS, ROOT_KEY_FILE, DevelopmentDirectory
 from demo.mail import BOX
 from demo.site import add_missing
-from demo.tour import application
-from demo.users import NEWCOMER_GROUP, VPN_GROUP, VPN_MEMBER, prepare_users
+from demo.tour.application import SAMPLES, Sample
+from demo.users import SAMPLE_PLUGIN, VPN_GROUP, VPN_MEMBER, prepare_users
 from frontends.site import reading, services
 from tools.nodes.development_layout import LOOPBACK, SIMULATORS
 from tools.output import shown_path
@@ -60,8 +61,8 @@ CLIENT: Final = "7a0c0de0-0000-4000-8000-000000000002"
 STAND_IN_KEY: Final = "development"
 ADDRESSES_FILE: Final = "addresses.json"
 APPS_FILE: Final = "apps.json"
-DEMO_SECRET_FILE: Final = "demo-secret"  # noqa: S105 - a file's name
 PLUGIN: Final = "dev"  # the application, and its secret
+LOCKOUT_THRESHOLD: Final = 30
 CERTIFICATE, KEY, STAND_IN = "development-certificate", "development-key", "development-stand-in"  # secrets
 FILES_OF_0_2_0: Final = {
     PLUGIN: "plugin-secret",
@@ -111,12 +112,22 @@ class DevelopmentWeb:
             f"         {shown_path(self.place.path / 'app' / 'chromium')} {self.app} allows passkeys.",
         ]
 
+    def answers(self) -> bool:
+        """Whether the demo's page and Watchword's own pages can be opened."""
+        import httpx
+
+        tls = ssl.create_default_context(cafile=self.place.path / CA_FILE)
+        try:
+            with httpx.Client(verify=tls, trust_env=False, timeout=2.0) as http:
+                return all(http.get(each).is_success for each in (f"{self.demo}/", f"{self.base}/health"))
+        except httpx.HTTPError:
+            return False
+
     async def prepare(self, client: Client) -> dict[str, Any]:
         """Complete the site and the settings, and add the demo users. Returns further options for the agent."""
         issued = cache(self._issue_certificate)
         first_values: dict[str, Callable[[], bytes]] = {
-            PLUGIN: partial(changes.new_value, PLUGIN),
-            application.CLIENT: partial(changes.new_value, application.CLIENT),
+            **{name: partial(changes.new_value, name) for name in (PLUGIN, *(each.key for each in SAMPLES))},
             CERTIFICATE: lambda: issued().chain_pem,
             KEY: lambda: issued().key_pem,
             STAND_IN: self._stand_in_keys,
@@ -135,7 +146,8 @@ class DevelopmentWeb:
         self._write_files(tables, secrets)
         await self._complete_settings(client)
         if not (self.directory / APPS_FILE).exists():
-            _write(self.directory / APPS_FILE, msgspec.json.encode(await prepare_users(client)))
+            apps = await prepare_users(client, SAMPLE_PLUGIN if self.demo else "VPN")
+            _write(self.directory / APPS_FILE, msgspec.json.encode(apps))
         if urlsplit(tables["web"]["address"]).hostname not in {NAME, LOOPBACK}:
             return {}  # the mailbox refuses to run where other machines might read it
         options: dict[str, dict[str, Any]] = {
@@ -150,6 +162,7 @@ class DevelopmentWeb:
     def _tables(self) -> reading.Tables:
         server = self.place.layout.mail_server
         stand_in = self._stand_in() | {"keys_file": f"secret:{STAND_IN}"}
+        plugin = {"kind": "plugin", "secret": f"secret:{PLUGIN}", "networks": [LOOPBACK, agent.LOOPBACK_V6]}
         return {
             "web": {"address": self.url, "certificate_file": f"secret:{CERTIFICATE}", "key": f"secret:{KEY}"},
             "portal": {},
@@ -163,21 +176,21 @@ class DevelopmentWeb:
                 "enrolment": {"url": f"{self.base}/enrol"},
             },
             "applications": {
-                PLUGIN: {"kind": "plugin", "secret": f"secret:{PLUGIN}", "networks": [LOOPBACK, agent.LOOPBACK_V6]},
+                PLUGIN: plugin | ({"application": SAMPLE_PLUGIN} if self.demo else {}),
                 "entra": {"kind": "entra", "tenant_id": TENANT, "client_id": CLIENT, "stand_in": stand_in},
-                **({application.CLIENT: self._sample_application()} if self.demo else {}),
+                **{each.key: self._sample_application(each) for each in SAMPLES if self.demo},
             },
         }
 
-    def _sample_application(self) -> reading.Tables:
+    def _sample_application(self, sample: Sample) -> reading.Tables:
+        """`company` adds single sign-on and the logout, which have to wait for the end of an upgrade."""
         return {
             "kind": "oidc",
-            "name": "Sample application",
-            "secret": f"secret:{application.CLIENT}",
-            "redirect_uris": [f"{self.demo}{application.CALLBACK}"],
+            "name": sample.name,
+            "secret": f"secret:{sample.key}",
+            "redirect_uris": [f"{self.demo}{sample.callback}"],
             "first_factor": "directory",
             "subject": "permanent_id",
-            "groups": [f"local:{NEWCOMER_GROUP}"],
         }
 
     def _stand_in(self) -> dict[str, str]:
@@ -223,6 +236,8 @@ class DevelopmentWeb:
             wanted.app_address = self.app
         if not settings.console_code_alone:
             wanted.console_code_alone = True
+        if self.demo and not (self.directory / APPS_FILE).exists():  # the demo's directory locks no accounts
+            wanted.directory_lockout_threshold = LOCKOUT_THRESHOLD
         if wanted.ListFields():
             await client.set_settings(wanted)
 
@@ -237,8 +252,8 @@ class DevelopmentWeb:
         certificate = self.directory / "web.pem"
         _write(certificate, value_of(tables["web"], "certificate_file"))
         _write(self.directory / "web.key", secrets.get(KEY, b""))
-        if self.demo:
-            _write(self.directory / DEMO_SECRET_FILE, value_of(tables["applications"][application.CLIENT], "secret"))
+        for each in SAMPLES if self.demo else ():
+            _write(self.directory / each.secret_file, value_of(tables["applications"][each.key], "secret"))
         plugin = value_of(tables["applications"][PLUGIN], "secret").decode(errors="replace").strip()
         addresses = {
             "base": self.base,

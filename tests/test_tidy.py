@@ -23,7 +23,7 @@ LONG_FUNCTIONS: dict[str, str] = {
 }
 
 TEXT = {".py", ".pyi", ".md", ".toml", ".proto", ".sh", ".txt", ".ini", ".cfg", ".yml", ".yaml", ""}
-LEFT_OUT = {".git", ".venv", ".watchword", ".hypothesis", "__pycache__", "build", "dist", "results"}
+LEFT_OUT = {".git", ".venv", ".watchword", ".watchword-demo", ".hypothesis", "__pycache__", "build", "dist", "results"}
 
 # The patterns are split, so that this file doesn't match them itself.
 BANNED = {

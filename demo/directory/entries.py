@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from itertools import product
 from typing import Final
 
-from demo.users import NAMES, NEWCOMER, NEWCOMER_GROUP, STAFF, mail_of
+from demo.users import NAMES, NEWCOMER, STAFF, mail_of
 
 PASSWORD: Final = "demo"  # noqa: S105 - of every account; the demo displays it
 BASE: Final = "dc=example,dc=org"
@@ -44,7 +44,7 @@ class Account:
         return f"uid={self.name},ou=Users,{BASE}"
 
 
-NEW_EMPLOYEE: Final = Account(NEWCOMER, "Alex Morgan", NEWCOMER_GROUP)
+NEW_EMPLOYEE: Final = Account(NEWCOMER, "Alex Morgan", "Sales")
 ACCOUNTS: Final = (NEW_EMPLOYEE, *(Account(name, name.title()) for name in NAMES))
 SAMPLE_ACCOUNTS: Final = tuple(
     Account(".".join(name).lower(), " ".join(name), _IN_TURN[number % len(_IN_TURN)])

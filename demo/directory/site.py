@@ -14,7 +14,6 @@ from connectors.lease import under_lease
 from demo.directory.entries import (
     ACCOUNTS,
     BASE,
-    DEPARTMENTS,
     EVERYONE,
     LEASE,
     NEW_EMPLOYEE,
@@ -22,7 +21,7 @@ from demo.directory.entries import (
     SERVICE_ACCOUNT,
 )
 from demo.program import POLL_S
-from demo.users import mail_of
+from demo.users import NEWCOMER_GROUP, mail_of
 from frontends.site import reading
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, NotFound
@@ -36,8 +35,7 @@ SYNCHRONIZATION_S: Final = 30.0
 def table_for(server: Address, *, synchronized: bool) -> reading.Tables:
     """The site's table `[directory]`."""
     # The tour enrolls a phone, which the portal offers to a synchronized user only if the user's method needs one.
-    new = {"name": NEW_HIRES, "groups": [NEW_HIRES], "group": NEW_EMPLOYEE.department, "method": "call"}
-    departments = [{"name": each, "groups": [each], "group": each} for each in DEPARTMENTS]
+    new = {"name": NEW_HIRES, "groups": [NEW_HIRES], "group": NEWCOMER_GROUP, "method": "call"}
     return {
         "kind": "ldap",
         "servers": [f"ldap://{server}"],
@@ -45,7 +43,7 @@ def table_for(server: Address, *, synchronized: bool) -> reading.Tables:
         "base": BASE,
         "bind_name": SERVICE_ACCOUNT,
         "password": f"secret:{SECRET}",
-        **({"items": [new, *departments, {"name": EVERYONE, "groups": [EVERYONE]}]} if synchronized else {}),
+        **({"items": [new, {"name": EVERYONE, "groups": [EVERYONE]}]} if synchronized else {}),
     }
 
 
@@ -79,7 +77,7 @@ async def add_new_employee(client: Client) -> None:
     """Make sure that the cluster has the tour's user, who may have been deleted. Raises WatchwordError."""
     new = NEW_EMPLOYEE
     if not (await stored_table(client)).get("items"):
-        person = Person(display_name=new.display_name, mail=mail_of(new.name), group=new.department)
+        person = Person(display_name=new.display_name, mail=mail_of(new.name), group=NEWCOMER_GROUP)
         await client.put_people([PersonChange(user_id=new.name, presence=PRESENCE_NEW, person=person)])
         await bind_unsynchronized(client)
     elif not await _has_user(client, new.name):

@@ -36,7 +36,8 @@ from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import DisableUser, PutUser, SetMembership, UnlockUser
 from demo.directory.entries import LEASE, SAMPLE_ACCOUNTS, Account
 from demo.samples.recorder import Recorder
-from demo.users import LOCKED_YESTERDAY, VPN_GROUP, mail_of
+from demo.tour.application import SAMPLES
+from demo.users import LOCKED_YESTERDAY, SAMPLE_PLUGIN, VPN_GROUP, mail_of
 from factors.otp import Algorithm
 from watchword.methods import API_VALUES, CODE
 
@@ -44,8 +45,9 @@ HOUR_MS: Final = 3_600_000
 DAY_MS: Final = 24 * HOUR_MS
 DAYS: Final = 30
 GROUP: Final = "Sample users"
+EXTERNAL: Final = "External staff"  # a local group, since the directory is read only after this month
 ADMINISTRATOR, HELPDESK = "priya.novak", "omar.silva"
-APPLICATIONS: Final = {"entra": ENTRA_NAME, "demo": "Sample application", "wiki": "Sample wiki", "ssh": "Sample SSH"}
+APPLICATIONS: Final = {"entra": ENTRA_NAME, **{each.key: each.name for each in SAMPLES}, "dev": SAMPLE_PLUGIN}
 OFFICE: Final = "203.0.113.10"
 SIGN_INS_WEEKDAY, SIGN_INS_WEEKEND = 90, 30
 
@@ -130,12 +132,12 @@ class Company:
                 ("display_name", each.account.display_name),
                 ("given_name", each.account.display_name.split()[0]),
                 ("family_name", each.account.display_name.split()[-1]),
-                ("group", each.account.department),
                 ("mail", mail_of(each.name)),
                 ("method", str(API_VALUES[CODE])),
             )
             self._past.run(PutUser(each.name, values=values, lease=LEASE, epoch=epoch, source_id=each.account.id))
-            for group in (GROUP, VPN_GROUP) if each.home else (GROUP,):
+            is_external = each.account.department == "Contractors"
+            for group in (GROUP, *[VPN_GROUP] * bool(each.home), *[EXTERNAL] * is_external):
                 self._past.run(SetMembership(each.name, group, True))
         for each in self._cast:
             self._add_app(each)
@@ -160,7 +162,7 @@ class Company:
 
     def _sign_in(self, employee: Employee, key: str, *, mistyped: bool = False) -> None:
         access = AccessContext(key, employee.home or OFFICE)
-        if employee.credential and key != "ssh" and not mistyped:
+        if employee.credential and key != "dev" and not mistyped:
             self._use_passkey(VerifyPasskey, employee, APPLICATIONS[key], access)
         elif employee.app:
             code = f"{self._story.randrange(10**5):05}" if mistyped else self._code(employee)
@@ -182,7 +184,7 @@ class Company:
         rule = {
             "name": "Sample: no contractors",
             "applications": ["demo"],
-            "groups": ["local:Contractors"],
+            "groups": [f"local:{EXTERNAL}"],
             "action": "deny",
         }
         file = f"[[rules]]\n{tomli_w.dumps({**rule, **options})}".encode()

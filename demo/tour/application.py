@@ -1,4 +1,4 @@
-"""The demo's sample application: an OpenID Connect client, with pushed requests and PKCE."""
+"""The demo's sample applications: OpenID Connect clients, with pushed requests, PKCE and back-channel logout."""
 
 import secrets
 import ssl
@@ -6,7 +6,7 @@ from base64 import urlsafe_b64encode
 from dataclasses import dataclass
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from urllib.parse import urlencode
 
 import httpx
@@ -14,11 +14,35 @@ from joserfc import jwt
 from joserfc.errors import JoseError
 from joserfc.jwk import KeySet
 
-CLIENT: Final = "demo"  # the application in the site file, and its secret
-CALLBACK: Final = "/application/callback"
+from frontends.oidc.back_channel import EVENT
+
 SCOPE: Final = "openid profile email"
 WAITING_MAX: Final = 100
 TIMEOUT_S: Final = 15.0
+
+
+class Sample(NamedTuple):
+    """`key` names the application in the site file, and its secret. Its pages are below `path`."""
+
+    key: str
+    name: str
+    path: str
+
+    @property
+    def callback(self) -> str:
+        return f"{self.path}/callback"
+
+    @property
+    def logout(self) -> str:
+        return f"{self.path}/logout"
+
+    @property
+    def secret_file(self) -> str:
+        return f"{self.key}-secret"
+
+
+FIRST: Final = Sample("demo", "Sample application", "/application")
+SAMPLES: Final = (FIRST, Sample("wiki", "Sample wiki", "/wiki"))
 
 
 class NotSignedIn(Exception):
@@ -32,26 +56,32 @@ class _Begun:
 
 
 class SampleApplication:
-    """Signs users in at the provider `issuer`. `url` is the demo's own."""
+    """Signs users in at the provider `issuer`. `url` is the demo's own, and `folder` has the secret.
 
-    def __init__(self, url: str, issuer: str, secret_file: Path, tls: ssl.SSLContext) -> None:
-        self._redirect_uri, self._issuer, self._secret_file, self._tls = url + CALLBACK, issuer, secret_file, tls
+    `sessions` has the claims of the ID tokens, by the values of the application's cookies.
+    """
+
+    def __init__(self, sample: Sample, url: str, issuer: str, folder: Path, tls: ssl.SSLContext) -> None:
+        self.sample, self._issuer, self._tls = sample, issuer, tls
+        self._redirect_uri, self._secret_file = url + sample.callback, folder / sample.secret_file
+        self.sessions: dict[str, dict[str, Any]] = {}
         self._waiting: dict[str, _Begun] = {}  # by state
 
-    async def begin(self, user: str) -> str:
-        """Return the URL at which a user signs in. `user` only fills in the name. Raises NotSignedIn."""
+    async def begin(self, user: str, *, in_full: bool) -> str:
+        """Return the URL at which a user signs in. `in_full`: no session may replace that. Raises NotSignedIn."""
         state, begun = secrets.token_urlsafe(), _Begun(secrets.token_urlsafe(), secrets.token_urlsafe())
         challenge = urlsafe_b64encode(sha256(begun.verifier.encode()).digest()).decode().rstrip("=")
         fields = {"response_type": "code", "scope": SCOPE, "redirect_uri": self._redirect_uri, "login_hint": user}
         fields |= {"state": state, "nonce": begun.nonce, "code_challenge": challenge, "code_challenge_method": "S256"}
+        fields |= {"prompt": "login"} if in_full else {}
         provider = await self._fetch(f"{self._issuer}/.well-known/openid-configuration")
         pushed = await self._fetch(provider["pushed_authorization_request_endpoint"], fields)
         self._waiting = dict([*self._waiting.items(), (state, begun)][-WAITING_MAX:])
-        query = urlencode({"client_id": CLIENT, "request_uri": pushed["request_uri"]})
+        query = urlencode({"client_id": self.sample.key, "request_uri": pushed["request_uri"]})
         return f"{provider['authorization_endpoint']}?{query}"
 
-    async def finish(self, state: str, code: str) -> dict[str, Any]:
-        """Exchange the code, and return the claims of the verified ID token. Raises NotSignedIn."""
+    async def finish(self, state: str, code: str) -> str:
+        """Exchange the code, and return the key of the new session. Raises NotSignedIn."""
         begun = self._waiting.pop(state, None)
         if begun is None:
             raise NotSignedIn("This sign-in has expired or was already completed.")
@@ -60,14 +90,28 @@ class SampleApplication:
         provider = await self._fetch(f"{self._issuer}/.well-known/openid-configuration")
         fields = {"grant_type": "authorization_code", "code": code, "redirect_uri": self._redirect_uri}
         tokens = await self._fetch(provider["token_endpoint"], fields | {"code_verifier": begun.verifier})
+        claims, session = await self._verified(tokens["id_token"], nonce=begun.nonce), secrets.token_urlsafe()
+        self.sessions = dict([*self.sessions.items(), (session, claims)][-WAITING_MAX:])
+        return session
+
+    async def log_out(self, token: str) -> None:
+        """End the sessions that a logout token names. Raises NotSignedIn."""
+        claims = await self._verified(token)
+        if EVENT not in claims.get("events", ()):
+            raise NotSignedIn("This is no logout token.")
+        named = "sid" if "sid" in claims else "sub"
+        self.sessions = {key: each for key, each in self.sessions.items() if each.get(named) != claims[named]}
+
+    async def _verified(self, token: str, **expected: str) -> dict[str, Any]:
+        provider = await self._fetch(f"{self._issuer}/.well-known/openid-configuration")
         keys = KeySet.import_key_set(await self._fetch(provider["jwks_uri"]))
-        expected = {"iss": self._issuer, "aud": CLIENT, "nonce": begun.nonce}
+        expected |= {"iss": self._issuer, "aud": self.sample.key}
         required: dict[str, Any] = {name: {"essential": True, "value": value} for name, value in expected.items()}
         try:
-            claims = jwt.decode(tokens["id_token"], keys, algorithms=["RS256"]).claims
+            claims = jwt.decode(token, keys, algorithms=["RS256"]).claims
             jwt.JWTClaimsRegistry(leeway=5, **required).validate(claims)
-        except JoseError:
-            raise NotSignedIn("The ID token is not valid for this sign-in.") from None
+        except (JoseError, ValueError):
+            raise NotSignedIn("The token is not valid.") from None
         return claims
 
     async def _fetch(self, url: str, fields: dict[str, str] | None = None) -> Any:
@@ -77,6 +121,6 @@ class SampleApplication:
                 if fields is None:
                     return (await http.get(url)).raise_for_status().json()
                 secret = self._secret_file.read_text().strip()
-                return (await http.post(url, data=fields, auth=(CLIENT, secret))).raise_for_status().json()
+                return (await http.post(url, data=fields, auth=(self.sample.key, secret))).raise_for_status().json()
         except (httpx.HTTPError, OSError, ValueError):
             raise NotSignedIn("Watchword is unavailable or refused the request. Are most nodes running?") from None

@@ -1,12 +1,14 @@
-"""The demo's pages: the steps for a newcomer, with the inbox, the phone, the nodes and the sample application."""
+"""The demo's pages: the steps for a newcomer, with the inbox, the phone, the nodes and the sample applications."""
 
 import asyncio
 import ssl
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
+from urllib.parse import urlencode
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from starlette.requests import Request
@@ -22,13 +24,13 @@ from demo.telephones.behavior import BY_HAND, PREFIX
 from demo.telephones.handset import Handset
 from demo.telephones.sound import KEYS
 from demo.tour import gateway
-from demo.tour.application import CALLBACK, NotSignedIn, SampleApplication
+from demo.tour.application import FIRST, SAMPLES, NotSignedIn, SampleApplication
 from demo.tour.authenticators import Authenticators
 from demo.tour.inbox import Email, emails_to
 from demo.tour.nodes import KILL, START, NodeSwitches
 from demo.tour.passkey import OperatorPasskey
 from demo.users import LOCKED_YESTERDAY, NEWCOMER, STAFF, VPN_GROUP, VPN_MEMBER, VPN_OUTSIDER, mail_of
-from demo.web import APPS_FILE, DEMO_SECRET_FILE, DevelopmentWeb
+from demo.web import APPS_FILE, DevelopmentWeb
 from frontends.mailbox.service import codes_of
 from frontends.site import reading
 from frontends.web.pages import TEMPLATES
@@ -40,6 +42,7 @@ from watchword.v1.cluster_pb2 import GetStatusResponse
 
 LOOK_S: Final = 0.5
 ANSWER_S: Final = 1.0
+COOKIE: Final = "sample-session"
 FOLDER: Final = Path(__file__).parent
 PANELS: Final = ("steps", "inbox", "phone", "nodes", "codes")
 METHODS: Final = {
@@ -78,8 +81,11 @@ class Progress:
     invited: bool = False
     enrolled: bool = False
     signed_in: bool = False
+    shared: bool = False  # opened the second application
     killed: bool = False
     survived: bool = False  # signed in while a node was down
+    disabled: bool = False
+    is_disabled: bool = False
 
 
 class DemoPages:
@@ -89,7 +95,7 @@ class DemoPages:
         self._demo, self._client, self._handset = demo, client, handset
         web = demo.web
         tls = ssl.create_default_context(cafile=web.place.path / CA_FILE)
-        self._application = SampleApplication(demo.url, f"{web.url}/oidc", web.directory / DEMO_SECRET_FILE, tls)
+        self._applications = [SampleApplication(e, demo.url, f"{web.url}/oidc", web.directory, tls) for e in SAMPLES]
         self._apps = Authenticators(web.directory / APPS_FILE, client)
         self._passkey = OperatorPasskey(web, client, self._apps, tls)
         self._progress = Progress()
@@ -115,12 +121,21 @@ class DemoPages:
             Route("/phone", self._phone, methods=["POST"]),
             Route("/nodes/{name}/{action}", self._switch, methods=["POST"]),
             Route("/emails/{name}", self._email),
-            Route("/application", self._sign_in, methods=["GET", "POST"]),
+            Route("/disable", self._disable, methods=["POST"]),
+            *(route for each in self._applications for route in self._routes_of(each)),
             Route("/console", self._console),
             Route("/vpn", self._vpn, methods=["GET", "POST"]),
-            Route(CALLBACK, self._signed_in),
             Mount("/static", StaticFiles(directory=TEMPLATES / "web" / "static")),
             Mount("/demo", StaticFiles(directory=FOLDER / "static")),
+        ]
+
+    def _routes_of(self, application: SampleApplication) -> list[Route]:
+        sample = application.sample
+        return [
+            Route(sample.path, partial(self._sign_in, application), methods=["GET", "POST"]),
+            Route(sample.callback, partial(self._returned, application)),
+            Route(f"{sample.path}/home", partial(self._home, application)),
+            Route(sample.logout, partial(self._log_out, application), methods=["POST"]),
         ]
 
     async def watch(self) -> None:
@@ -150,6 +165,7 @@ class DemoPages:
             "progress": self._progress,
             "emails": self._emails() if self._progress.invited else [],
             "phone": self._handset,
+            "applications": [(each.sample.name, bool(each.sessions)) for each in self._applications],
             "nodes": [(name, state, self._demo.switches.is_child(name)) for name, state in self._states.items()],
             "codes": {name: codes[name] for name in STAFF if name in codes},
         }
@@ -179,6 +195,15 @@ class DemoPages:
         except WatchwordError as error:
             return await self._start(request, f"The user was not deleted: {error}")
         self._progress = Progress()
+        return RedirectResponse("/", 303)
+
+    async def _disable(self, request: Request) -> Response:
+        disables = "enable" not in await request.form()
+        try:
+            await (self._client.disable_user if disables else self._client.enable_user)(NEWCOMER)
+        except WatchwordError as error:
+            return await self._start(request, f"The user was not changed: {error}")
+        self._progress.disabled, self._progress.is_disabled = True, disables
         return RedirectResponse("/", 303)
 
     async def _phone(self, request: Request) -> Response:
@@ -231,25 +256,48 @@ class DemoPages:
             how = next((_REFUSALS[each.reason] for each in latest if each.reason in _REFUSALS), "rejected")
             raise NotSignedIn(f"{user.title()} was {how}. Her page in the console has the details.")
 
-    async def _sign_in(self, request: Request) -> Response:
-        if request.method != "POST":
-            return self._page("application.html", problem="")
+    async def _sign_in(self, application: SampleApplication, request: Request) -> Response:
+        """The first application asks for the whole sign-in each time, so that it can be tried with a node down."""
+        is_first = application.sample is FIRST
+        if is_first and request.method != "POST":
+            return self._sample_page(application, "application.html", problem="")
         try:
-            return RedirectResponse(await self._application.begin(NEWCOMER), 303)
+            return RedirectResponse(await application.begin(NEWCOMER, in_full=is_first), 303)
         except NotSignedIn as why:
-            return self._page("application.html", 503, problem=str(why))
+            return self._sample_page(application, "application.html", 503, problem=str(why))
 
-    async def _signed_in(self, request: Request) -> Response:
-        query = request.query_params
+    async def _returned(self, application: SampleApplication, request: Request) -> Response:
+        query, sample = request.query_params, application.sample
         try:
-            claims = await self._application.finish(query.get("state", ""), query.get("code", ""))
+            session = await application.finish(query.get("state", ""), query.get("code", ""))
         except NotSignedIn as why:
-            return self._page("application.html", 403, problem=str(why))
+            return self._sample_page(application, "application.html", 403, problem=str(why))
         offline = [name for name, state in self._states.items() if state == "Offline"]
         self._progress.signed_in = True
+        self._progress.shared |= sample is not FIRST
         self._progress.survived |= bool(offline)
+        response = RedirectResponse(f"{sample.path}/home?{urlencode({'offline': offline}, doseq=True)}", 303)
+        response.set_cookie(COOKIE, session, path=sample.path, httponly=True)
+        return response
+
+    async def _home(self, application: SampleApplication, request: Request) -> Response:
+        """Its script loads it again as soon as the status is no longer 200."""
+        if (claims := application.sessions.get(request.cookies.get(COOKIE, ""))) is None:
+            problem = "Watchword has ended your session."
+            return self._sample_page(application, "application.html", 403, problem=problem)
+        offline = [each for each in request.query_params.getlist("offline") if each in self._states]
         method = next((METHODS[each] for each in claims.get("amr", ()) if each in METHODS), "a one-time code")
-        return self._page("signed-in.html", claims=claims, method=method, offline=offline)
+        return self._sample_page(application, "signed-in.html", claims=claims, method=method, offline=offline)
+
+    async def _log_out(self, application: SampleApplication, request: Request) -> Response:
+        try:
+            await application.log_out(str((await request.form()).get("logout_token", "")))
+        except NotSignedIn:
+            return Response(status_code=400)
+        return Response()
+
+    def _sample_page(self, application: SampleApplication, template: str, status: int = 200, **values: Any) -> Response:
+        return self._page(template, status, sample=application.sample, **values)
 
 
 def _state_of(name: str, answer: GetStatusResponse | WatchwordError | None, is_child: bool) -> str:

@@ -10,6 +10,7 @@ from starlette.responses import PlainTextResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from demo.telephones.handset import Handset
+from demo.tour.application import SAMPLES
 from demo.tour.routes import Demo, DemoPages
 from frontends.web_server.running import Server
 from watchword.client import Client
@@ -36,10 +37,12 @@ def guarded(app: ASGIApp, url: str, web_url: str) -> ASGIApp:
         "x-content-type-options": "nosniff",
     }
 
-    def is_allowed(method: str, headers: Headers) -> bool:
+    def is_allowed(method: str, path: str, headers: Headers) -> bool:
+        """Watchword itself posts the logouts, which are signed."""
         length = headers.get("content-length", "")
         is_small = length.isdecimal() and int(length[:9]) <= BODY_BYTES_MAX
-        is_own = method in ("GET", "HEAD") or (headers.get("origin") == url and is_small)
+        is_trusted = headers.get("origin") == url or path in {each.logout for each in SAMPLES}
+        is_own = method in ("GET", "HEAD") or (is_trusted and is_small)
         return headers.get("host") == urlsplit(url).netloc and is_own
 
     async def guard(scope: Scope, receive: Receive, send: Send) -> None:
@@ -50,6 +53,7 @@ def guarded(app: ASGIApp, url: str, web_url: str) -> ASGIApp:
             await send(message)
 
         refusal = PlainTextResponse(f"The demo answers only its own page. Open {url}/\n", 403)
-        await (app if is_allowed(scope["method"], Headers(scope=scope)) else refusal)(scope, receive, send_with_headers)
+        chosen = app if is_allowed(scope["method"], scope["path"], Headers(scope=scope)) else refusal
+        await chosen(scope, receive, send_with_headers)
 
     return guard

@@ -98,7 +98,7 @@ def enroll(demo: Page) -> None:
 
 @pytest.mark.long
 @pytest.mark.timeout(400)
-def test_a_newcomer_enrolls_signs_in_kills_the_leader_and_signs_in_again(tmp_path: Path) -> None:
+def test_a_newcomer_enrolls_opens_two_applications_kills_the_leader_and_is_disabled(tmp_path: Path) -> None:
     cluster = Cluster.start(tmp_path / "cluster", "--web", "--phones")
     try:
         cluster.up.says("Open the demo")
@@ -113,6 +113,9 @@ def test_a_newcomer_enrolls_signs_in_kills_the_leader_and_signs_in_again(tmp_pat
             demo.goto(url)
             enroll(demo)
             examine(sign_in(demo), "demo-signed-in")
+            with context.expect_page() as opened:
+                press(demo, "Open the wiki")
+            sees(wiki := opened.value, "You’re signed in")
 
             leader = demo.locator("#nodes li").filter(has_text="Leader")
             name = leader.locator("strong").inner_text()
@@ -120,8 +123,13 @@ def test_a_newcomer_enrolls_signs_in_kills_the_leader_and_signs_in_again(tmp_pat
             press(demo, f"Kill {name}")
             wait_for(lambda: not process.exists(), "the end of the leader")
             leader.filter(has_not_text=name).wait_for()
-            assert f"while {name} was offline" in sign_in(demo).inner_text("main")
+            application = sign_in(demo)
+            assert f"while {name} was offline" in application.inner_text("main")
             demo.locator("#steps").get_by_text("You signed in while a server was down").wait_for()
+            press(demo, "Disable Alex")
+            for each in (application, wiki):
+                each.get_by_text("Watchword has ended your session.").wait_for()
+            expect(demo.locator("#steps .tag").filter(has_text="Signed out")).to_have_count(2, timeout=WAIT_MS)
             examine(demo, "demo-done")
 
             for other in {"node-1", "node-2", "node-3"} - {name}:  # the demo outlives all nodes

@@ -116,7 +116,7 @@ def adds_a_stricter_rule_and_a_denial(console: Page) -> None:
     press(console, "Save rules")
     press(console, "Add rule")
     console.get_by_label("Name", exact=True).fill("Block all contractors")
-    console.get_by_label("Groups").fill("local:Contractors")
+    console.get_by_label("Groups").fill("directory:Contractors")
     console.keyboard.press("Tab")
     console.locator("[name=action]").select_option("deny")
     press(console, "Review changes…")

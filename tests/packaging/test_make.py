@@ -41,3 +41,7 @@ def test_up_uses_an_environment_for_development(checkout: Path) -> None:
     (checkout / ".venv" / ".installed").touch()
     assert "install.sh" not in commands(checkout, "up")
     assert "install.sh" not in commands(checkout, "install")
+
+
+def test_the_demo_has_its_own_folder_and_ports(checkout: Path) -> None:
+    assert "watchword up --web --phones --dir .watchword-demo --port 7500" in commands(checkout, "demo")
