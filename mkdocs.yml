@@ -31,7 +31,8 @@ extra:
   wide_pages: [program-examples.md]
   # The weight in search results of the pages whose path begins like this. The first match counts; 0 hides a page.
   search_weights:
-    project/SECURITY.md: 0.5
+    project/SECURITY.md: 1
+    security-reference.md: 0.3
     project/CHANGELOG.md: 0.2
     project/CONTRIBUTING.md: 0.2
     project/: 0
@@ -180,6 +181,7 @@ nav:
       - sign-in-page.md
       - portal-security.md
       - Security: project/SECURITY.md
+      - security-reference.md
       - performance.md
       - For developers:
           - project/CONTRIBUTING.md

@@ -1,4 +1,4 @@
-"""SECURITY.md names a test for each "cannot", and lists what the code says it must list."""
+"""The security reference names a test for each "cannot", and lists what the code says it must list."""
 
 import re
 from pathlib import Path
@@ -7,12 +7,12 @@ from cluster.state.settings.declarations import DECLARATIONS
 from tests.support.state.intruder import OWN_PROOFS
 
 TESTS = Path(__file__).resolve().parent
-PAGE = (TESTS.parent / "SECURITY.md").read_text(encoding="utf-8")
+PAGE = (TESTS.parent / "docs/security-reference.md").read_text(encoding="utf-8")
 NAMED = re.compile(r"`(test_\w+)`")
 
 
-def section(title):
-    return PAGE.partition(f"\n## {title}\n")[2].partition("\n## ")[0]
+def section(title, page=PAGE):
+    return page.partition(f"\n## {title}\n")[2].partition("\n## ")[0]
 
 
 def test_each_cannot_names_a_test():
@@ -31,4 +31,5 @@ def test_each_named_test_exists():
 def test_the_page_lists_each_role_that_is_a_proof_and_each_unsafe_setting():
     assert [role for role in OWN_PROOFS if f"`{role}`" not in section("How to read this page")] == []
     unsafe = [name for name, each in DECLARATIONS.items() if each.risk]
-    assert [name for name in unsafe if f"`{name}`" not in section("Upgraded clusters")] == []
+    listed = section("Unsafe settings of upgraded clusters", (TESTS.parent / "docs/upgrade.md").read_text("utf-8"))
+    assert [name for name in unsafe if f"`{name}`" not in listed] == []

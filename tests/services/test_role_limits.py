@@ -1,4 +1,4 @@
-"""What SECURITY.md says that a role can't call. test_gate.py shows that the gate enforces the table of roles."""
+"""What docs/security-reference.md says that a role can't call. test_gate.py shows that the gate enforces that."""
 
 import pytest
 

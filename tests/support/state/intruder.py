@@ -48,7 +48,8 @@ from factors.recovery import draw, fingerprint
 from tests.support.state.accounts import CLIENTS, CONSOLE, DOMAIN, PORTAL, RELAY, Accounts, person
 from tests.support.state.kinds import Kind
 
-# What each role vouches for or delivers is the intruder's one proof, for every user. SECURITY.md has this list.
+# What each role vouches for or delivers is the intruder's one proof, for every user. The security reference
+# has this list.
 OWN_PROOFS = {
     Role.PORTAL: "password",
     Role.CONSOLE: "password",
