@@ -29,9 +29,8 @@ First steps:
   watchword token add alice    scan the QR code with a phone
   watchword verify alice       type the code that the phone shows
   watchword setup              install it for production, as root
-
-`watchword help` describes all commands. For one, add -h or run `watchword help COMMAND`.
 """
+MORE = "`watchword help` lists all commands, their common options and the exit codes. For one command, add -h."
 
 EXIT_CODES = """Exit codes: 0 success, or accepted; 1 rejected, or refused by the cluster; 2 usage error, or permission
 denied; 3 no response from the cluster; 4 unexpected error."""
@@ -121,10 +120,10 @@ SECTIONS: Final = {
     "Advanced: programs that run as services": ("serve", "agent", "container", "connector", "radius", "ldap", "web"),
     "Help": ("help", "version", "support-bundle"),
 }
-# `--help` describes only these, and names the others. `watchword help` describes all.
+# `--help` has only these, so that it fits on one screen. `watchword help` has all.
 EVERYDAY: Final = frozenset(
     {"up", "setup", "join", "user", "group", "token", "unlock", "bypass", "application", "rules", "settings", "site"}
-    | {"status", "events", "backup", "restore"}
+    | {"status", "events", "backup", "restore", "drill"}
 )
 
 
@@ -133,20 +132,17 @@ class Commands(Group):
 
     describes_all = False
 
+    def format_options(self, ctx: Any, formatter: Any) -> None:
+        (super().format_options if self.describes_all else self.format_commands)(ctx, formatter)
+
     def format_commands(self, ctx: Any, formatter: Any) -> None:  # noqa: ARG002  # typer's signature
         described = self.commands.keys() & (self.commands if self.describes_all else EVERYDAY)
         width = max(map(len, described), default=0)
         for section, names in SECTIONS.items():
-            if known := [name for name in names if name in self.commands]:
+            if known := [name for name in names if name in described]:
                 with formatter.section(section):
-                    rows = [(each, self.commands[each].get_short_help_str(formatter.width)) for each in known]
-                    rows = [row for row in rows if row[0] in described]
-                    others = ", ".join(each for each in known if each not in described)
-                    if rows:
-                        rows += [("", f"Also: {others}")] if others else []
-                        formatter.write_dl([(f"{name:<{width}}", text) for name, text in rows])
-                    else:
-                        formatter.write_text(others)
+                    texts = (self.commands[each].get_short_help_str(formatter.width) for each in known)
+                    formatter.write_dl([(f"{name:<{width}}", text) for name, text in zip(known, texts, strict=True)])
 
 
 def application(words: Collection[str] = ()) -> typer.Typer:
@@ -154,7 +150,7 @@ def application(words: Collection[str] = ()) -> typer.Typer:
     app = typer.Typer(
         name="watchword",
         help=HELP,
-        epilog=EXIT_CODES,
+        epilog=MORE,
         cls=Commands,
         rich_markup_mode=None,
         context_settings={"help_option_names": HELP_OPTIONS},
@@ -201,7 +197,7 @@ def help_(
 ) -> int:
     """Show help for a command, such as `watchword help user add`."""
     shown: Any = typer.main.get_command(application(words or ()))
-    shown.describes_all = True
+    shown.describes_all, shown.epilog = True, EXIT_CODES
     context = typer.Context(shown, info_name="watchword", help_option_names=HELP_OPTIONS)
     for word in words or ():
         if not isinstance(shown, Group):

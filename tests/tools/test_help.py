@@ -17,11 +17,11 @@ from watchword.version import __version__
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [
-        ((), ("First steps", "watchword user add alice", "diagnose")),
-        (("-h",), ("First steps", "diagnose")),
-        (("--help",), ("First steps", "diagnose")),
-        (("help",), ("First steps", "diagnose")),
-        (("-h", "user"), ("First steps", "diagnose")),
+        ((), ("First steps", "watchword user add alice", "drill")),
+        (("-h",), ("First steps", "drill")),
+        (("--help",), ("First steps", "drill")),
+        (("help",), ("First steps", "diagnose", "--profile", "Exit codes")),
+        (("-h", "user"), ("First steps", "drill")),
         (("user",), ("Usage: watchword user", "disable")),
         (("user", "-h"), ("Usage: watchword user", "disable")),
         (("help", "user"), ("Usage: watchword user", "disable")),
@@ -49,7 +49,7 @@ def test_the_option_describes_the_everyday_commands_and_the_command_all(capsys: 
     short = capsys.readouterr().out
     run(["help"])
     assert ("\n  failover " in short, "\n  failover " in capsys.readouterr().out) == (False, True)
-    assert ("failover" in short, "watchword up --web --phones" in short) == (True, True)
+    assert (len(short.splitlines()) <= 50, "`watchword help`" in short) == (True, True)
 
 
 def test_an_unknown_name_is_suggested_whole_for_a_search() -> None:

@@ -37,7 +37,7 @@ def test_a_name_that_the_terminal_cannot_encode_is_printed_in_numbers(fake_clust
 
 
 def test_a_switch_is_shown_without_a_value() -> None:
-    for arguments in (("--help",), ("status", "--help"), ("events", "--help"), ("events", "tail", "--help")):
+    for arguments in (("help",), ("status", "--help"), ("events", "--help"), ("events", "tail", "--help")):
         text = watchword(*arguments).stdout
         assert "--json" in text
         assert "bool" not in text.lower()
