@@ -51,6 +51,7 @@ class OidcSignOut:
         if uri:
             cause = "sign-out: the URI is not in post_logout_redirect_uris, or state is too long"
             self._refusals.log(client_id, "invalid_request", cause, uri)
+            return msgspec.structs.replace(asked, index="")
         return asked
 
     def _go_back(self, asked: SignOutRequest) -> Response | None:

@@ -48,6 +48,8 @@ MUTANTS = (
     *_of(OWN, f"{_TEST}silent_uses_displace_nothing_and_are_recorded_once",
          ("sso-recorded-always", web_sessions.note_use, "return after != before", "return True", "recorded again")),
     *_of(OUT, f"{_TEST}a_signed_hint_signs_out_only_the_browser_that_brings_it",
+         ("sign-out-only-cookie", web_sessions.end_session, "forgetting.end_session(transaction,",
+          'context.change("web_session_ended", "") or forgetting.end_session(transaction,', _FORM),
          ("sign-out-any-index", web_sessions.end_session, "if command.index is not None and", "if False and",
           "has not asked")),
     *_of(OUT, f"{_TEST}any_other_request_asks_first_and_returns_nowhere",
@@ -55,6 +57,8 @@ MUTANTS = (
           "has not asked")),
     *_of(OWN, "site/test_session_cookie.py::test_a_site_with_a_dmz_gets_no_single_sign_on",
          ("sso-in-dmz", session_cookie.check_machines, "_is_exposed(machine.services)", "False", "it was added")),
+    *_of(OWN, f"{_TEST}a_hint_is_not_guessed",
+         ("sso-guessed-hint", web_sessions._names, "{user_id.casefold(),", '{user_id.partition("@")[0],', _FORM)),
     *_of(OUT, f"{_TEST}a_frame_is_not_told_that_the_session_has_ended",
          ("sign-out-in-frame", SignOutPages.begin, '!= "document"', '== ""', "it was told so")),
 )

@@ -190,8 +190,9 @@ class History:
         elif how == "phone lost":
             await operator.report_lost(name, keep=[key for key, each in self._owners.items() if each.user_id == name])
         else:
+            permanent_id = await self._firm.org.frontend.get_permanent_id(name)
             await operator.delete_user(name)
-            await operator.restore_user(name)
+            await operator.restore_user(name, permanent_id=permanent_id)
             await operator.enable_user(name)
         self.sessions.end(how, name)
 

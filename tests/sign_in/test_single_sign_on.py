@@ -239,6 +239,14 @@ async def test_a_hint_that_names_another_user_ignores_the_session_which_that_use
     assert ((await anna.opens("wiki"))["sub"], anna.sessions) == (claims["sub"], ())
 
 
+async def test_a_hint_is_not_guessed(anna):
+    logon, mail = anna.person.account.logon, anna.person.account.mail
+    request = documents.request(f"<Subject><NameID>{logon}</NameID></Subject>")
+    assert ((await anna.sends(request)).tag, anna.tab.asks("password")) == ("none", True), FORM
+    await anna.firm.org.add(mail, token=False)
+    assert await anna.opens("chat", login_hint=mail) is None, FORM
+
+
 async def test_a_passive_request_gets_no_form(firm):
     employee, passive = await hired(firm), documents.request(IsPassive="true")
     assert (await employee.opens("wiki", prompt="none"), employee.tab.url.params["error"]) == (None, "login_required")

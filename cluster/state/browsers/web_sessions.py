@@ -32,6 +32,7 @@ from cluster.state.sign_in.records import Attempt
 from cluster.state.tokens import account_links
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users import claims, identities, resolver
+from cluster.state.users.records import USERS
 
 _REPEAT_MS: Final = 60_000  # for so long, a form that arrives again gets the cookie too
 
@@ -77,9 +78,9 @@ def use_session(transaction: Transaction, command: UseWebSession, context: Conte
 
 
 def _names(reads: Reads, user_id: str) -> set[str]:
-    """The names and the ID by which an application may refer to this user."""
-    email, permanent_id = claims.email_of(reads, user_id), identities.permanent_id(reads, user_id).hex()
-    return {each.casefold() for each in (user_id, user_id.partition("@")[0], email, permanent_id)}
+    """How an application may refer to this user. An email address that is also a user name means that user."""
+    email, permanent_id = claims.email_of(reads, user_id).casefold(), identities.permanent_id(reads, user_id).hex()
+    return {user_id.casefold(), permanent_id, *[email] * (reads.packed(USERS, email.encode()) is None)}
 
 
 def open_session(
