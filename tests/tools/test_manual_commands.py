@@ -14,6 +14,7 @@ from tools.main import application
 
 ROOT = Path(__file__).parents[2]
 PAGES = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("*/DESIGN.md"), *ROOT.glob("cluster/*/DESIGN.md")]
+PAGES += ROOT.glob("development/*.md")
 PACKAGES = ("agent", "cluster", "connectors", "datastore", "demo", "frontends", "tools", "watchword")
 OF_ALL = {"--json", "--profile", "--verbose", "--wide", "--help"}
 WATCHWORD: Any = typer.main.get_command(application())

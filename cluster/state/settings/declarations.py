@@ -1,8 +1,7 @@
 """Every setting of the cluster, declared once.
 
-To add a setting, declare it at the end of `Settings`, add a field of the same name to
-proto/watchword/v1/settings.proto, explain it in frontends/console/setting_hints.py, and translate both texts in
-languages/*/pages.po. The state, the services, `watchword settings`, the console and docs/settings.md follow from these.
+The state, the services, `watchword settings`, the console and docs/settings.md follow from these declarations.
+development/where-to-change.md lists the steps for a new one.
 
 The console imports this module, so it must not import the store or any handler.
 """

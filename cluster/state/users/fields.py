@@ -1,11 +1,6 @@
 """The fields of a user that operators, directories and imports can set, declared once.
 
-To add a field:
-
-1. Add a row to `FIELDS`, with the command version of the next release.
-2. Add it, with a default, at the end of `records.Person`.
-3. Add it to `Person` in proto/watchword/v1/people.proto.
-4. Give `watchword user add` and `user set` an option for it, in tools/users/users.py.
+A new row has the command version of the next release. development/where-to-change.md lists the further steps.
 
 Connectors and the command line import this module, so it must not import the store or any handler. A released rule
 never changes, because logs are replayed with it. Cleaning up what users type belongs in `connectors.typed_values`.
