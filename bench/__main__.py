@@ -6,7 +6,8 @@
     python -m bench --quick --only front-ends  some of them: pin, calls, front-ends, sign-ins or data-files
     python -m bench --targets                  storms, the previous release and etcd, and then a table of the targets
     python -m bench --targets --hour           the same with the endurance run
-    python -m bench --targets --only flood     some of them: flood, slow-directory, cost, first-pin or library
+    python -m bench --targets --only flood     some of them: flood, slow-directory, usual-load, log-entries, search,
+                                               status, cost, first-pin or library
     python -m bench.size --help                memory, disk and jobs of a large site
 
 headline         a busy minute behind HAProxy, with data files written and the leader killed

@@ -13,8 +13,9 @@ import re
 import secrets
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, closing
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from itertools import cycle
+from typing import Any
 from urllib.parse import unquote, urlencode
 
 from bench.callers import ANSWER_S, ANY_CERTIFICATE, CONTENT_LENGTH
@@ -25,7 +26,7 @@ from frontends.saml import names
 from tests.support.oidc.flow import BACK, VERIFIER, challenge
 from tests.support.saml import documents
 
-APPLICATIONS = {
+APPLICATIONS: dict[str, dict[str, Any]] = {
     "wiki": {"kind": "oidc", "redirect_uris": [BACK], "secret": "secret:wiki", "first_factor": "directory"},
     "gate": {
         "kind": "saml",
@@ -34,6 +35,10 @@ APPLICATIONS = {
         "first_factor": "directory",
     },
 }
+WITH_SESSIONS = {
+    name: APPLICATIONS["gate"] | {"entity_ids": [f"https://{name}.example.org"], "single_sign_on": True}
+    for name in ("intranet", "mail")
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +46,7 @@ class Connection:
     port: int
     reader: asyncio.StreamReader
     writer: asyncio.StreamWriter
-    cookies: dict[str, str] = field(default_factory=dict)
+    cookies: dict[str, str]
 
     async def ask(self, path: str, form: Mapping[str, str] | None = None) -> str:
         """Get a page, or post a form. Returns the response with its head."""
@@ -81,9 +86,17 @@ class Browsers:
         self._people, self._port, self._secret = people, port, secret
         self._addresses = cycle(f"127.1.{high}.{low}" for high in range(8) for low in range(1, 251))
 
-    async def by_saml(self, _caller: int) -> None:
-        request = documents.encoded(documents.deflated(documents.request(ID=f"_{secrets.token_hex(16)}")))
-        page = await self._sign_in(names.urls_of("", "gate").sign_in_url, {"SAMLRequest": request})
+    async def by_saml(self, _caller: int, application: str = "gate", cookies: dict[str, str] | None = None) -> None:
+        """`cookies` gets those of the browser. If it has some already, their session must be enough."""
+        (issuer,) = (APPLICATIONS | WITH_SESSIONS)[application]["entity_ids"]
+        request = documents.request(issuer=issuer, ID=f"_{secrets.token_hex(16)}")
+        path = names.urls_of("", application).sign_in_url
+        query = {"SAMLRequest": documents.encoded(documents.deflated(request))}
+        if cookies:
+            async with self._connected(next(self._addresses), cookies) as browser:
+                page = await browser.ask(f"{path}?{urlencode(query)}")
+        else:
+            page = await self._sign_in(path, query, cookies)
         response = base64.b64decode(_found(r'name="SAMLResponse" value="([^"]+)"', page, "the code"))
         assert b"status:Success" in response, "the SAML response is a refusal"
 
@@ -97,10 +110,10 @@ class Browsers:
             tokens = await application.ask(TOKEN, client | grant | {"client_secret": self._secret})
         _found('("id_token")', tokens, "the token request")
 
-    async def _sign_in(self, path: str, query: Mapping[str, str]) -> str:
+    async def _sign_in(self, path: str, query: Mapping[str, str], cookies: dict[str, str] | None = None) -> str:
         """Returns the response to the code."""
         with self._people.one() as person:
-            async with self._connected(next(self._addresses)) as browser:
+            async with self._connected(next(self._addresses), cookies) as browser:
                 page = await browser.ask(f"{path}?{urlencode(query)}")
                 first = _found(r'name="first" value="([^"]+)"', page, "the request")
                 action = _found(r'<form method="post" action="([^"?]+)', page, "the request")
@@ -109,10 +122,10 @@ class Browsers:
                 return await browser.ask(action, {"page": sealed, "code": person.next_code()})
 
     @asynccontextmanager
-    async def _connected(self, source: str) -> AsyncIterator[Connection]:
+    async def _connected(self, source: str, cookies: dict[str, str] | None = None) -> AsyncIterator[Connection]:
         async with asyncio.timeout(ANSWER_S):
             reader, writer = await asyncio.open_connection(
                 LOOPBACK, self._port, ssl=ANY_CERTIFICATE, server_hostname="localhost", local_addr=(source, 0)
             )
             with closing(writer):
-                yield Connection(self._port, reader, writer)
+                yield Connection(self._port, reader, writer, {} if cookies is None else cookies)

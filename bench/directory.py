@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import ssl
 import subprocess
+import time
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager, closing, suppress
 from functools import partial
@@ -60,6 +61,7 @@ class SlowRelay:
 
 def _user_entry(number: int) -> str:
     own = {"employeeType": "bench", "entryUUID": entry_id(number), "userPassword": PASSWORD}
+    own["pwdChangedTime"] = time.strftime("%Y%m%d%H%M%SZ", time.gmtime())  # single sign-on needs it
     return ldif(f"uid={user_id(number)},dc=example", "inetOrgPerson", **own, **entry_values(number), **LONG_AGO)
 
 

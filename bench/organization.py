@@ -46,15 +46,22 @@ class Organization:
     users: int
     secret: str  # of all applications
     relay: SlowRelay | None
+    browsers: browsers.Browsers
 
 
 @asynccontextmanager
 async def running(
-    cluster: ClusterUnderTest, users: int, plain_ldap: bool = False, *, relayed: bool = False
+    cluster: ClusterUnderTest,
+    users: int,
+    plain_ldap: bool = False,
+    *,
+    relayed: bool = False,
+    has_sessions: bool = False,
 ) -> AsyncIterator[Organization]:
     """Run the services from the end of the first synchronization. Later ones happen only on request.
 
-    `relayed`: they reach the directory through a relay that can delay its answers.
+    `relayed`: they reach the directory through a relay that can delay its answers. `has_sessions` adds applications
+    with single sign-on.
     """
     program("haproxy", "haproxy")
     async with AsyncExitStack() as stack:
@@ -65,7 +72,7 @@ async def running(
         tables: dict[str, Any] = {
             "web": web | {"posts_per_second": 1_000},  # one application's server makes all token requests
             "directory": ldap.table | {"interval_s": 86_400, "full_interval_s": 86_400},
-            "applications": APPLICATIONS,
+            "applications": APPLICATIONS | (browsers.WITH_SESSIONS if has_sessions else {}),
         }
         if plain_ldap:
             tables["directory"] |= {"servers": [ldap.plain], "allow_plain": True}
@@ -85,7 +92,7 @@ async def running(
             "saml": pages.by_saml,
             "oidc": pages.by_oidc,
         }
-        yield Organization(sign_ins, machine, ldap, operator, users, secret, relay)
+        yield Organization(sign_ins, machine, ldap, operator, users, secret, relay, pages)
 
 
 async def synchronized(operator: Client, after_ms: float) -> Memory:

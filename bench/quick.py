@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from pathlib import Path
 
-from bench import data_files, empty_call, front_ends, organization, pin, storm, stream, targets
+from bench import commands, data_files, empty_call, front_ends, organization, pin, storm, stream, targets
 from bench.cluster_under_test import NO_DATA_FILES, ClusterUnderTest, running
 from bench.population import IdleUsers
 from bench.rounds import Figure, Round, alternate, one_round, summary
@@ -18,7 +18,18 @@ from cluster.state.sign_in.records import PinHash
 from watchword.client import Client
 
 PARTS = ("pin", "calls", "front-ends", "sign-ins", "data-files")
-TARGET_PARTS = ("flood", "slow-directory", "cost", "first-pin", "library")
+_FOR_TARGETS = {
+    "flood": storm.flood,
+    "slow-directory": storm.slow_directory,
+    "usual-load": targets.usual_load,
+    "log-entries": targets.log_entries,
+    "search": commands.search,
+    "status": commands.status,
+    "cost": targets.cost,
+    "first-pin": targets.first_pins,
+    "library": targets.client_library,
+}
+TARGET_PARTS = tuple(_FOR_TARGETS)
 ROUNDS = 9
 DATA_FILE_ROUNDS = 5
 USERS_WITH_PINS = 900
@@ -28,8 +39,7 @@ FRONT_END_CALLS = 1_600
 
 async def measure(directory: Path, rounds: int, part: str) -> AsyncIterator[Figure]:
     own = (_pins, _calls, _front_ends, _sign_ins, _data_files)
-    compared = (storm.flood, storm.slow_directory, targets.cost, targets.first_pins, targets.client_library)
-    measuring = dict(zip(PARTS + TARGET_PARTS, own + compared, strict=True)).get(part, targets.hour)
+    measuring = (dict(zip(PARTS, own, strict=True)) | _FOR_TARGETS).get(part, targets.hour)
     async for figures in measuring(directory / part, rounds):
         for figure in figures:
             yield targets.judged(figure)

@@ -1,4 +1,4 @@
-"""The release that the targets compare with, from `tests/released`, on this Python and with these libraries.
+"""The releases that the targets compare with, from `tests/released`, on this Python and with these libraries.
 
 A process imports the release's packages if it starts in their folder. The release has no `bench`, so that package is
 always today's. As a program, this module makes a cluster's files in the format of the packages that it imports.
@@ -6,16 +6,28 @@ always today's. As a program, this module makes a cluster's files in the format 
 
 from __future__ import annotations
 
+import asyncio
 import json
 import subprocess
 import sys
 from pathlib import Path
 
 from bench import pin
-from bench.cluster_under_test import NO_DATA_FILES, ClusterUnderTest
+from bench.cluster_under_test import NO_DATA_FILES, SOURCE, ClusterUnderTest
 from cluster.node import bootstrap
 
-VERSION = "0.4.0"
+LATEST = "0.5.0"
+
+
+async def both(directory: Path, users: int, with_pins: bool = False, old: str = LATEST) -> list[ClusterUnderTest]:
+    """Make a cluster of an earlier release, and one of this checkout."""
+    from tests.released.releases import HERE, extract  # noqa: PLC0415 - earlier releases can't import it
+
+    await asyncio.to_thread(extract, HERE / old / "program.tar.xz", directory / old)
+    sources = {"old": directory / old, "new": SOURCE}
+    return [
+        await asyncio.to_thread(make, source, directory / name, users, with_pins) for name, source in sources.items()
+    ]
 
 
 def make(source: Path, directory: Path, users: int, with_pins: bool) -> ClusterUnderTest:

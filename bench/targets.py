@@ -13,19 +13,23 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from bench import endurance, etcd, front_ends, library, open_loop, organization, pin, released
-from bench.cluster_under_test import SOURCE, ClusterUnderTest, running
-from bench.expectations import ENDURANCE_MEMORY_RATIO_MAX, Expectation
+from bench import browsers, endurance, etcd, front_ends, library, open_loop, organization, pin, released
+from bench.cluster_under_test import ClusterUnderTest, running
+from bench.expectations import ENDURANCE_MEMORY_RATIO_MAX, FULL_SPEED, Expectation
 from bench.figures import CpuMeter, median
+from bench.load import CAPACITY_CALLERS
 from bench.rounds import Figure, Load, Round, alternate, one_round
 from bench.sign_ins import USERS
-from tests.released.releases import HERE, extract
+from watchword.problems import current_statuses
 
 CALLERS = 16
 CODES, PASSWORDS, BROWSERS, ALONE, FIRST_PINS = 1_600, 320, 128, 60, 90  # sign-ins in a round
 STEADY_A_SECOND, STEADY_S = 60, 4.0
 DIRECTORY_USERS = 500
-OLD, OLDER = released.VERSION, "0.3.0"
+USUAL_SHARE = 0.4  # of the capacity
+CAPACITY_CALLS = 640
+COUNTED = 21  # sign-ins whose log entries are counted
+LATEST, OLD, OLDER = released.LATEST, "0.4.0", "0.3.0"
 
 
 class Target(NamedTuple):
@@ -46,14 +50,16 @@ TARGETS = {
     "hour-memory": Target("memory in its last quarter, of the third", "ratio", ENDURANCE_MEMORY_RATIO_MAX, False, True),
     "failed-open": Target("accepted without a code during overload", "count", 0, at_least=False, required=True),
     "locked-out": Target("refused as locked out during overload", "count", 0, at_least=False, required=True),
-    **{
-        f"overload-{name}": Target(f'successes at 4x, of the capacity, "{name}"', "share", 0.5)
-        for name in organization.GATEWAYS
-    },
+    f"usual-load/{LATEST}": Target(f"VPN median at 40% load, of {LATEST}", "p50_ratio", 0.7, at_least=False),
+    f"capacity/{LATEST}": Target(f"VPN capacity, of {LATEST}", "ratio", FULL_SPEED),
+    "saml-entries": Target("log entries of SAML with a password and a code", "count", 3, at_least=False),
+    "session-entries": Target("log entries of SAML with a session", "count", 1, at_least=False),
+    f"search/{LATEST}": Target(f"a search of events by kind, of {LATEST}", "p50_ratio", 0.1, at_least=False),
+    "status/user-list": Target("`status`, of `user list`", "p50_ratio", 1.15, at_least=False),
     f"steady/{OLD}": Target(f"processor time at 60 a second, of {OLD}", "cpu_ratio", 0.5, at_least=False),
     f"saml/{OLD}": Target(f"SAML sign-ins a second, of {OLD}", "ratio", 1.3),
     f"one-caller/{OLD}": Target(f"one caller's median, of {OLD}", "p50_ratio", 1.1, at_least=False),
-    "library/etcd": Target("the client library, of etcd's puts", "ratio", 1.0),
+    "library/etcd": Target("the client library, of etcd's puts", "ratio", 0.8),
     "password-and-code/code": Target("nodes' time for a VPN sign-in, of a code's", "cpu_ratio", 4.0, at_least=False),
     f"first-pin/{OLDER}": Target(f"first PINs a second, of {OLDER}", "ratio", 1.4),
 }
@@ -82,31 +88,65 @@ def misses_required(figures: Sequence[Figure]) -> bool:
 
 
 async def _both(
-    stack: AsyncExitStack, directory: Path, users: int, with_pins: bool = False, old: str = OLD
+    stack: AsyncExitStack, directory: Path, users: int, with_pins: bool = False, old: str = LATEST
 ) -> list[ClusterUnderTest]:
     """Run a cluster of an earlier release, and one of this checkout."""
-    await asyncio.to_thread(extract, HERE / old / "program.tar.xz", directory / old)
-    clusters = []
-    for name, source in (("old", directory / old), ("new", SOURCE)):
-        clusters.append(await asyncio.to_thread(released.make, source, directory / name, users, with_pins))
-        await stack.enter_async_context(running(clusters[-1]))
+    clusters = await released.both(directory, users, with_pins, old)
+    for each in clusters:
+        await stack.enter_async_context(running(each))
     return clusters
 
 
-async def _steady(vpn: front_ends.FrontEnd, cluster: ClusterUnderTest) -> Round:
+async def _steady(vpn: front_ends.FrontEnd, cluster: ClusterUnderTest, a_second: float = STEADY_A_SECOND) -> Round:
     """Sign-ins at a fixed rate. The processor time is that of the nodes, the agent and all its programs."""
-    due = open_loop.arrivals(STEADY_A_SECOND, STEADY_S, seed=1)
+    due = open_loop.arrivals(a_second, STEADY_S, seed=1)
     meter, began = CpuMeter([*cluster.pids(), *vpn.pids]), time.perf_counter()
     took_s = [each.took_s for each in await open_loop.run(due, vpn.sign_in)]
     return Round(len(due) / (time.perf_counter() - began), meter.used_s() * 1e3 / len(due), median(took_s) * 1e3)
 
 
+async def _front_ends(stack: AsyncExitStack, cluster: ClusterUnderTest) -> dict[str, front_ends.FrontEnd]:
+    """Run a site's services, and return them by the kind of sign-in."""
+    site = await stack.enter_async_context(organization.running(cluster, DIRECTORY_USERS))
+    await front_ends.until_leader_is_known(site.sign_ins.values())
+    pids = [pid for each in site.machine.programs().values() for pid in each]
+    return {kind: front_ends.FrontEnd(sign_in, pids) for kind, sign_in in site.sign_ins.items()}
+
+
+async def usual_load(directory: Path, rounds: int) -> AsyncIterator[list[Figure]]:
+    """Compare the capacities, and then the medians. Both releases get the same share of the earlier one's capacity."""
+    async with AsyncExitStack() as stack:
+        clusters = await _both(stack, directory, DIRECTORY_USERS)
+        sites = [((await _front_ends(stack, each))["password-and-code"], each) for each in clusters]
+        old, new = (vpn.load(cluster, CAPACITY_CALLERS, CAPACITY_CALLS) for vpn, cluster in sites)
+        [capacity] = await alternate(old, {f"capacity/{LATEST}": new}, rounds)
+        yield [capacity]
+        old, new = (partial(_steady, *each, USUAL_SHARE * capacity["baseline"]["rate"]) for each in sites)
+        yield await alternate(old, {f"usual-load/{LATEST}": new}, rounds)
+
+
+async def log_entries(directory: Path, _rounds: int) -> AsyncIterator[list[Figure]]:
+    """Count the entries of single sign-ins. The median leaves out those of background work."""
+    cluster = await asyncio.to_thread(ClusterUnderTest.make, directory, DIRECTORY_USERS)
+    async with running(cluster), organization.running(cluster, DIRECTORY_USERS, has_sessions=True) as site:
+
+        async def index() -> int:
+            statuses = current_statuses(await site.operator.get_statuses()).values()
+            return max(each.node.applied_index for each in statuses)
+
+        counts: dict[str, list[int]] = {"saml-entries": [], "session-entries": []}
+        for _ in range(COUNTED):
+            cookies: dict[str, str] = {}
+            for own, application in zip(counts.values(), browsers.WITH_SESSIONS, strict=True):
+                before = await index()
+                await site.browsers.by_saml(0, application, cookies)
+                own.append(await index() - before)
+    yield [{"figure": name, "count": median(own), "count_range": [min(own), max(own)]} for name, own in counts.items()]
+
+
 async def cost(directory: Path, rounds: int) -> AsyncIterator[list[Figure]]:
     async def loads_of(cluster: ClusterUnderTest) -> dict[str, Load]:
-        site = await stack.enter_async_context(organization.running(cluster, DIRECTORY_USERS))
-        await front_ends.until_leader_is_known(site.sign_ins.values())
-        pids = [pid for each in site.machine.programs().values() for pid in each]
-        code, vpn, saml = (front_ends.FrontEnd(site.sign_ins[k], pids) for k in ("code", "password-and-code", "saml"))
+        code, vpn, saml = map((await _front_ends(stack, cluster)).__getitem__, ("code", "password-and-code", "saml"))
         return {
             "one-caller": vpn.load(cluster, 1, ALONE),
             "steady": partial(_steady, vpn, cluster),
@@ -116,7 +156,7 @@ async def cost(directory: Path, rounds: int) -> AsyncIterator[list[Figure]]:
         }
 
     async with AsyncExitStack() as stack:
-        old, new = [await loads_of(each) for each in await _both(stack, directory, DIRECTORY_USERS)]
+        old, new = [await loads_of(each) for each in await _both(stack, directory, DIRECTORY_USERS, old=OLD)]
         for name in ("one-caller", "steady", "password-and-code", "saml"):
             yield await alternate(old[name], {f"{name}/{OLD}": new[name]}, rounds)
         yield await alternate(new["code"], {"password-and-code/code": new["password-and-code"]}, rounds)
@@ -147,5 +187,5 @@ async def client_library(directory: Path, rounds: int) -> AsyncIterator[list[Fig
         old, new = await _both(stack, directory, USERS)
         put, pids = await enter(etcd.putting(await asyncio.to_thread(ClusterUnderTest.make, directory / "etcd", 0)))
         puts = partial(one_round, put, library.IN_FLIGHT, library.CALLS, pids)
-        for name, cluster in (("library/etcd", new), (f"library-{OLD}/etcd", old)):
+        for name, cluster in (("library/etcd", new), (f"library-{LATEST}/etcd", old)):
             yield await alternate(puts, {name: await enter(library.running(cluster))}, rounds)

@@ -83,6 +83,8 @@ async def status(
 
     With --json: an object that docs/command-line.md describes; with --check {"verdict", "lines", "problems"}
     """
+    import asyncio
+
     from tools.cluster import services_view
     from tools.cluster.view import view_of
 
@@ -100,9 +102,8 @@ async def status(
     if refusal is not None:
         raise refusal
     view = view_of(answers)
-    site = await ask_for_services(session, answers)
+    site, problems = await asyncio.gather(ask_for_services(session, answers), ask_for_problems(session, answers))
     services = services_view.services_of(site)
-    problems = await ask_for_problems(session, answers)
     is_brief = is_terminal() and not (session.output.verbose or session.output.wide)
     if session.output.as_json:
         certificates = services_view.certificates_of(site)
@@ -199,9 +200,10 @@ def problem_lines(problems: "Sequence[SiteProblem]", *, is_brief: bool) -> list[
 
 def update_root_profile(session: Session, view: "ClusterView") -> None:
     from agent.machine import host
-    from tools.cluster.root_profile import note_nodes
 
     if view.quorum and session.profile().ca_file.parent == (here := host.this_host()).profile.parent:
+        from tools.cluster.root_profile import note_nodes
+
         note_nodes(here, [each["address"] for each in view.nodes if each["address"]])
 
 

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from cluster.node.events.addresses import AddressKey
-from cluster.node.events.blocks import Block, Summary, files_of, hashes_of, outlined
+from cluster.node.events.blocks import Block, Summary, contains, files_of, hashes_of, outlined
 from cluster.node.events.lines import WHOLE, Line, Note, address_of, chain_of, peek
 from cluster.services.audit.event_source import EventPage, EventPlace, EventRecord, Missing, Wanted
 
@@ -122,7 +122,7 @@ class Search:
         return [lines[number] for number in numbers if number < len(lines)]
 
     def _has_needles(self, data: bytes) -> bool:
-        return all(any(form in data for form in forms) for forms in self._needles)
+        return all(any(contains(data, form) for form in forms) for forms in self._needles)
 
     def _matching(self, lines: Sequence[bytes]) -> Iterator[EventRecord]:
         for data in reversed(lines):
