@@ -39,12 +39,8 @@ extra:
     decisions/: 0
     saml.md: 2
     saml-reference.md: 0.5
-    changes-: 0.2
-    pysyncobj.md: 0.1
     recovery-by-hand.md: 0.3
-    format.md: 0.2
     program-examples.md: 0.5
-    testing.md: 0.2
     log-events.md: 0.3
     command-line.md: 0.3
     errors.md: 0.3
@@ -172,9 +168,7 @@ nav:
           - api-reference.md
           - client.md
           - program-examples.md
-          - format.md
       - Release notes: project/CHANGELOG.md
-      - changes-0.5.md
   - Explanation:
       - architecture.md
       - overload.md
@@ -185,6 +179,4 @@ nav:
       - performance.md
       - For developers:
           - project/CONTRIBUTING.md
-          - testing.md
-          - pysyncobj.md
           - decisions/README.md

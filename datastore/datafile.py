@@ -1,4 +1,4 @@
-"""A data file: the whole state at one log index, as msgpack records in a sealed file (docs/format.md, "Data file").
+"""A data file: the state at one log index, as msgpack records in a sealed file (development/format.md, "Data file").
 
 It holds the position, then the records, and last the state digest and the number of records of each table. The records
 are in the order given, and callers sort them. The digest is SHA-256 of the packed records. Every reader compares it.

@@ -1,4 +1,4 @@
-"""The header of sealed files and journal segments (docs/format.md, "Header").
+"""The header of sealed files and journal segments (development/format.md, "Header").
 
 Layout, with big-endian integers: magic (8) | format version u16 | header length u32 | msgpack map | SHA-256 (32) of all
 bytes before it. The header length includes the checksum.

@@ -1,7 +1,8 @@
 """Offline recovery key pairs (X25519). The private key opens backups even if every key-encryption key is lost.
 
 The public key is called a *recipient*, and is a single word. Backups are sealed for it. The private key stays offline.
-A file's header holds the data key wrapped for each recipient, beside the wrappings under KEKs (docs/format.md, "Keys").
+A file's header holds the data key wrapped for each recipient, beside the wrappings under KEKs
+(development/format.md, "Keys").
 Each wrapping has an ephemeral key pair of its own.
 """
 

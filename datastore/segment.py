@@ -1,4 +1,4 @@
-"""One segment of the journal: its position in the log, and the codec of its records (docs/format.md, "Journal").
+"""One segment of the journal: its position in the log, and the codec of its records (development/format.md, "Journal").
 
 A record is `length u32 | CRC-32 of the four length bytes u32 | AES-256-GCM ciphertext and tag`. `length` is that of the
 ciphertext and the tag. The nonce is the record's number in the segment. The associated data is the header's checksum

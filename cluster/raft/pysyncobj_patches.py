@@ -1,7 +1,7 @@
 """pysyncobj with its unsafe parts replaced. This is the only module that imports it.
 
 It uses private names of pysyncobj, so `check_version` accepts only one exact version. Each replacement has a comment
-with its reason, and docs/pysyncobj.md lists them all.
+with its reason, and development/pysyncobj.md lists them all.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Decodes data files, archive files and journals. Written from docs/format.md alone, without code of `datastore`."""
+"""Decodes data files, archive files and journals. Written from development/format.md alone, without `datastore`."""
 
 import hashlib
 import struct

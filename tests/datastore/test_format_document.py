@@ -1,4 +1,4 @@
-"""docs/format.md is enough to read the files: `format_decoder` was written from that page alone."""
+"""development/format.md is enough to read the files: `format_decoder` was written from that page alone."""
 
 import ast
 import contextlib

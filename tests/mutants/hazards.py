@@ -1,4 +1,4 @@
-"""Mutants for the hazards in docs/pysyncobj.md: each removes one remedy, and names the test that must fail."""
+"""Mutants for the hazards in development/pysyncobj.md: each removes one remedy, and names the test that must fail."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from tests.raft.remedies import TakeOut, first, nothing, replacing
 
 @dataclass(frozen=True, slots=True)
 class Remedy:
-    """`row`: the hazard's number in docs/pysyncobj.md. `complaint`: a part of the failure message or failing line."""
+    """`row`: the hazard's number in development/pysyncobj.md. `complaint`: a part of the failure or its line."""
 
     row: int
     test: Callable[[], None]

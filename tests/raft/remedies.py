@@ -1,4 +1,4 @@
-"""Functions that remove the remedy of each hazard in docs/pysyncobj.md.
+"""Functions that remove the remedy of each hazard in development/pysyncobj.md.
 
 Each one puts the engine's own code in its place, or a simple but wrong solution.
 """

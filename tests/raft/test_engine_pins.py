@@ -23,7 +23,7 @@ from cluster.raft.pysyncobj_patches import PINNED_VERSION, Core, check_version
 from tests.raft.stage import Stage
 
 # The fingerprint of each method's source. If a new version changes one, read that method again together with
-# docs/pysyncobj.md. Do our replacements still cover all its defects? Does it still do what we rely on?
+# development/pysyncobj.md. Do our replacements still cover all its defects? Does it still do what we rely on?
 RELIED_ON = {
     "__init__": "09df12cd7fd7d727",
     "_onTick": "cc9eb08232d005ba",

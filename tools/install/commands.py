@@ -191,7 +191,7 @@ async def drain(
     serves again after its reboot.
 
     Exit codes: 0 only if the machine may be stopped; 3 if it can't be spared within the time; 1 if it has no agent, or
-    during an upgrade from release 0.4.
+    if some nodes are too old for it.
 
     With --json: {"name", "until_ms", "interrupted"}, with the services that no other machine has, and "node" in a
     cluster of fewer than three; with --cancel {"was_drained"}

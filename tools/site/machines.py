@@ -270,8 +270,8 @@ async def tighten(
 ) -> ExitCode:
     """Keep other machines off the console's host name.
 
-    After an upgrade from 0.3.0, a machine without the console may serve pages under the console's host name. This
-    command lists such machines. If there are none, it turns off the setting pages_without_console. It stops no service.
+    While the setting pages_without_console is on, a machine without the console may serve pages under the console's
+    host name. This command lists such machines. If there are none, it turns the setting off. It stops no service.
 
     Exit codes: 1 if there are such machines, except with --dry-run.
 

@@ -195,8 +195,8 @@ async def tighten(
 ) -> ExitCode:
     """Apply network rules to unknown IP addresses too.
 
-    After an upgrade from 0.3.0, an unknown address matches only rules that deny. This command shows the applications in
-    which stricter rules would apply, and then turns off the setting lenient_unknown_address.
+    While the setting lenient_unknown_address is on, an unknown address matches only rules that deny. This command shows
+    the applications in which stricter rules would apply, and then turns the setting off.
 
     Exit codes: 1 if you decline.
 

@@ -1,7 +1,7 @@
 """Encrypts users' source addresses for the audit trail, whose files are otherwise plain text.
 
 AES-SIV is deterministic, so all nodes write the same line. The event's position and time are authenticated with the
-address, so equal addresses in two events look different. docs/format.md has the format.
+address, so equal addresses in two events look different. development/format.md has the format.
 """
 
 from __future__ import annotations

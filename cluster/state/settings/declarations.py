@@ -577,8 +577,7 @@ class Settings(Record, frozen=True):
         Needs.CERTIFICATE,
         said("Make changes after a single proof, such as a code"),
         meaning="Whether a portal session that was opened with one proof (a code, a recovery code, a call or a text"
-        " message) may make changes without a [second one](portal-security.md). It is on in a cluster that was upgraded"
-        " from 0.2.0 or earlier.",
+        " message) may make changes without a [second one](portal-security.md).",
         since=7,
         initial=0,
         affects="Users need a second proof, such as a password, before they make changes in the portal.",
@@ -591,9 +590,7 @@ class Settings(Record, frozen=True):
         Needs.PASSKEY,
         said("OpenID Connect reports codes and calls as phishing-resistant"),
         meaning="Whether codes, calls, text messages and the Watchword app earn the phishing-resistant `acr` values of"
-        " [OpenID Connect](oidc-reference.md#methods-acr-and-amr) that `acr_methods` doesn't list."
-        " It is on in a cluster"
-        " that was upgraded from 0.2.0 or earlier.",
+        " [OpenID Connect](oidc-reference.md#methods-acr-and-amr) that `acr_methods` doesn't list.",
         since=7,
         initial=0,
         affects="Users need a passkey at applications that ask for a phishing-resistant acr.",
@@ -607,7 +604,7 @@ class Settings(Record, frozen=True):
         said("Every front end may exempt users by network"),
         meaning="Whether every certificate with the role `frontend` may exempt users by their network, which also"
         " tells it which users exist. If it is off, [`exempt_networks`](radius-reference.md#exemptions) needs the role"
-        " `exemptions`. It is on in a cluster that was upgraded from 0.2.0 or earlier.",
+        " `exemptions`.",
         since=7,
         initial=0,
         affects="RADIUS servers that you run by hand need the role exemptions for exempt_networks.",
@@ -621,8 +618,7 @@ class Settings(Record, frozen=True):
         said("Failed sign-ins without a password per application and hour (0: no limit)"),
         meaning="How many sign-ins without a password may fail at one application in an hour, for all users together,"
         " before it [refuses codes from new addresses](portal-security.md#the-failure-budget)."
-        " 0: no limit, as in a cluster that"
-        " was upgraded from 0.2.0 or earlier.",
+        " 0: no limit.",
         since=7,
         initial=100,
         affects="After many failures at an application, codes without a password work only from familiar addresses.",
@@ -636,7 +632,7 @@ class Settings(Record, frozen=True):
         said("Imports use guessed columns without asking"),
         meaning="Whether an [import](import-reference.md#user-columns) uses a column that it recognizes only by its"
         " contents, without"
-        " asking. It is on in a cluster that was upgraded from release 0.2.0.",
+        " asking.",
         since=7,
         initial=0,
         affects="Scripts that import users must name the columns whose headings are not recognized.",
@@ -659,8 +655,7 @@ class Settings(Record, frozen=True):
         Needs.CERTIFICATE,
         said("Unknown IP addresses match only rules that deny access"),
         meaning="Whether a sign-in from an [unknown IP address](rules-reference.md#unknown-addresses-and-groups)"
-        " matches `networks` only in rules that deny. Otherwise it must satisfy every rule that it could match. It is"
-        " on in a cluster that was upgraded from 0.3.0 or earlier.",
+        " matches `networks` only in rules that deny. Otherwise it must satisfy every rule that it could match.",
         since=8,
         initial=0,
         affects="Users whose IP address is unknown must satisfy every rule that they could match.",
@@ -688,7 +683,7 @@ class Settings(Record, frozen=True):
         said("Machines without the console may serve pages under its host name"),
         meaning="Whether a machine may be given pages without the console, although the site has no"
         " [`console_url`](machines.md#run-the-portal-in-a-dmz). Turning it off stops no machine; `status` names those"
-        " that exist. It is on in a cluster that was upgraded from 0.3.0 or earlier.",
+        " that exist.",
         since=8,
         initial=0,
         affects="Machines without the console can't be given pages until the site has a console_url.",
@@ -702,8 +697,7 @@ class Settings(Record, frozen=True):
         Needs.PASSKEY,
         said("Account lockout threshold of the directory"),
         meaning="The number of wrong passwords that lock an account in the directory. All pages together"
-        " [try fewer](first-factor.md#prevent-directory-lockouts). It is 3 in a cluster that was upgraded from 0.3.0"
-        " or earlier.",
+        " [try fewer](first-factor.md#prevent-directory-lockouts).",
         since=8,
         initial=5,
     )
@@ -716,7 +710,7 @@ class Settings(Record, frozen=True):
         meaning="Whether the portal and the console accept the password of another account than the one from which the"
         " user is synchronized, if it has the same name. That account also gets the user's exempt networks, remembered"
         " call and bypass at RADIUS and the LDAP proxy. This is needed if one directory supplies the users and"
-        " another checks their passwords. It is on in a cluster that was upgraded from 0.3.0 or earlier.",
+        " another checks their passwords.",
         since=8,
         initial=0,
         affects="Users are refused if one directory synchronizes them and another checks their passwords.",
@@ -731,8 +725,7 @@ class Settings(Record, frozen=True):
         Needs.PASSKEY,
         said("New OpenID Connect applications identify users by name"),
         meaning="Whether `application add --oidc` without `--first-factor` or `--subject` makes the user's name"
-        " [the subject](oidc-reference.md#the-subject). Existing applications don't change. It is on in a cluster that"
-        " was upgraded from 0.3.0 or earlier.",
+        " [the subject](oidc-reference.md#the-subject). Existing applications don't change.",
         since=8,
         initial=0,
         affects="Scripts that add OpenID Connect applications need --subject name to keep names in sub.",
@@ -746,8 +739,7 @@ class Settings(Record, frozen=True):
         said("Less strict checks of directory accounts, as before release 0.5"),
         meaning="Whether unlinked passkeys, PINs in the portal, and the passkeys and PINs of unmatched users"
         " [replace the directory password](first-factor.md#when-the-password-may-be-left-out), and whether"
-        " [groups are checked less strictly](groups.md#after-an-upgrade). It is on in a cluster that was upgraded from"
-        " 0.4.0 or earlier.",
+        " [groups are checked less strictly](upgrade.md#groups).",
         since=9,
         initial=0,
         affects="Only linked passkeys and local users sign in without the directory password. Groups include their"
@@ -764,7 +756,7 @@ class Settings(Record, frozen=True):
         said("Follow the lockout policy of Active Directory"),
         meaning="Whether [password tries](first-factor.md#prevent-directory-lockouts) follow each domain's own policy,"
         " where it is known, instead of `directory_lockout_threshold` and `self_password_pause_ms`. Setting that"
-        " threshold turns it off. It is off in a cluster that was upgraded from 0.4.0 or earlier.",
+        " threshold turns it off.",
         since=9,
         initial=1,
     )
@@ -775,8 +767,7 @@ class Settings(Record, frozen=True):
         Needs.CERTIFICATE,
         said("Operators may change groups and security settings without a passkey"),
         meaning="Whether a console session without a passkey may change"
-        " [local groups and security settings](console-reference.md#changes-that-need-a-passkey). It is on in a cluster"
-        " that was upgraded from 0.4.0 or earlier.",
+        " [local groups and security settings](console-reference.md#changes-that-need-a-passkey).",
         since=9,
         initial=0,
         affects="In the console, operators need a passkey to change local groups and security settings.",
@@ -789,7 +780,7 @@ class Settings(Record, frozen=True):
         Needs.PASSKEY,
         said("Days that deleted users can be restored"),
         meaning="For how many days a deleted user can be [restored](everyday.md#restore-deleted-users). A lower value"
-        " erases those who were deleted earlier. It is 0 in a cluster that was upgraded from 0.4.0 or earlier.",
+        " erases those who were deleted earlier.",
         since=9,
         initial=30,
     )
@@ -801,7 +792,7 @@ class Settings(Record, frozen=True):
         said("Disable unmatched users whose directory account is disabled"),
         meaning="Whether a user who is not synchronized is disabled while"
         " [the account with that name](first-factor.md#disabled-accounts-of-unmatched-users) is disabled or has"
-        " expired. It is off in a cluster that was upgraded from 0.5.0 or earlier.",
+        " expired.",
         since=10,
         initial=1,
         affects="The next synchronization disables each unmatched user whose directory account is disabled or has"
