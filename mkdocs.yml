@@ -38,7 +38,6 @@ extra:
     project/: 0
     decisions/: 0
     saml.md: 2
-    saml-reference.md: 0.5
     recovery-by-hand.md: 0.3
     program-examples.md: 0.5
     log-events.md: 0.3
@@ -75,12 +74,10 @@ nav:
           - store-app.md
       - Applications:
           - radius.md
-          - radius-troubleshooting.md
           - rules.md
           - entra.md
           - saml.md
           - oidc.md
-          - oauth2-proxy.md
           - Passwords and passwordless sign-in: first-factor.md
           - Single sign-on: single-sign-on.md
           - Disconnect users: disconnects.md
@@ -106,11 +103,6 @@ nav:
       - Plug-ins:
           - plugins/README.md
           - plugins/adfs.md
-          - plugins/keycloak.md
-          - plugins/nextcloud.md
-          - plugins/pam.md
-          - plugins/shibboleth.md
-          - plugins/simplesamlphp.md
           - plugins/windows.md
       - Migration:
           - moving/azure-mfa-server.md
@@ -146,10 +138,6 @@ nav:
           - rules-reference.md
           - exemptions.md
           - groups.md
-          - radius-reference.md
-          - ldap-reference.md
-          - saml-reference.md
-          - oidc-reference.md
           - directory-reference.md
           - import-reference.md
           - mail-reference.md
@@ -165,14 +153,12 @@ nav:
           - log-events.md
           - errors.md
       - Programming:
-          - api-reference.md
           - client.md
           - program-examples.md
       - Release notes: project/CHANGELOG.md
   - Explanation:
       - architecture.md
       - overload.md
-      - sign-in-page.md
       - portal-security.md
       - Security: project/SECURITY.md
       - security-reference.md

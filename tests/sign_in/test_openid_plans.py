@@ -1,7 +1,7 @@
 """What OpenID's certification plans Basic and RP-Initiated Logout ask of a provider with registered clients.
 
 Each case has the name of the plan's test, without `oidcc-`. The application has a secret and single sign-on.
-docs/oidc-reference.md lists the tests that end with a warning, or that don't apply.
+docs/oidc.md lists the tests that end with a warning, or that don't apply.
 """
 
 import base64

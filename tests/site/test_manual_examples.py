@@ -12,7 +12,7 @@ from tools.site.applications import _new_options
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 PAGES = [
-    *("api", "app", "calls", "directory", "mail", "oidc", "portal", "push", "radius-reference", "sms"),
+    *("api", "app", "calls", "directory", "mail", "oidc", "portal", "push", "radius", "sms"),
     *("store-app", "web", "moving/radius", "moving/nps-extension", "plugins/README"),
     *(f"gateways/{page.stem}" for page in sorted(DOCS.glob("gateways/*.md")) if "```toml" in page.read_text()),
 ]

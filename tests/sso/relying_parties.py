@@ -82,9 +82,7 @@ def oauth2_proxy(organization, directory):
     program, port = conda_program("oauth2-proxy", "7.15.1"), free_ports()
     url = f"https://127.0.0.1:{port}"
     added = _add(organization, "proxy", f"{url}/oauth2/callback")
-    options = re.search(
-        r"```ini\n(.*?)```", (Path(__file__).parents[2] / "docs/oauth2-proxy.md").read_text(), re.DOTALL
-    )[1]
+    options = re.search(r"```ini\n(.*?)```", (Path(__file__).parents[2] / "docs/oidc.md").read_text(), re.DOTALL)[1]
     for in_manual, value in {
         "ISSUER": added["issuer"],
         "CLIENT_ID": added["client_id"],

@@ -38,7 +38,7 @@ PAGES: Final[dict[str, Callable[[], str]]] = {
     "errors.md": _error_page,
     "log-events.md": log_event_reference,
     COMMANDS_PAGE: partial(_below_marker, COMMANDS_PAGE, command_reference),
-    "api-reference.md": partial(_below_marker, "api-reference.md", method_table),
+    "api.md": partial(_below_marker, "api.md", method_table),
     "../frontends/api/openapi.json": openapi_document,
     "../languages/pages.pot": template,
 }

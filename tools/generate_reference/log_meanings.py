@@ -182,7 +182,7 @@ OF_PASSWORD_CHECKS: Final = {
     "turned_away": "The server is overloaded, and has not started `count` sign-ins since the last such line.",
 }
 OF_LDAP_PROXIES: Final = {
-    "ldap_bind": "A bind was accepted or refused. docs/ldap-reference.md explains `because`.",
+    "ldap_bind": "A bind was accepted or refused. docs/ldap.md explains `because`.",
     "ldap_connection_closed": "A message was malformed or too large, or the TLS handshake failed.",
     "ldap_connection_failed": "A connection ended because of a defect: report it.",
     "ldap_connection_refused": "No application has this address, or it has too many connections. Logged once in 10 s.",

@@ -1,4 +1,4 @@
-"""Generates frontends/api/openapi.json and the methods in docs/api-reference.md from the gRPC contract."""
+"""Generates frontends/api/openapi.json and the methods in docs/api.md from the gRPC contract."""
 
 import json
 import re

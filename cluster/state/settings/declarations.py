@@ -520,7 +520,7 @@ class Settings(Record, frozen=True):
         Needs.PASSKEY,
         said("Always require number matching"),
         meaning="Whether users must type two digits of the sign-in page into the app. On: sign-ins that show no"
-        " digits, as at [gateways that can't prompt](radius-reference.md#gateways-that-cant-prompt), can't use the app."
+        " digits, as at [gateways that can't prompt](radius.md#gateways-that-cant-prompt), can't use the app."
         " Off: users approve these with one tap, and a tap by mistake lets an attacker in. All others still ask"
         " for the digits.",
         since=6,
@@ -590,7 +590,7 @@ class Settings(Record, frozen=True):
         Needs.PASSKEY,
         said("OpenID Connect reports codes and calls as phishing-resistant"),
         meaning="Whether codes, calls, text messages and the Watchword app earn the phishing-resistant `acr` values of"
-        " [OpenID Connect](oidc-reference.md#methods-acr-and-amr) that `acr_methods` doesn't list.",
+        " [OpenID Connect](oidc.md#methods-acr-and-amr) that `acr_methods` doesn't list.",
         since=7,
         initial=0,
         affects="Users need a passkey at applications that ask for a phishing-resistant acr.",
@@ -603,7 +603,7 @@ class Settings(Record, frozen=True):
         Needs.PASSKEY,
         said("Every front end may exempt users by network"),
         meaning="Whether every certificate with the role `frontend` may exempt users by their network, which also"
-        " tells it which users exist. If it is off, [`exempt_networks`](radius-reference.md#exemptions) needs the role"
+        " tells it which users exist. If it is off, [`exempt_networks`](radius.md#exemptions) needs the role"
         " `exemptions`.",
         since=7,
         initial=0,
@@ -725,7 +725,7 @@ class Settings(Record, frozen=True):
         Needs.PASSKEY,
         said("New OpenID Connect applications identify users by name"),
         meaning="Whether `application add --oidc` without `--first-factor` or `--subject` makes the user's name"
-        " [the subject](oidc-reference.md#the-subject). Existing applications don't change.",
+        " [the subject](oidc.md#the-subject). Existing applications don't change.",
         since=8,
         initial=0,
         affects="Scripts that add OpenID Connect applications need --subject name to keep names in sub.",
