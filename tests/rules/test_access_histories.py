@@ -2,11 +2,12 @@
 
 import pytest
 
-from tests.rules.access_history import ACCESS, it, seed
+from tests.rules.access_history import ACCESS, EXEMPTION, it, seed
 from tests.support.long import long_except
 
 __all__ = ["it", "seed"]  # the fixtures
 DENY_CONTRACTORS = [{"name": "No", "applications": ["vpn"], "groups": ["local:Contractors"], "action": "deny"}]
+SKIP_WIKI = [{"name": "Skip", "applications": ["wiki"], "groups": ["directory:Wiki"], "action": "skip"}]
 ONLY_PASSKEYS = [{"name": "Passkeys", "applications": ["shop"], "methods": ["passkey"]}]
 
 
@@ -44,6 +45,22 @@ async def test_a_deletion_lifts_no_denial(it):
     await it.do(it.delete_user, name)
     await it.do(it.synchronize)
     assert ("wiki", ACCESS) in it.decided[name]
+
+
+async def test_a_new_account_inherits_no_group_from_a_deleted_namesake(it):
+    leaver = it.directory.accounts[0]
+    (group,) = (each for each in it.directory.groups if each.name == "Wiki")
+    group.members[:] = [leaver]
+    await it.do(it.toggle_member, group, it.directory.accounts[1])
+    await it.do(it.apply_rules, SKIP_WIKI)
+    await it.do(it.synchronize)
+    assert ("wiki", EXEMPTION) in it.decided[leaver.name]
+    it.directory.groups.remove(group)
+    await it.do(it.delete_user, leaver.name)
+    leaver.id = leaver.id.replace("8000", "9000")
+    await it.do(it.import_user, leaver.name)
+    await it.do(it.synchronize)
+    assert ("wiki", EXEMPTION) not in it.decided[leaver.name]
 
 
 async def test_a_session_follows_the_rules_and_ends_with_a_failover_or_a_deletion(it):

@@ -226,6 +226,13 @@ def a_gone_group_is_bound_anew(site):
         site.ok(BindGroups("directory", site.network.epochs["directory"], (group,)), client=CLIENTS[Role.CONNECTOR])
 
 
+def a_member_of_a_directory_group_is_deleted(site):
+    site.from_directory("carla")
+    stored = PutMemberships("directory", site.network.epochs["directory"], (("carla", ("vpn",)),))
+    site.ok(stored, client=CLIENTS[Role.CONNECTOR])
+    site.ok(DeleteUser("carla"))
+
+
 def _load_more(site, table, records):
     more = [(table.name, key, table.encode(record)) for key, record in records]
     site.state, site.log = State.load(site.state.position, sorted([*site.state.records(), *more])), None
@@ -289,6 +296,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_user_lacks_the_default_method,
         a_site_file_has_a_program,
         a_member_of_a_local_group_is_deleted,
+        a_member_of_a_directory_group_is_deleted,
         a_user_with_a_familiar_address_is_disabled,
     ),
 }

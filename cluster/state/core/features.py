@@ -95,6 +95,7 @@ DISCONNECTS: Final = 10  # a user who loses access is disconnected at the applic
 RETURNING_BINDINGS: Final = 10  # each revision of the site file keeps the bindings of its group names
 ERASED_ADDRESSES: Final = 10  # a revocation also forgets the user's familiar IP addresses
 OWN_METHOD_FIRST: Final = 10  # after a checked password, a sign-in begins with a method that the user has
+ORPHANED_MEMBERSHIPS: Final = 10  # a deletion makes the directory groups of the name uncertain
 PROGRAMS: Final = 10  # an application can be a program with credentials of its own
 FORMER_TIES: Final = 10  # a returning user is still restricted by former groups, rules, overrides and a lockout
 SITE_OPTIONS_AFTER_0_5: Final = 10  # the site file may have options that release 0.5.0 doesn't know

@@ -48,14 +48,30 @@ def follow_rename(transaction: Transaction, former: str, user_id: str) -> None:
         transaction.delete(MEMBERSHIPS, former.encode())
 
 
+def follow_deletion(transaction: Transaction, key: bytes, lease: str) -> None:
+    """The name's next user may have another account, and so is only a possible member until a group is read again."""
+    if groups := _own(transaction, key, lease):
+        _put_own(transaction, key, lease, _uncertain(groups))
+
+
 def follow_restore(transaction: Transaction, key: bytes, lease: str, earlier: tuple[str, ...]) -> None:
     """Make a restored user a possible member of each group that has gained or lost the name, until it is read again."""
-    record = transaction.read(MEMBERSHIPS, key) or ()
-    stored = dict(record)
-    now = set(stored.get(lease, ()))
-    if uncertain := {POSSIBLY + each.removeprefix(POSSIBLY) for each in now.symmetric_difference(earlier)}:
-        stored[lease] = tuple(sorted(now.intersection(earlier) | uncertain))
-        transaction.write(MEMBERSHIPS, key, tuple(sorted(stored.items())))
+    now = _own(transaction, key, lease)
+    if uncertain := _uncertain(now.symmetric_difference(earlier)):
+        _put_own(transaction, key, lease, now.intersection(earlier) | uncertain)
+
+
+def _own(reads: Reads, key: bytes, lease: str) -> set[str]:
+    return set(dict(reads.read(MEMBERSHIPS, key) or ()).get(lease, ()))
+
+
+def _put_own(transaction: Transaction, key: bytes, lease: str, groups: set[str]) -> None:
+    stored = dict(transaction.read(MEMBERSHIPS, key) or ()) | {lease: tuple(sorted(groups))}
+    transaction.write(MEMBERSHIPS, key, tuple(sorted(stored.items())))
+
+
+def _uncertain(groups: set[str]) -> set[str]:
+    return {POSSIBLY + each.removeprefix(POSSIBLY) for each in groups}
 
 
 def is_name(name: str) -> bool:

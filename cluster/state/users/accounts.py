@@ -16,7 +16,7 @@ from cluster.state.core.vocabulary import handles
 from cluster.state.disconnects import signed_in
 from cluster.state.first_factor import allowance
 from cluster.state.mail import outbox
-from cluster.state.rules import named_users
+from cluster.state.rules import memberships, named_users
 from cluster.state.rules.records import FORWARDED, MEMBERSHIPS
 from cluster.state.sessions import sessions
 from cluster.state.sign_in import one_time_codes
@@ -103,8 +103,11 @@ def remove_user(
     if context.command_version >= features.NAME_RESOLUTION:
         named_users.follow_deletion(transaction, user_id)
         # Memberships belong to the directory account. If that is gone too, they must not pass to the name's next user.
-        if Role.CONNECTOR in context.roles or (transaction.read(USER_DETAILS, user_id.encode()) or NOBODY).left_ms:
+        details = transaction.read(USER_DETAILS, user_id.encode()) or NOBODY
+        if Role.CONNECTOR in context.roles or details.left_ms:
             transaction.delete(MEMBERSHIPS, user_id.encode())
+        elif context.command_version >= features.ORPHANED_MEMBERSHIPS:
+            memberships.follow_deletion(transaction, user_id.encode(), details.source)
     return erase_records(transaction, user_id, user, context)
 
 
