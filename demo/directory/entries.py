@@ -79,6 +79,7 @@ def entries_of(*, samples: bool) -> Entries:
             "givenName": each.display_name.split()[:-1],
             "sn": each.display_name.split()[-1:],
             "mail": [mail] if (mail := mail_of(each.name)) else [],
+            "pwdChangedTime": ["20260101000000Z"],  # single sign-on needs it
             "memberOf": [_group(name) for name, members in groups.items() if each.distinguished_name in members],
         }
     return entries

@@ -48,6 +48,8 @@ def test_a_session_at_mod_auth_openidc(tmp_path):
         wait_for(lambda: not is_open(page.context), "the sign-out at another application")
         assert is_open(other)
 
+        profile = tomllib.loads((file := site.directory / site.profile).read_text())
+        file.write_text(tomli_w.dumps(profile | {"endpoints": [each.address for each in site.machines]}))
         kill_the_leader_and_the_first_web_service(organization)
         site.run("user", "disable", USER)
         wait_for(lambda: not is_open(other), "the end of the session")
