@@ -30,7 +30,7 @@ from demo.files import COMPANY, OTHER_PORTS, DevelopmentDirectory
 from demo.program import WATCHWORD, DevelopmentProgram, is_listening
 from demo.site import store
 from demo.tour.application import SAMPLES
-from demo.users import NEWCOMER_GROUP, mail_of
+from demo.users import PHONE_USERS, mail_of
 from demo.web import APPS_FILE
 from frontends.site import reading, texts
 from frontends.site.machine_options import MachineOptions
@@ -87,8 +87,8 @@ class DevelopmentCompany(DevelopmentProgram):
         text = texts.with_tables(present.file.decode(errors="replace"), tables)
         await store(client, present, text, {site.SECRET: entries.PASSWORD.encode})
         await site.bind_unsynchronized(client)
-        if self.is_demo and not self.had_users:  # the tour's user can then choose between a call and a text message
-            await client.set_group_methods(NEWCOMER_GROUP, ["TEXT_MESSAGE"])
+        if self.is_demo and not self.had_users:  # users can then choose between a call and a text message
+            await client.set_group_methods(PHONE_USERS, ["PHONE_CALL", "TEXT_MESSAGE"])
         node = next(iter(self.place.configurations().values()))
         return {"node": str(node), "backup_folders": [str(self.directory), *MachineOptions().backup_folders]}
 

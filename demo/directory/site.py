@@ -21,7 +21,7 @@ from demo.directory.entries import (
     SERVICE_ACCOUNT,
 )
 from demo.program import POLL_S
-from demo.users import NEWCOMER_GROUP, mail_of
+from demo.users import PHONE_USERS, mail_of
 from frontends.site import reading
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, NotFound
@@ -34,8 +34,9 @@ SYNCHRONIZATION_S: Final = 30.0
 
 def table_for(server: Address, *, synchronized: bool) -> reading.Tables:
     """The site's table `[directory]`."""
-    # The tour enrolls a phone, which the portal offers to a synchronized user only if the user's method needs one.
-    new = {"name": NEW_HIRES, "groups": [NEW_HIRES], "group": NEWCOMER_GROUP, "method": "call"}
+    # The portal offers a phone only to users who are allowed calls or text messages, as this group is.
+    new = {"name": NEW_HIRES, "groups": [NEW_HIRES], "group": PHONE_USERS, "method": "call"}
+    everyone = {"name": EVERYONE, "groups": [EVERYONE], "group": PHONE_USERS}
     return {
         "kind": "ldap",
         "servers": [f"ldap://{server}"],
@@ -43,7 +44,7 @@ def table_for(server: Address, *, synchronized: bool) -> reading.Tables:
         "base": BASE,
         "bind_name": SERVICE_ACCOUNT,
         "password": f"secret:{SECRET}",
-        **({"items": [new, {"name": EVERYONE, "groups": [EVERYONE]}]} if synchronized else {}),
+        **({"items": [new, everyone]} if synchronized else {}),
     }
 
 
@@ -77,7 +78,7 @@ async def add_new_employee(client: Client) -> None:
     """Make sure that the cluster has the tour's user, who may have been deleted. Raises WatchwordError."""
     new = NEW_EMPLOYEE
     if not (await stored_table(client)).get("items"):
-        person = Person(display_name=new.display_name, mail=mail_of(new.name), group=NEWCOMER_GROUP)
+        person = Person(display_name=new.display_name, mail=mail_of(new.name), group=PHONE_USERS)
         await client.put_people([PersonChange(user_id=new.name, presence=PRESENCE_NEW, person=person)])
         await bind_unsynchronized(client)
     elif not await _has_user(client, new.name):

@@ -37,7 +37,7 @@ from cluster.state.users.commands import DisableUser, PutUser, SetMembership, Un
 from demo.directory.entries import LEASE, SAMPLE_ACCOUNTS, Account
 from demo.samples.recorder import Recorder
 from demo.tour.application import SAMPLES
-from demo.users import LOCKED_YESTERDAY, SAMPLE_PLUGIN, VPN_GROUP, mail_of
+from demo.users import LOCKED_YESTERDAY, PHONE_USERS, SAMPLE_PLUGIN, VPN_GROUP, mail_of
 from factors.otp import Algorithm
 from watchword.methods import API_VALUES, CODE
 
@@ -132,6 +132,7 @@ class Company:
                 ("display_name", each.account.display_name),
                 ("given_name", each.account.display_name.split()[0]),
                 ("family_name", each.account.display_name.split()[-1]),
+                ("group", PHONE_USERS),
                 ("mail", mail_of(each.name)),
                 ("method", str(API_VALUES[CODE])),
             )

@@ -37,6 +37,12 @@ def advice_for(own: Self, *, phones_open_portal: bool) -> Advice:
     )
 
 
+def needs_code_first(own: Self) -> bool:
+    """Whether an authenticator app is the better choice, because the user has nothing yet that works at a gateway."""
+    has_one = bool(own.phone and own.phone_methods) or any(each.type != DEVICE_TYPE_PASSKEY for each in own.devices)
+    return own.uses_gateway and own.may.devices and not has_one
+
+
 def needs_approval(own: Self, *methods: str) -> bool:
     """Whether an access rule would refuse what this session adds for one of the methods."""
     return any(Proof.Value(f"PROOF_{each}") in own.approval_needed_for for each in methods)

@@ -1,6 +1,7 @@
 """The enrollment flow, from an emailed link to a first sign-in method and a backup method."""
 
 from dataclasses import dataclass
+from itertools import count
 
 import msgspec
 import segno
@@ -9,11 +10,12 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.pins import without_separators
+from frontends.portal.advice import needs_code_first
 from frontends.portal.pages import APPLICATION, Portal, signed_in
 from frontends.portal.sign_in import PortalSignIn
 from frontends.portal.visit import PortalVisit, browser_of, new_browser
 from frontends.web import languages
-from frontends.web.browsers import system_of
+from frontends.web.browsers import is_phone, system_of
 from frontends.web.form_pages import language_set
 from frontends.web.forms import form_of
 from frontends.web.site import origin_at
@@ -86,10 +88,12 @@ class Enrollment:
     async def portal_add(self, _: Request, visit: PortalVisit) -> Response:
         own = await self.portal.cluster.get_self(visit.session)
         wanted = visit.methods if visit.methods and not visit.has_first else METHODS
-        return self.portal.show("add", visit, own=own, wanted=wanted)
+        return self.portal.show(
+            "add", visit, own=own, wanted=wanted, code_first="CODE" in wanted and needs_code_first(own)
+        )
 
     @signed_in
-    async def portal_app(self, _: Request, visit: PortalVisit) -> Response:
+    async def portal_app(self, request: Request, visit: PortalVisit) -> Response:
         added = await self.portal.cluster.add_device(visit.session, self_service.DEVICE_TYPE_APP)
         picture = segno.make(added.uri, error="m", micro=False)
         return self.portal.show(
@@ -97,6 +101,7 @@ class Enrollment:
             visit,
             token_id=added.token_id,
             uri=added.uri,
+            on_phone=is_phone(request.headers.get("user-agent", "")),
             secret=in_fours(added.secret, " "),
             qr=picture.svg_data_uri(scale=6, border=4, light="#fff"),
         )
@@ -108,13 +113,18 @@ class Enrollment:
         if not code:
             return self.portal.go("/add/app", visit.but(notice="no_code"))
         token_id = form.get("token_id", "")
+        name = name_of_further_app(await self.portal.cluster.get_self(visit.session), token_id)
         confirmed = await self.portal.cluster.confirm_device(
-            visit.session, token_id=token_id, code=code, request_id=self.portal.request_id(form, token_id, code)
+            visit.session,
+            token_id=token_id,
+            code=code,
+            name=name,
+            request_id=self.portal.request_id(form, token_id, code, *filter(None, [name])),
         )
         if confirmed.outcome != Confirmed.OUTCOME_CONFIRMED:
             used = confirmed.outcome == Confirmed.OUTCOME_USED
             return self.portal.go("/add/app", visit.but(notice="code_used" if used else "code_wrong"))
-        return await self.after_device(visit, "app_added")
+        return await self.after_device(visit, "further_app_added" if name else "app_added")
 
     @signed_in
     async def portal_new_passkey_options(self, _: Request, visit: PortalVisit) -> Response:
@@ -174,6 +184,14 @@ class Enrollment:
             return self.portal.go(RETURNS[visit.then], PortalVisit())
         notice = "all_set" if visit.is_new else "saved"
         return self.portal.go("/me", visit.but(is_new=False, has_first=False, notice=notice))
+
+
+def name_of_further_app(own: self_service.Self, token_id: str) -> str:
+    """A name such as "Phone 2", which tells an authenticator app from the user's others. The first one has none."""
+    apps = (each for each in own.devices if each.type == self_service.DEVICE_TYPE_APP and not each.HasField("app"))
+    taken = [each.name for each in apps if each.token_id != token_id]
+    names = (f"{languages.translated(languages.said('Phone'))} {number}" for number in count(len(taken) + 1))
+    return next(each for each in names if each not in taken) if taken else ""
 
 
 def in_fours(text: str, between: str) -> str:

@@ -14,6 +14,7 @@ Pin = self_service.SetOwnPinResponse
 DONE: Final[Mapping[str, str]] = {
     "all_set": said("You’re all set. Two-step verification now protects your account."),
     "app_added": said("Authenticator app added."),
+    "further_app_added": said("Authenticator app added. If it replaces an old phone, remove the older entry."),
     "passkey_added": said("Passkey added."),
     "phone_app_added": said("Watchword app added. You can now approve sign-ins on your phone."),
     "phone_added": said("Phone number added."),

@@ -11,6 +11,7 @@ from starlette.routing import Route
 from frontends.portal.enrollment import Enrollment
 from frontends.portal.pages import Portal, signed_in
 from frontends.portal.visit import PortalVisit
+from frontends.web.browsers import is_phone
 from watchword.v1 import self_service_pb2 as self_service
 
 LOOKS = 4  # the maximum number of checks during one long poll
@@ -30,7 +31,7 @@ class PhoneApp:
         )
 
     @signed_in
-    async def portal_phone_app(self, _: Request, visit: PortalVisit) -> Response:
+    async def portal_phone_app(self, request: Request, visit: PortalVisit) -> Response:
         have = _apps(await self.portal.cluster.get_self(visit.session))
         # While the code is fresh, reloading the page shows the same one.
         request_id = self.portal.request_id({}, "activation", visit.session.hex(), str(have))
@@ -43,6 +44,7 @@ class PhoneApp:
             address=activation.uri.partition("#")[0].partition("//")[2].rstrip("/"),
             qr=picture.svg_data_uri(scale=6, border=4, light="#fff"),
             have=have,
+            on_phone=is_phone(request.headers.get("user-agent", "")),
         )
 
     @signed_in

@@ -27,6 +27,11 @@ def system_of(agent: str) -> str:
     return next((name for word, name in SYSTEMS.items() if word in agent), "")
 
 
+def is_phone(agent: str) -> bool:
+    """Whether the browser runs on a phone or a tablet, which can't scan a QR code on its own screen."""
+    return system_of(agent) in {"iPhone", "iPad", "Android"}
+
+
 def browser_name(agent: str) -> str:
     """Describe a browser for the list of remembered ones, such as "Firefox (Windows)". The result may be empty."""
     name, system = next((name for word, name in BROWSERS.items() if word in agent), ""), system_of(agent)

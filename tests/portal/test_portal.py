@@ -554,3 +554,38 @@ def test_a_passkey_is_not_offered_as_the_default_for_vpns(site: Web, cluster: Fa
     assert option not in visitor.get("/me").text
     cluster.own.method = people.METHOD_PASSKEY
     assert f"{option} selected" in visitor.get("/me").text
+
+
+@pytest.mark.parametrize("path", ["/add/app", "/add/phone-app"])
+def test_a_phone_is_not_asked_to_scan_its_own_screen(site: Web, path: str) -> None:
+    visitor = enrolling(site)
+    assert title(visitor.get(path)).startswith("Scan the QR code")
+    visitor.agent = "Mozilla/5.0 (iPhone; CPU iPhone OS 18_0 like Mac OS X) Safari/604.1"
+    page = visitor.get(path)
+    assert "Scan" not in title(page)
+    assert page.text.index("Open the app on this device") < page.text.index('class="qr"')
+
+
+def test_a_vpn_user_is_recommended_a_method_that_works_there(site: Web, cluster: FakePortalCluster) -> None:
+    def recommended() -> list[str]:
+        items = visitor.get("/add").text.split("<li")
+        return [
+            name
+            for each in items
+            for name in ("Passkey", "Authenticator app")
+            if name in each and "Recommended" in each
+        ]
+
+    visitor = enrolling(site)
+    assert recommended() == ["Passkey"]
+    cluster.own.uses_gateway = True
+    assert recommended() == ["Authenticator app"]
+    visitor.post("/add/app", token_id="app", code=CODE)
+    assert recommended() == ["Passkey"]
+
+
+def test_further_authenticator_apps_get_names_that_tell_them_apart(site: Web, cluster: FakePortalCluster) -> None:
+    visitor = enrolling(site)
+    notices = [alert(visitor.post("/add/app", token_id="app", code=CODE)) for _ in range(3)]
+    assert notices == [DONE["app_added"], DONE["further_app_added"], DONE["further_app_added"]]
+    assert [each.name for each in cluster.own.devices] == ["", "Phone 2", "Phone 3"]

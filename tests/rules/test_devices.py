@@ -17,6 +17,7 @@ from factors.otp import Algorithm, Otp, code_at
 from tests.support.app_phone import Phone
 from tests.support.rules.examples import WIKI, rule
 from tests.support.rules.organization import ORIGIN, PHONE, Organization
+from tests.support.rules.permitting import permit
 from watchword.access import AccessContext
 from watchword.browser_calls import SignIn
 from watchword.v1 import authentication_pb2 as authentication
@@ -158,3 +159,12 @@ async def test_a_passkey_records_whether_it_can_be_synchronized(org: Organizatio
     tokens = (await org.operator.get_user("anna")).tokens
     found = [(each.syncable if each.HasField("syncable") else None, each.synced) for each in tokens]
     assert found == [(None, False), (False, False), (True, False), (True, True)]
+
+
+async def test_the_portal_knows_who_is_permitted_where_passkeys_do_not_work(org: Organization, phished: bytes) -> None:
+    await org.add("bert")
+    await org.operator.set_membership("bert", "Remote", member=True)
+    await permit(org, {"vpn": ["local:remote"]}, radius=["vpn"], saml=["intranet"])
+    assert not (await org.role("portal").get_self(phished)).uses_gateway
+    await org.operator.set_membership("anna", "Remote", member=True)
+    assert (await org.role("portal").get_self(phished)).uses_gateway

@@ -4,7 +4,7 @@ from cluster.services.challenges.phones import last_digits
 from cluster.services.views import app_message, browser_messages, web_session_messages
 from cluster.state.apply import State
 from cluster.state.core.results import REMEMBERED_BROWSER, Decision
-from cluster.state.rules import enforcement
+from cluster.state.rules import enforcement, permitted
 from cluster.state.rules.devices import needs_approval, would_need_approval
 from cluster.state.sessions import links, own_details, own_rights, second_proof
 from cluster.state.sessions.own_rights import Right
@@ -14,6 +14,7 @@ from cluster.state.sign_in import reads as sign_in_reads
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.proofs import proof_of
 from cluster.state.sign_in.reads import AttemptView
+from cluster.state.site.programs import applications_by_service
 from cluster.state.tokens import reads as token_reads
 from cluster.state.tokens.reads import TokenView
 from cluster.state.tokens.records import TokenStatus, TokenType
@@ -57,6 +58,7 @@ def self_message(state: State, session: Session) -> messages.Self:
         methods=map(people_pb2.Method.ValueType, working_factors.choices(state, key, now_ms)),
         language=details.language,
         has_mail=bool(details.mail),
+        uses_gateway=_uses_gateway(state, session.user_id, now_ms),
         sign_ins=[_sign_in_message(state, each) for each in sign_in_reads.list_attempts(state, session.user_id)],
         browsers=browser_messages(state, session.user_id, now_ms),
         web_sessions=web_session_messages(state, session.user_id, now_ms),
@@ -102,6 +104,12 @@ def device_message(token: TokenView, *, waits: bool = False) -> messages.Device:
         serial=token.serial,
         app=app_message(token.app),
     )
+
+
+def _uses_gateway(state: State, user_id: str, now_ms: int) -> bool:
+    services = applications_by_service(state)
+    names = (name for each in ("radius", "ldap") for name in services.get(each, ()))
+    return any(permitted.exclusion_of(state, name, user_id, now_ms) is None for name in names)
 
 
 def _sign_in_message(state: State, attempt: AttemptView) -> messages.SignIn:

@@ -12,6 +12,11 @@ document.addEventListener("keydown", event => {
   find.select();
 });
 
+// On a phone, the filters would fill the first screen.
+const narrow = matchMedia("(max-width: 40rem)");
+narrow.onchange = () => document.querySelector("details.filters")?.toggleAttribute("open", !narrow.matches);
+narrow.onchange();
+
 // After a refused form, the first field to correct has the focus.
 document.querySelector("[aria-invalid=true]")?.focus();
 

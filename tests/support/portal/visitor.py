@@ -23,11 +23,12 @@ class Visitor:
     site: Web
     cookies: httpx.Cookies = field(default_factory=httpx.Cookies)
     language: str = "en"
+    agent: str = "Firefox"
 
     def _send(self, method: str, path: str, data: Mapping[str, str] | None = None) -> httpx.Response:
         async def send() -> httpx.Response:
             transport = httpx.ASGITransport(self.site.client.app, client=("192.0.2.1", 1))
-            headers = {**OWN, "accept-language": self.language}
+            headers = {**OWN, "accept-language": self.language, "user-agent": self.agent}
             async with httpx.AsyncClient(
                 transport=transport, base_url=BASE, cookies=self.cookies, headers=headers, follow_redirects=True
             ) as client:
