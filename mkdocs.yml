@@ -60,6 +60,7 @@ nav:
           - upgrade.md
       - Users and methods:
           - everyday.md
+          - employees.md
           - directory.md
           - import.md
           - mail.md
@@ -67,11 +68,7 @@ nav:
           - console.md
           - tokens.md
           - pins.md
-          - sms.md
-          - calls.md
           - app.md
-          - push.md
-          - store-app.md
       - Applications:
           - radius.md
           - rules.md
@@ -138,11 +135,7 @@ nav:
           - rules-reference.md
           - exemptions.md
           - groups.md
-          - directory-reference.md
-          - import-reference.md
-          - mail-reference.md
           - phones.md
-          - console-reference.md
           - machines-reference.md
           - backup-reference.md
           - trial-reference.md
@@ -159,9 +152,9 @@ nav:
   - Explanation:
       - architecture.md
       - overload.md
-      - portal-security.md
       - Security: project/SECURITY.md
       - security-reference.md
+      - personal-data.md
       - performance.md
       - For developers:
           - project/CONTRIBUTING.md

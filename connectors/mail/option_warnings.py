@@ -26,7 +26,7 @@ def warnings_about_options(options: Options, templates: Templates, base: Path) -
         if secret != secret.strip():
             yield f"{option}: the secret begins or ends with a space; remove it, unless it belongs to the secret"
     if not templates.has_texts_in(language := options.language):
-        yield f"language: there are no texts in {language}, so mail is in English; see docs/mail-reference.md"
+        yield f"language: there are no texts in {language}, so mail is in English; see docs/mail.md"
 
 
 def _secrets(options: ServerOptions, base: Path) -> Iterator[tuple[str, str]]:

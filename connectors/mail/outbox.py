@@ -272,7 +272,7 @@ class Outbox:
 
 
 def _values_of(mail: Mail, enrolment_url: str) -> dict[str, Any]:
-    """Return the values for an email's template. docs/mail-reference.md describes them."""
+    """Return the values for an email's template. docs/mail.md describes them."""
     return {
         "user": mail.user_id,
         "display_name": mail.display_name or mail.user_id,

@@ -50,7 +50,7 @@ def _accounts(options: Options, base: Path) -> Callable[[], Accounts]:
                 raise ConfigurationError(f"{name}.{language}: {wrong}", advice="write {code} where the code belongs")
     default = _provider(options, base, options.timeout_s)
     if default is None:
-        raise ConfigurationError("one of [smpp] and [http] is needed", advice="docs/sms.md has examples")
+        raise ConfigurationError("one of [smpp] and [http] is needed", advice="docs/phones.md has examples")
     own = [_provider(account, base, options.timeout_s) for account in options.account]
 
     def accounts() -> Accounts:

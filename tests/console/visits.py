@@ -28,7 +28,7 @@ PAGES = {
     "deleted": "/people/deleted",
     "unmatched": "/directory/unmatched",
     "settings": "/settings",
-    "manual": "/manual/docs/console-reference.md",
+    "manual": "/manual/docs/console.md",
 }
 
 

@@ -12,13 +12,12 @@ from tools.site.applications import _new_options
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 PAGES = [
-    *("api", "app", "calls", "directory", "mail", "oidc", "portal", "push", "radius", "sms"),
-    *("store-app", "web", "moving/radius", "moving/nps-extension", "plugins/README"),
+    *("api", "app", "directory", "mail", "oidc", "phones", "portal", "radius", "web"),
+    *("moving/radius", "moving/nps-extension", "plugins/README"),
     *(f"gateways/{page.stem}" for page in sorted(DOCS.glob("gateways/*.md")) if "```toml" in page.read_text()),
 ]
 # An excerpt, or a command that adds an application.
 STEP = re.compile(r"(?ms)^ *```toml\n(?P<toml>.*?)^ *```$|^ *watchword application add (\S+) --(\w+) (\S+)")
-NEEDED = {"store-app": {"app": {"address": "https://app.mfa.example.org"}}}
 
 
 def merged(site, excerpt):
@@ -32,7 +31,7 @@ def merged(site, excerpt):
 
 def sites_of(page):
     """The site after each excerpt on the page."""
-    site = parsed(EXAMPLE.encode()) | NEEDED.get(page, {})
+    site = parsed(EXAMPLE.encode())
     if page.startswith("gateways/"):
         site["applications"] = {}
     if page == "oidc":  # its reader has added this application in the console

@@ -23,7 +23,7 @@ A setting whose name ends in `_ms` is a duration: `15m`, `1h`, or a number of mi
 PINs; only `pin_max_age_ms` applies to existing ones.
 
 The column *console* says what an operator needs to change a setting there: any session, or
-[a recent passkey](console-reference.md#changes-that-need-a-passkey). The command line can change all settings.
+[a recent passkey](console.md#changes-that-need-a-passkey). The command line can change all settings.
 
 This page is generated from `cluster/state/settings/declarations.py`.
 

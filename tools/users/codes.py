@@ -72,7 +72,7 @@ async def activate(
     session: Session,
     user: UserArgument,
     store_app: Annotated[
-        bool, typer.Option("--store-app", help="Activate privacyIDEA Authenticator instead; see docs/store-app.md.")
+        bool, typer.Option("--store-app", help="Activate privacyIDEA Authenticator instead; see docs/app.md.")
     ] = False,
 ) -> ExitCode:
     """Print an activation code for the Watchword app.

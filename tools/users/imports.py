@@ -135,7 +135,7 @@ async def import_users(
 
     All rows are checked before anything is changed, and each error names its line. In a terminal, the import shows a
     plan and asks you to confirm it. --dry-run shows how each row was read. To resume an interrupted import, repeat the
-    command. docs/import-reference.md describes the file.
+    command. docs/import.md describes the file.
 
     Exit codes: 1 if a row is wrong, or if a proposed column or the plan was not confirmed. Nothing was changed then,
     unless --partial was given, or the cluster refused the row only during the import.
@@ -204,7 +204,7 @@ async def connector(_session: Session, config: ConfigOption) -> ExitCode:
     """Import each file that appears in a folder, until SIGTERM.
 
     You can run it on several machines: one works at a time, and another takes over if it fails. The profile
-    needs the role connector, and for tokens the role operator too. docs/import-reference.md has the steps.
+    needs the role connector, and for tokens the role operator too. docs/import.md has the steps.
 
     Exit codes: 2 if the configuration is wrong.
 

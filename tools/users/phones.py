@@ -168,7 +168,7 @@ def _print_status(session: Session, document: dict[str, Any]) -> None:
         routes = (route for route in document["routes"] if route["connector"] == each["name"])
         lines.extend(route_line(route, is_running=each["held"]) for route in routes)
     if not lines:
-        lines.append("no connector has run yet: see docs/sms.md or docs/calls.md")
+        lines.append("no connector has run yet: see docs/phones.md")
     session.output.answer({}, *lines, "")
     rows = [
         (

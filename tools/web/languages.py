@@ -25,7 +25,7 @@ def languages(
 ) -> ExitCode:
     """List the languages and their missing translations.
 
-    Anything untranslated appears in English. docs/mail-reference.md describes how to add a language.
+    Anything untranslated appears in English. docs/mail.md describes how to add a language.
 
     Exit codes: 1 if any translation is missing.
 

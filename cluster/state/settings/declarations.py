@@ -577,7 +577,7 @@ class Settings(Record, frozen=True):
         Needs.CERTIFICATE,
         said("Make changes after a single proof, such as a code"),
         meaning="Whether a portal session that was opened with one proof (a code, a recovery code, a call or a text"
-        " message) may make changes without a [second one](portal-security.md).",
+        " message) may make changes without a [second one](portal.md#the-second-proof).",
         since=7,
         initial=0,
         affects="Users need a second proof, such as a password, before they make changes in the portal.",
@@ -617,7 +617,7 @@ class Settings(Record, frozen=True):
         Needs.CERTIFICATE,
         said("Failed sign-ins without a password per application and hour (0: no limit)"),
         meaning="How many sign-ins without a password may fail at one application in an hour, for all users together,"
-        " before it [refuses codes from new addresses](portal-security.md#the-failure-budget)."
+        " before it [refuses codes from new addresses](portal.md#the-failure-budget)."
         " 0: no limit.",
         since=7,
         initial=100,
@@ -630,7 +630,7 @@ class Settings(Record, frozen=True):
         Group.SECURITY,
         Needs.PASSKEY,
         said("Imports use guessed columns without asking"),
-        meaning="Whether an [import](import-reference.md#user-columns) uses a column that it recognizes only by its"
+        meaning="Whether an [import](import.md#user-columns) uses a column that it recognizes only by its"
         " contents, without"
         " asking.",
         since=7,
@@ -767,7 +767,7 @@ class Settings(Record, frozen=True):
         Needs.CERTIFICATE,
         said("Operators may change groups and security settings without a passkey"),
         meaning="Whether a console session without a passkey may change"
-        " [local groups and security settings](console-reference.md#changes-that-need-a-passkey).",
+        " [local groups and security settings](console.md#changes-that-need-a-passkey).",
         since=9,
         initial=0,
         affects="In the console, operators need a passkey to change local groups and security settings.",

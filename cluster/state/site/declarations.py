@@ -83,9 +83,11 @@ SERVICES: Final[Mapping[str, Service]] = {
     "app": _web("relay", None),
     "directory": Service(("connector",), "connector directory", "connectors.directory", probe="directory"),
     "mail": Service(("mailer",), "connector mail", "connectors.mail", probe="mail", supplied=("organisation", *LOOK)),
-    "texts": Service(("caller",), "connector texts", "connectors.sms", probe="texts", manual="sms.md"),
-    "calls": Service(("caller",), "connector voice", "connectors.voice", probe="calls", supplied=("address",)),
-    "push": Service(("caller",), "connector push", "connectors.push", probe="push"),
+    "texts": Service(("caller",), "connector texts", "connectors.sms", probe="texts", manual="phones.md"),
+    "calls": Service(
+        ("caller",), "connector voice", "connectors.voice", probe="calls", supplied=("address",), manual="phones.md"
+    ),
+    "push": Service(("caller",), "connector push", "connectors.push", probe="push", manual="app.md"),
     "syslog": Service(
         ("auditor",),
         "connector syslog",

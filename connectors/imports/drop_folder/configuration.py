@@ -1,4 +1,4 @@
-"""Reads and checks the import folder's configuration. docs/import-reference.md lists its options."""
+"""Reads and checks the import folder's configuration. docs/import.md lists its options."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,7 +18,7 @@ from connectors.imports.users.decisions import WITH_WORDS, Decisions, word_of
 from connectors.imports.users.mapping import COLUMNS as USER_COLUMNS
 from connectors.imports.users.mapping import UserMapping
 
-MANUAL = "docs/import-reference.md"
+MANUAL = "docs/import.md"
 
 
 class TokenOptions(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

@@ -39,8 +39,7 @@ def test_imports_by_command_and_through_a_folder(
     (tmp_path / "people.csv").write_text(block_of("import.md", "csv"))
     (tmp_path / "tokens.csv").write_text(f"4712,{SECRET},60\n")
     (tmp_path / "who-has-which.csv").write_text("4712,anna\n")
-    look, people, tokens, *stock, join, connect = commands_of("import-reference.md")
-    pair, export, open_export, give, take = commands_of("import.md")
+    look, people, tokens, *stock, join, connect, pair, export, open_export, give, take = commands_of("import.md")
     looked = run(look)
     assert "\tanna\t+493012345678\tanna@example.org\t" in looked
     assert looked.endswith("\n2 rows, 0 of them wrong; nothing was changed\n")
@@ -58,7 +57,7 @@ def test_imports_by_command_and_through_a_folder(
     _hand_out(run, stock)
     run(join)
     (tmp_path / "drop").mkdir()
-    toml = block_of("import-reference.md", "toml").replace("/srv/watchword", str(tmp_path / "drop"))
+    toml = block_of("import.md", "toml").replace("/srv/watchword", str(tmp_path / "drop"))
     (tmp_path / "imports" / "imports.toml").write_text(f"quiet_s = 0.1\n{toml}")
     arguments = connect.replace("imports/imports.toml", str(tmp_path / "imports" / "imports.toml")).split()
     machines = [Process(*arguments) for _ in range(3)]

@@ -337,7 +337,7 @@ def test_a_first_mail_that_does_not_suit_everybody(tmp_path: Path, text: str, wi
 
 
 def test_the_template_of_the_manual_suits_everybody(tmp_path: Path) -> None:
-    manual = (LANGUAGES.parent / "docs/mail-reference.md").read_text()
+    manual = (LANGUAGES.parent / "docs/mail.md").read_text()
     write(tmp_path, "own/en/new-user.txt", manual[manual.index("Subject: Welcome") :].partition("```")[0])
     write(tmp_path, "own/en/Thumbs.db", "")
     options = 'profile = "a"\nsender = "it@x.test"\ntemplates = "own"\n[server]\nhost = "x.test"\n'

@@ -1,4 +1,4 @@
-"""The providers' rows in docs/sms.md work as printed: with a real Kannel, and with simulations of the others."""
+"""The providers' rows in docs/phones.md work as printed: with a real Kannel, and with simulations of the others."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ password = secret
 
 def printed(name: str) -> str:
     """The manual's example, with the options in a provider's row, as the connector's own file."""
-    section = (ROOT / "docs" / "sms.md").read_text().partition("## HTTP\n")[2]
+    section = (ROOT / "docs" / "phones.md").read_text().partition("## HTTP\n")[2]
     (row,) = re.findall(rf"(?m)^\| {name} \|.*", section)
     tables = section.partition("```toml provider\n")[2].partition("```")[0]
     own = tables.replace("[texts]", 'profile = "client.toml"').replace("[texts.", "[")
