@@ -38,7 +38,6 @@ extra:
     project/: 0
     decisions/: 0
     saml.md: 2
-    recovery-by-hand.md: 0.3
     program-examples.md: 0.5
     log-events.md: 0.3
     command-line.md: 0.3
@@ -49,6 +48,7 @@ nav:
   - Tutorials:
       - demo.md
       - install.md
+      - limits.md
   - How-to guides:
       - Install and configure:
           - roll-out.md
@@ -56,7 +56,7 @@ nav:
           - machines.md
           - load-balancer.md
           - containers.md
-          - manual-install.md
+          - by-hand.md
           - upgrade.md
       - Users and methods:
           - everyday.md
@@ -108,19 +108,16 @@ nav:
           - moving/radius.md
       - Operation:
           - locations.md
-          - host-name.md
           - backups.md
           - offsite.md
           - restore.md
           - rehearsal.md
           - emergency-access.md
           - disaster-recovery.md
-          - recovery-by-hand.md
           - keys-and-certificates.md
           - stolen-disk.md
           - ransomware.md
           - monitoring.md
-          - siem.md
           - troubleshooting.md
   - Reference:
       - Configuration:
@@ -129,17 +126,12 @@ nav:
           - site-reference.md
           - settings.md
           - configuration.md
-          - hand-written-files.md
-          - examples/README.md
       - Features:
           - rules-reference.md
           - exemptions.md
           - groups.md
           - phones.md
-          - machines-reference.md
           - backup-reference.md
-          - trial-reference.md
-          - keys-reference.md
       - Monitoring:
           - metrics.md
           - events.md

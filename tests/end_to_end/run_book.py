@@ -1,4 +1,4 @@
-"""Runs the commands of docs/recovery-by-hand.md on loopback. Only addresses, paths and the moment are replaced."""
+"""Runs the commands of docs/by-hand.md on loopback. Only addresses, paths and the moment are replaced."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.support.end_to_end.running import COMMAND, Process, free_ports, wait_
 from watchword.client import Client
 from watchword.profile import load_profile
 
-BOOK = Path(__file__).resolve().parents[2] / "docs" / "recovery-by-hand.md"
+BOOK = Path(__file__).resolve().parents[2] / "docs" / "by-hand.md"
 BLOCK = re.compile(
     r"^```sh run=(?P<name>[a-z0-9-]+)(?: exits=(?P<code>\d+))?\n(?P<text>.*?)^```$", re.MULTILINE | re.DOTALL
 )

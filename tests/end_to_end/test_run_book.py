@@ -1,4 +1,4 @@
-"""Every procedure of docs/recovery-by-hand.md, with the commands as they are printed there."""
+"""Every procedure of docs/by-hand.md, with the commands as they are printed there."""
 
 from __future__ import annotations
 

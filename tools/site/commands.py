@@ -227,7 +227,7 @@ def _confirm(found: "list[Interruption]", review: "ReplaceRulesResponse | None",
         return
     if not is_interactive() and not stops_scripts(found):
         if found:
-            output.note("warning: this change can interrupt sign-ins: see docs/host-name.md")
+            output.note("warning: this change can interrupt sign-ins: see docs/web.md#change-the-host-name")
         return
     if is_interactive() and output.as_json:  # the question needs its reasons, and standard output is for the result
         for line in (*(() if review is None else reviews.lines_of(review)), *lines_of(found)):
@@ -357,7 +357,7 @@ async def import_(
     """Add hand-written configuration files to the site.
 
     Their secrets and keys are kept, so that gateways, OpenID Connect clients and Microsoft need no change. It shows the
-    change and asks before it stores anything. docs/hand-written-files.md has the steps.
+    change and asks before it stores anything. docs/by-hand.md has the steps.
 
     Exit codes: 1 if you decline, or if the change has failed on a machine; 2 if a file is wrong, or conflicts with
     another one or with the site.

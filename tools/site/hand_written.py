@@ -18,7 +18,7 @@ from watchword.errors import InvalidArgument
 from watchword.text_files import UnusableFile
 from watchword.toml_files import option_problem, options_in
 
-MANUAL: Final = "docs/hand-written-files.md"
+MANUAL: Final = "docs/by-hand.md"
 # Each program is recognized by one of these options. The first match counts.
 MARKS: Final = {
     "radius": {"clients", "state_key"},

@@ -23,7 +23,7 @@ from watchword.errors import FailedPrecondition
 from watchword.identity_calls import CLUSTER_VERSION
 from watchword.v1.identities_pb2 import USER_SELECTION_WITH_PASSKEY
 
-HEADING: Final = "This change can interrupt sign-ins (see docs/host-name.md):"
+HEADING: Final = "This change can interrupt sign-ins (see docs/web.md#change-the-host-name):"
 NAMES_SHOWN_MAX: Final = 20
 ENTITY_ID: Final = "idp_entity_id"
 # What an application needs after a change of `web.address`, by its kind.
@@ -124,7 +124,7 @@ async def _of_passkeys(
 
 def warn_of_passkeys(tables: Tables, settings: Mapping[str, Any], output: Output) -> None:
     if problem := _passkey_problem(tables, settings):
-        output.note(f"warning: {problem}: see docs/host-name.md")
+        output.note(f"warning: {problem}: see docs/web.md#change-the-host-name")
 
 
 def _passkey_problem(tables: Tables, settings: Mapping[str, Any]) -> str:

@@ -172,7 +172,7 @@ def _restore(directory: Path, source: Path | None, *, is_service: bool) -> str:
     return (
         f"run `watchword leave --force`, which renames the node's directory to {kept.name}, and then"
         f" `watchword restore --kit KIT {kept / source.relative_to(directory) if source else 'BACKUP'}`"
-        " (docs/restore.md; without a recovery kit, docs/recovery-by-hand.md)"
+        " (docs/restore.md; without a recovery kit, docs/by-hand.md#recover-nodes-by-hand)"
     )
 
 

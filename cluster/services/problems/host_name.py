@@ -38,4 +38,6 @@ def problems(address: str, settings: Settings, found: ListMachinesResponse) -> I
     with_passkeys = {"portal", *WITH_SIGN_IN_PAGE, *["console"] * found.console_shares_name}
     why = why_no_passkeys(origin := origin_of(address), settings.passkey_domain, settings.passkey_origins)
     if why and not with_passkeys.isdisjoint(found.services):
-        yield warning("passkeys_unusable", f"{why}: see docs/host-name.md", subject=urlsplit(origin).netloc)
+        yield warning(
+            "passkeys_unusable", f"{why}: see docs/web.md#change-the-host-name", subject=urlsplit(origin).netloc
+        )
