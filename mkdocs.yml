@@ -26,7 +26,7 @@ extra:
   generator: false
   polyfills: [assets/iframe-worker.js]
   # Files outside docs/ that are in the navigation.
-  project_pages: [CHANGELOG.md, CONTRIBUTING.md, SECURITY.md]
+  project_pages: [CHANGELOG.md, SECURITY.md]
   # Pages without sidebars, so that their long lines of code fit.
   wide_pages: [program-examples.md]
   # The weight in search results of the pages whose path begins like this. The first match counts; 0 hides a page.
@@ -34,55 +34,41 @@ extra:
     project/SECURITY.md: 1
     security-reference.md: 0.3
     project/CHANGELOG.md: 0.2
-    project/CONTRIBUTING.md: 0.2
     project/: 0
     decisions/: 0
     saml.md: 2
+    by-hand.md: 0.3
     program-examples.md: 0.5
     log-events.md: 0.3
     command-line.md: 0.3
     errors.md: 0.3
 
 nav:
-  - Home: index.md
-  - Tutorials:
+  - Start:
+      - Overview: index.md
       - demo.md
       - install.md
+      - setup.md
+      - roll-out.md
       - limits.md
-  - How-to guides:
-      - Install and configure:
-          - roll-out.md
-          - site.md
-          - machines.md
+  - Protect an application:
+      - Your own program:
+          - program.md
           - load-balancer.md
-          - containers.md
-          - by-hand.md
-          - upgrade.md
-      - Users and methods:
-          - everyday.md
-          - employees.md
-          - directory.md
-          - import.md
-          - mail.md
-          - portal.md
-          - console.md
-          - tokens.md
-          - pins.md
-          - app.md
-      - Applications:
+          - client.md
+          - program-examples.md
+          - api.md
+      - Protocols:
           - radius.md
-          - rules.md
-          - entra.md
           - saml.md
           - oidc.md
-          - Passwords and passwordless sign-in: first-factor.md
-          - Single sign-on: single-sign-on.md
+          - entra.md
+          - ldap.md
+      - Sign-ins and sessions:
+          - first-factor.md
+          - single-sign-on.md
           - Disconnect users: disconnects.md
           - Expired passwords: expired-passwords.md
-          - ldap.md
-          - program.md
-          - api.md
-          - web.md
       - VPNs and gateways:
           - gateways/cisco.md
           - gateways/cisco-saml.md
@@ -101,53 +87,68 @@ nav:
           - plugins/README.md
           - plugins/adfs.md
           - plugins/windows.md
-      - Migration:
+  - Users and rules:
+      - Helpdesk:
+          - everyday.md
+          - console.md
+      - Users:
+          - directory.md
+          - groups.md
+          - import.md
+          - mail.md
+      - Methods:
+          - portal.md
+          - app.md
+          - phones.md
+          - tokens.md
+          - pins.md
+      - Rules:
+          - rules.md
+          - rules-reference.md
+          - exemptions.md
+  - For employees: employees.md
+  - Operate:
+      - Back up and recover:
+          - backups.md
+          - rehearsal.md
+          - restore.md
+          - offsite.md
+          - backup-reference.md
+          - disaster-recovery.md
+          - emergency-access.md
+          - ransomware.md
+          - stolen-disk.md
+      - Run the cluster:
+          - monitoring.md
+          - troubleshooting.md
+          - overload.md
+          - site.md
+          - machines.md
+          - upgrade.md
+          - web.md
+          - keys-and-certificates.md
+          - locations.md
+          - containers.md
+          - by-hand.md
+      - Migrate:
           - moving/azure-mfa-server.md
           - moving/nps-extension.md
           - moving/privacyidea.md
           - moving/radius.md
-      - Operation:
-          - locations.md
-          - backups.md
-          - offsite.md
-          - restore.md
-          - rehearsal.md
-          - emergency-access.md
-          - disaster-recovery.md
-          - keys-and-certificates.md
-          - stolen-disk.md
-          - ransomware.md
-          - monitoring.md
-          - troubleshooting.md
-  - Reference:
-      - Configuration:
-          - setup.md
-          - command-line.md
-          - site-reference.md
-          - settings.md
-          - configuration.md
-      - Features:
-          - rules-reference.md
-          - exemptions.md
-          - groups.md
-          - phones.md
-          - backup-reference.md
-      - Monitoring:
-          - metrics.md
-          - events.md
-          - log-events.md
-          - errors.md
-      - Programming:
-          - client.md
-          - program-examples.md
-      - Release notes: project/CHANGELOG.md
-  - Explanation:
-      - architecture.md
-      - overload.md
+  - Security and design:
       - Security: project/SECURITY.md
-      - security-reference.md
       - personal-data.md
+      - architecture.md
       - performance.md
-      - For developers:
-          - project/CONTRIBUTING.md
-          - decisions/README.md
+      - security-reference.md
+      - decisions/README.md
+  - Reference:
+      - command-line.md
+      - site-reference.md
+      - settings.md
+      - configuration.md
+      - errors.md
+      - events.md
+      - log-events.md
+      - metrics.md
+      - Release notes: project/CHANGELOG.md

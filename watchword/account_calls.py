@@ -1,4 +1,4 @@
-"""The client's calls for lost phones, displayed enrollment links, and approvals."""
+"""The client's calls for lost phones, displayed setup links, and approvals."""
 
 from collections.abc import Iterable
 

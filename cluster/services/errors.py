@@ -678,7 +678,7 @@ class ErrorKind(Enum):
         "user_id",
     )
     LINK_OF_STAFF = _precondition(
-        "a staff member's enrollment link is never shown, since it leads to the console",
+        "a staff member's setup link is never shown, since it leads to the console",
         "send it by email, or add a device with `watchword token add`",
         "user_id",
     )
@@ -733,7 +733,7 @@ class ErrorKind(Enum):
         "LIMIT_REACHED",
     )
     LINKS_MAX = _precondition(
-        f"{session_records.LINKS_MAX:,} enrollment links are open, the maximum",
+        f"{session_records.LINKS_MAX:,} setup links are open, the maximum",
         "try again when some have expired",
         "user_id",
         "LIMIT_REACHED",

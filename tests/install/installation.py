@@ -117,7 +117,7 @@ class Site:
         return done.stdout + done.stderr
 
     def link_for(self, user: str) -> str:
-        """The enrollment link in the user's first email."""
+        """The setup link in the user's first email."""
         wait_for(lambda: domain.emails(self.dc, user), f"{user}'s email")
         return re.search(LINK, domain.emails(self.dc, user)[0])[0]
 

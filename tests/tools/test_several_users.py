@@ -17,7 +17,7 @@ COMMANDS = [
     (("user", "disable"), "DisableUser", administration.DisableUserResponse(), "disabled"),
     (("user", "enable"), "EnableUser", administration.EnableUserResponse(), "enabled"),
     (("unlock",), "UnlockUser", administration.UnlockUserResponse(), "unlocked"),
-    (("user", "enrol"), "SendEnrolment", codes_pb2.SendEnrolmentResponse(), "an enrollment link will be emailed to"),
+    (("user", "enrol"), "SendEnrolment", codes_pb2.SendEnrolmentResponse(), "a setup link will be emailed to"),
 ]
 
 

@@ -175,7 +175,6 @@ async def set_(
     session.output.answer(given, *(f"{name} {as_text(value)}" for name, value in given.items()))
     if lost:
         session.output.note(
-            f"{lost:,} passkeys were deleted; users with no other method need an enrollment link: `watchword user "
-            "enrol`"
+            f"{lost:,} passkeys were deleted; users with no other method need a setup link: `watchword user enrol`"
         )
     return ExitCode.OK

@@ -165,7 +165,7 @@ OF_CONNECTORS: Final = {
     "text_sent": "A text message was submitted; `fate` and `why` give the result.",
     "mail_uncertain": "The connection was lost while an email was being sent. It will be retried, and may arrive"
     " twice.",
-    "mail_withheld": "An enrollment link was not sent, since the connector's configuration has no enrollment URL.",
+    "mail_withheld": "A setup link was not sent, since the connector's configuration has no enrollment URL.",
     "run_failed": "A synchronization failed; see `watchword directory status`.",
     "started": "The connector has started.",
     "stopped": "The connector has stopped.",

@@ -38,7 +38,7 @@ async def _ask_server(dialog: Dialog, draft: Draft, host: Host) -> dict[str, Any
     try:
         await _connect(draft, host, table, CHECK_SERVER)
     except NoTls as error:
-        dialog.say("This server offers no TLS. Anyone on the way to it could read enrollment links and PINs.")
+        dialog.say("This server offers no TLS. Anyone on the way to it could read setup links and PINs.")
         if not dialog.flag("mail.allow_plain"):
             raise InvalidArgument(error.message, advice="allow email without TLS, or name another server") from error
         server |= {"tls": "none", "allow_plain": True}

@@ -87,7 +87,7 @@ async def setup(
     """Create a cluster on this machine, and start its services.
 
     It asks about the web name, the directory, email, the first gateway, backups and your own account, and tests each
-    answer. After you confirm a summary, it prints your enrollment link, what to enter at the gateway, the recovery
+    answer. After you confirm a summary, it prints your setup link, what to enter at the gateway, the recovery
     kit's passphrase, and the command for any other machines. If it is interrupted, run it again, to continue or start
     over. It never changes an existing cluster, unless you name a topic. The topic tpm seals this machine's
     key-encryption key with a TPM that was added later.

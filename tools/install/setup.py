@@ -123,7 +123,7 @@ async def _results(client: Client, draft: Draft, output: Output) -> tuple[dict[s
         try:
             link = await _enroll(client, draft)
         except (FailedPrecondition, Unavailable) as error:
-            output.note(f"warning: {draft.administrator} has no enrollment link yet: {error}")
+            output.note(f"warning: {draft.administrator} has no setup link yet: {error}")
         else:
             console = f"{draft.tables['web']['address']}/console"
             document["administrator"] = {"user_id": draft.administrator, "url": link, "console": console}
@@ -148,7 +148,7 @@ async def _results(client: Client, draft: Draft, output: Output) -> tuple[dict[s
 
 
 async def _enroll(client: Client, draft: Draft) -> str | None:
-    """Make the administrator an operator, and return the enrollment link; None for a user who has a method."""
+    """Make the administrator an operator, and return the setup link; None for a user who has a method."""
     user = draft.administrator
 
     async def exists() -> bool:

@@ -54,7 +54,7 @@ async def enroll(
 
     def line(each: dict[str, Any]) -> str:
         if each["mailed"]:
-            return f"an enrollment link will be emailed to {each['user_id']}"
+            return f"a setup link will be emailed to {each['user_id']}"
         return f"the link for {each['user_id']} expires {moment(each['until_ms'])}:\n{each['url']}"
 
     return await change_users(session, user, shown if show else mailed, line)

@@ -69,7 +69,7 @@ def show_notices(session: Session, configuration: "Configuration") -> None:
 async def connector(session: Session, config: ConfigOption) -> ExitCode:
     """Send email to users.
 
-    Runs until SIGTERM, and sends initial PINs, enrollment links and change notifications. You can run it on several
+    Runs until SIGTERM, and sends initial PINs, setup links and change notifications. You can run it on several
     machines: one instance is active, and another takes over if it fails. The profile needs the mailer role: watchword
     client add mail --role mailer. docs/examples/mail.toml is an example.
     """

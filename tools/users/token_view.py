@@ -26,7 +26,7 @@ CORE = ("TOKEN", "TYPE", "STATE", "LAST USED", "SERIAL")
 ADDED = {
     None: "in an earlier release",
     "operator": "by an operator",
-    "link": "with an enrollment link",
+    "link": "with a setup link",
     "two_proofs": "with two proofs",
     "one_proof": "with a single proof",
     "helpdesk": "by the helpdesk",

@@ -55,7 +55,7 @@ class _PersonStateEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_PersonSta
     PERSON_STATE_NO_FACTOR: _PersonState.ValueType  # 4
     """Neither a device nor a phone with which to sign in."""
     PERSON_STATE_LINK_UNUSED: _PersonState.ValueType  # 5
-    """Has an enrollment link that is still valid and unused."""
+    """Has a setup link that is still valid and unused."""
     PERSON_STATE_NEVER_SIGNED_IN: _PersonState.ValueType  # 6
     PERSON_STATE_STAFF: _PersonState.ValueType  # 7
     """Has a role in the console."""
@@ -73,7 +73,7 @@ PERSON_STATE_BLOCKED: PersonState.ValueType  # 3
 PERSON_STATE_NO_FACTOR: PersonState.ValueType  # 4
 """Neither a device nor a phone with which to sign in."""
 PERSON_STATE_LINK_UNUSED: PersonState.ValueType  # 5
-"""Has an enrollment link that is still valid and unused."""
+"""Has a setup link that is still valid and unused."""
 PERSON_STATE_NEVER_SIGNED_IN: PersonState.ValueType  # 6
 PERSON_STATE_STAFF: PersonState.ValueType  # 7
 """Has a role in the console."""

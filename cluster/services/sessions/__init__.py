@@ -1,1 +1,1 @@
-"""Portal sessions and enrollment links: how they begin, what they may change, and when they end."""
+"""Portal sessions and setup links: how they begin, what they may change, and when they end."""

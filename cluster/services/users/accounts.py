@@ -1,4 +1,4 @@
-"""The Administration calls for lost phones, displayed enrollment links, and approvals."""
+"""The Administration calls for lost phones, displayed setup links, and approvals."""
 
 from collections.abc import Generator
 from typing import Any, Final, TypeAlias

@@ -13,7 +13,7 @@ from typing import Final
 # Version 6, release 0.2.0
 CALLERS: Final = 6  # the role `caller`, which alone holds the leases for calls and text messages
 DELAYED_PHONES: Final = 6  # a directory's new phone numbers take effect with a delay
-EMAILED_LINKS: Final = 6  # emails to new users have an enrollment link
+EMAILED_LINKS: Final = 6  # emails to new users have a setup link
 FAULTLESS_CODES: Final = 6  # a correct code that a restore closed, or of a disabled token, is no failure
 FORMER_USERS: Final = 6  # the names of deleted users are kept
 LATER_TOKEN_FIELDS: Final = 6  # tokens store the fields that the first release lacks

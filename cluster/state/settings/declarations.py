@@ -387,7 +387,7 @@ class Settings(Record, frozen=True):
         Group.SELF_SERVICE,
         Needs.PASSKEY,
         said("Enroll with an emailed link"),
-        meaning="Whether users without a working factor get an enrollment link by email. With the link they may also"
+        meaning="Whether users without a working factor get a setup link by email. With the link they may also"
         " set a PIN and get recovery codes, regardless of the other `self_` settings. Users who lack only a"
         " required PIN get a link to set one.",
         since=6,

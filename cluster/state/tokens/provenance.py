@@ -2,7 +2,7 @@
 
 Each gets the method that opened the session, and the methods with which the session's own device was added. Otherwise a
 phished code could add one passkey, and that passkey a second one that looks strong. Nothing is recorded for what came
-from staff, a directory, an enrollment link or an earlier command version. `rules.devices` uses these records.
+from staff, a directory, a setup link or an earlier command version. `rules.devices` uses these records.
 """
 
 from cluster.state.core import features

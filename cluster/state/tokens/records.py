@@ -41,7 +41,7 @@ class AddedBy(IntEnum):
 
     UNKNOWN = 0  # before command version 7, or in a session that rests on such a passkey
     OPERATOR = 1  # with an operator's certificate
-    LINK = 2  # with an enrollment link
+    LINK = 2  # with a setup link
     TWO_PROOFS = 3
     ONE_PROOF = 4  # in the portal, while the setting `self_code_alone` was on
     HELPDESK = 5  # by a helpdesk's certificate, or by any staff member in the console

@@ -391,7 +391,7 @@ class Intrusion(Accounts):
                 by_key = session.proof in (Proof.PASSKEY, Proof.APP)
                 assert not (session.confirmed and by_key), "a device that counts as two proofs"
                 assert not session.confirmed, "a session with two proofs"
-                assert session.proof is not Proof.LINK, "an enrollment link"
+                assert session.proof is not Proof.LINK, "a setup link"
         if self.state.read(USERS, b"olga") and self.state.read(STAFF, b"olga") and self.role is Role.CONNECTOR:
             assert self.state.read(USER_DETAILS, b"olga").mail == "olga@example.org", "another email address of staff"
 
