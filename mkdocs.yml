@@ -113,7 +113,6 @@ nav:
           - rehearsal.md
           - restore.md
           - offsite.md
-          - backup-reference.md
           - disaster-recovery.md
           - emergency-access.md
           - ransomware.md

@@ -82,7 +82,7 @@ class Secret(Struct, frozen=True):
 
 
 class Report(Struct, frozen=True):
-    """The object `break_in` of --json, which docs/backup-reference.md describes."""
+    """The object `break_in` of --json, which docs/restore.md describes."""
 
     removed_machines: list[Machine]
     removed_recipients: tuple[str, ...]

@@ -255,7 +255,7 @@ def restore(
     wrong key; 4 if the source is from a newer release. In these cases, no node is created. A trial also exits with 1 if
     one of its checks fails.
 
-    With --json: an object that docs/backup-reference.md describes
+    With --json: an object that docs/restore.md describes
 
     For example: watchword restore --kit watchword-recovery-kit.txt /mnt/backups
     """
