@@ -22,7 +22,7 @@ class EventCalls(Calls):
         """Read events of the first node that answers; proto/watchword/v1/events.proto describes the messages.
 
         If that node stops, this raises an error. To continue at another node, set `request.after_index`. Without
-        `follow`, reading takes at most READ_S: a node reads some 100 MB a second.
+        `follow`, reading takes at most READ_S: a node searches some 300 MB a second by user or kind.
         """
         failed: list[errors.Unavailable] = []
         for endpoint, stubs in self._in_turn():
