@@ -1,9 +1,8 @@
-"""The time of commands as an administrator runs them: each is a new process."""
+"""The time of `watchword status`, and of the search behind `watchword events search`."""
 
 from __future__ import annotations
 
 import asyncio
-import json
 import os
 import shutil
 import subprocess
@@ -18,7 +17,8 @@ from bench import released
 from bench.cluster_under_test import CLIENT, ClusterUnderTest, running
 from bench.figures import CpuMeter
 from bench.population import token_id
-from bench.rounds import Figure, Round, alternate
+from bench.rounds import Figure, Round, alternate, one_round
+from bench.stream import profile_of
 from cluster.node.bootstrap import CA_FILE
 from cluster.node.clock import system_wall_ms
 from cluster.node.events.addresses import AddressKey
@@ -26,6 +26,11 @@ from cluster.node.events.lines import Line, timestamp
 from cluster.node.events.trail import DIRECTORY, Owner, Trail, TrailLimits
 from cluster.state.genesis import GENESIS_INDEX
 from datastore.files import RealFiles
+from frontends.site.texts import dumped
+from tools.cluster import history
+from tools.cluster.events import LIMIT
+from watchword.client import Client
+from watchword.v1.events_pb2 import ReadEventsRequest
 
 USERS = 20  # so that `user list` costs little more than its start
 # A fiftieth of a year with 100,000 sign-ins a day. Both searches read every file, so their times grow in proportion.
@@ -34,37 +39,26 @@ RARE_KIND, RARE_EVERY_DAYS = "user_unlocked", 7  # fewer than a search shows, so
 SEARCH_ROUNDS = 2
 
 
-class Commands:
-    """Runs the commands of a cluster's own release. `output` is that of the last one."""
-
-    def __init__(self, cluster: ClusterUnderTest) -> None:
-        self.output = ""
-        self._cluster, self._profile = cluster, cluster.directory / "client.toml"
-        files = {"ca_file": f"node-1/{CA_FILE}", "certificate_file": f"{CLIENT}.pem", "key_file": f"{CLIENT}.key"}
-        fields = {"endpoints": [*cluster.endpoints.values()], **files}
-        self._profile.write_text("".join(f"{name} = {json.dumps(value)}\n" for name, value in fields.items()))
-
-    async def run(self, *words: str) -> Round:
-        """The processor time is that of the command and the nodes."""
-        command = [sys.executable, "-m", "tools.main", *words, "--profile", str(self._profile)]
-        # An installed program has its bytecode.
-        environment = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
-        run = partial(
-            subprocess.run, command, cwd=self._cluster.source, env=environment, capture_output=True, text=True
-        )
-        nodes, before_s, began = CpuMeter(self._cluster.pids()), sum(os.times()[2:4]), time.perf_counter()
-        done = await asyncio.to_thread(run)
-        took_s, own_s = time.perf_counter() - began, sum(os.times()[2:4]) - before_s
-        assert done.returncode == 0, done.stderr
-        self.output = done.stdout
-        return Round(1 / took_s, (own_s + nodes.used_s()) * 1e3, took_s * 1e3)
+async def _command(cluster: ClusterUnderTest, *words: str) -> Round:
+    """Run a command as a new process. The processor time is its own, and that of the nodes."""
+    command = [sys.executable, "-m", "tools.main", *words, "--profile", str(cluster.directory / "client.toml")]
+    # An installed program has its bytecode.
+    environment = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
+    run = partial(subprocess.run, command, cwd=cluster.source, env=environment, capture_output=True, text=True)
+    nodes, before_s, began = CpuMeter(cluster.pids()), sum(os.times()[2:4]), time.perf_counter()
+    done = await asyncio.to_thread(run)
+    took_s, own_s = time.perf_counter() - began, sum(os.times()[2:4]) - before_s
+    assert done.returncode == 0, done.stderr
+    return Round(1 / took_s, (own_s + nodes.used_s()) * 1e3, took_s * 1e3)
 
 
 async def status(directory: Path, rounds: int) -> AsyncIterator[list[Figure]]:
     cluster = await asyncio.to_thread(ClusterUnderTest.make, directory, USERS)
+    files = {"ca_file": f"node-1/{CA_FILE}", "certificate_file": f"{CLIENT}.pem", "key_file": f"{CLIENT}.key"}
+    (directory / "client.toml").write_text(dumped({"endpoints": [*cluster.endpoints.values()], **files}))
     async with running(cluster):
-        run = Commands(cluster).run
-        yield await alternate(partial(run, "user", "list"), {"status/user-list": partial(run, "status")}, rounds)
+        users = partial(_command, cluster, "user", "list")
+        yield await alternate(users, {"status/user-list": partial(_command, cluster, "status")}, rounds)
 
 
 def write_year(directory: Path) -> None:
@@ -96,21 +90,24 @@ def write_year(directory: Path) -> None:
 
 
 async def search(directory: Path, rounds: int) -> AsyncIterator[list[Figure]]:
-    """Without a console, the nodes have no index of events. It would cover only the last weeks of a full year."""
-    clusters = await released.both(directory, USERS)
+    """Make the command's call to a node of each release. The command's start is left out, since it doesn't grow.
+
+    Without a console, the nodes have no index of events. It would cover only the last weeks of a full year.
+    """
+    request, answers = ReadEventsRequest(limit=LIMIT, kinds=[RARE_KIND], whole_history=True), set[tuple[str, ...]]()
+
+    async def ask(client: Client, _caller: int) -> None:
+        answers.add(tuple(each.chain for each in (await history.of_node(client, request)).events))
+
+    clusters, loads = await released.both(directory, USERS), []
     await asyncio.to_thread(write_year, directory / DIRECTORY)
     async with AsyncExitStack() as stack:
         for cluster in clusters:
             trail = cluster.directory / "node-1" / DIRECTORY
             await asyncio.to_thread(shutil.copytree, directory / DIRECTORY, trail, copy_function=os.link)
             await stack.enter_async_context(running(cluster))
-        commands = [*map(Commands, clusters)]
-        old, new = (
-            partial(own.run, "events", "search", "--kind", RARE_KIND, "--json", "--endpoint", each.endpoints["node-1"])
-            for own, each in zip(commands, clusters, strict=True)
-        )
-        figures = await alternate(old, {f"search/{released.LATEST}": new}, min(rounds, SEARCH_ROUNDS))
-    before, now = ([(e["index"], e["chain"]) for e in json.loads(each.output)["events"]] for each in commands)
-    assert before == now, "the releases find different events"
-    assert len(now) == len(range(0, DAYS, RARE_EVERY_DAYS)), "the search has not covered the year"
+            client = await stack.enter_async_context(Client(profile_of(cluster, "node-1")))
+            loads.append(partial(one_round, partial(ask, client), 1, 1, [cluster.pid("node-1")]))
+        figures = await alternate(loads[0], {f"search/{released.LATEST}": loads[1]}, min(rounds, SEARCH_ROUNDS))
+    assert [*map(len, answers)] == [len(range(0, DAYS, RARE_EVERY_DAYS))], "a release has found other events"
     yield figures

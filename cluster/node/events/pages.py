@@ -99,7 +99,9 @@ class Search:
     def _blocks(self) -> Iterator[Block]:
         """Yield the blocks, newest first. If a file begins too late, only its beginning matters, for a gap."""
         for blocks in files_of(self._directory, self._reading.end):
-            may_skip = blocks and self._newest and self._reading.notes is None
+            may_skip = (
+                blocks and self._newest and (self._before or self._wanted.until_ms) and self._reading.notes is None
+            )
             first = self._summary(blocks[-1])[0].first if may_skip else None
             yield from blocks[-1:] if first and self._is_later(first) else blocks
 
