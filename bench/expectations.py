@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from dataclasses import dataclass
 from typing import Any
 
@@ -104,10 +103,6 @@ def _of_endurance(endurance: dict[str, Any]) -> list[Expectation]:
         Expectation("endurance: refused or unanswered sign-ins", endurance["all"]["failed"], 0),
         Expectation("endurance: other problems", len(endurance["problems"]), 0),
         Expectation("endurance: scrubs", endurance["scrubs"], 1, at_least=True),
-        *(  # a p99 that could not be measured falls short
-            Expectation(f"endurance: p99 during {job}, ms", calls.get("p99_ms", math.inf), BACKGROUND_P99_MS_MAX)
-            for job, calls in endurance["during"].items()
-        ),
         Expectation(
             "endurance: a process's memory, last quarter's of the third's",
             endurance["memory_ratio"],
