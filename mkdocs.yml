@@ -35,7 +35,6 @@ extra:
     security-reference.md: 0.3
     project/CHANGELOG.md: 0.2
     project/: 0
-    decisions/: 0
     saml.md: 2
     by-hand.md: 0.3
     program-examples.md: 0.5
@@ -104,7 +103,6 @@ nav:
           - pins.md
       - Rules:
           - rules.md
-          - rules-reference.md
           - exemptions.md
   - For employees: employees.md
   - Operate:
@@ -140,7 +138,6 @@ nav:
       - architecture.md
       - performance.md
       - security-reference.md
-      - decisions/README.md
   - Reference:
       - command-line.md
       - site-reference.md

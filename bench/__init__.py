@@ -1,1 +1,1 @@
-"""Measurements of a whole cluster on one machine; see docs/performance.md."""
+"""Measurements of a whole cluster on one machine; see development/benchmarks.md."""

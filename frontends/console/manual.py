@@ -44,7 +44,7 @@ OF_TEMPLATES: Final = {
     **dict.fromkeys(("import", "import-questions", "import-preview", "import-done"), "import.md"),
     **dict.fromkeys(("verify", "verify-approval", "verify-text", "verify-word"), "everyday.md#verify-a-caller"),
     "lost": "everyday.md#a-lost-phone",
-    "rule-form": "rules-reference.md",
+    "rule-form": "rules.md#conditions-and-results",
     "deleted": "everyday.md#restore-deleted-users",
     "restored": "everyday.md#restore-deleted-users",
     "unmatched": "first-factor.md#users-without-a-directory-account",

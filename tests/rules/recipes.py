@@ -4,5 +4,5 @@ from tests.support.radius import manual
 
 
 def recipe(name: str) -> str:
-    page = manual.PAGE.with_name("rules-reference.md").read_text()
+    page = manual.PAGE.with_name("rules.md").read_text()
     return {each["name"]: each["text"] for each in manual.BLOCK.finditer(page)}[name]

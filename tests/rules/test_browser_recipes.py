@@ -43,7 +43,7 @@ OFFICE, HOME = "192.0.2.7", "198.51.100.7"
 
 
 def recipe(name: str) -> str:
-    page = manual.PAGE.with_name("rules-reference.md").read_text()
+    page = manual.PAGE.with_name("rules.md").read_text()
     return {each["name"]: each["text"] for each in manual.BLOCK.finditer(page)}[name]
 
 

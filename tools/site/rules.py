@@ -47,7 +47,7 @@ def register(app: typer.Typer) -> None:
 async def show(session: Session) -> ExitCode:
     """Print the rule file.
 
-    docs/rules-reference.md explains it.
+    docs/rules.md explains it.
 
     With --json: {"revision", "active_revision", "file", "groups": [{"name", "directory", "exists", "members",
     "problem"}], "warnings": [{"kind", "rule", "subject", "users", "from_ms", "text"}]}

@@ -100,7 +100,7 @@ async def approve(
     The console accepts a device that a single proof or the helpdesk added only after approval. A directory's change of
     a staff member's email address, phones, methods or name waits for it too. This needs an operator's certificate.
     With a user's name, it also approves devices and phone numbers that an access rule refuses
-    (docs/rules-reference.md).
+    (docs/rules.md).
 
     Exit codes: 1 if you did not confirm.
 

@@ -4,7 +4,7 @@ Events stay in memory until they are durable. After a crash they are written aga
 replaces a part of the journal, is published only when all events up to its index are durable (`wait_durable`).
 
 If the trail can't be written, the node reports it and tries again. When WAITING_MAX events wait, the node stops
-(docs/decisions/README.md).
+(development/decisions.md).
 """
 
 from __future__ import annotations

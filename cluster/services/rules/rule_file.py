@@ -1,4 +1,4 @@
-"""Reads a rule file. docs/rules-reference.md describes the format.
+"""Reads a rule file. docs/rules.md describes the format.
 
 Nodes do this, so that the command line and the console get the same checks. An error names the rule and the cause. It
 never quotes a user's name.
@@ -116,9 +116,7 @@ def _refused(where: str, problem: str, advice: str) -> CallError:
 def _rule(name: str, table: Mapping[str, Any]) -> Rule:
     for option in table.keys() - set(_OPTIONS):
         like = get_close_matches(option[:64], _OPTIONS, 1)
-        raise _Wrong(
-            f"{_shown(option)} is not an option", f"write {like[0]}" if like else "see docs/rules-reference.md"
-        )
+        raise _Wrong(f"{_shown(option)} is not an option", f"write {like[0]}" if like else "see docs/rules.md")
     entries = sum(len(each) for option in _CONDITIONS if isinstance(each := table.get(option), list))
     if entries > ENTRIES_MAX:
         raise _Wrong(f"it lists {entries:,} entries, and the limit is {ENTRIES_MAX:,}", "use a group")

@@ -654,7 +654,7 @@ class Settings(Record, frozen=True):
         Group.SECURITY,
         Needs.CERTIFICATE,
         said("Unknown IP addresses match only rules that deny access"),
-        meaning="Whether a sign-in from an [unknown IP address](rules-reference.md#unknown-addresses-and-groups)"
+        meaning="Whether a sign-in from an [unknown IP address](rules.md#unknown-addresses-and-groups)"
         " matches `networks` only in rules that deny. Otherwise it must satisfy every rule that it could match.",
         since=8,
         initial=0,

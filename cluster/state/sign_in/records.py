@@ -86,7 +86,7 @@ class Pin(Record, frozen=True):
     """A user's PIN, and earlier ones, newest first.
 
     At least one earlier PIN is kept: a repeated request that was decided with it must be recognized
-    (docs/decisions/README.md).
+    (development/decisions.md).
     """
 
     current: PinHash
