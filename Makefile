@@ -22,7 +22,7 @@ ARGS ?=
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help install demo up quick quick-tests test test-long flakes test-install test-site docs deb image all-tests audit lint format proto soak power-cuts faults fuzz mutants bench clean
+.PHONY: help install demo up quick quick-tests test test-long flakes test-install test-site docs pictures deb image all-tests audit lint format proto soak power-cuts faults fuzz mutants bench clean
 
 help:
 	@echo "make demo                    run the demo: a cluster with sample applications, users and a simulated phone"
@@ -36,6 +36,7 @@ help:
 	@echo "                             ARGS=--only-concurrent repeats only those that start processes or threads"
 	@echo "make test-site [TESTS=PATH]  run a site with default settings, as its users do (as root)"
 	@echo "make docs                    build the documentation site: build/manual/index.html"
+	@echo "make pictures                take the manual's pictures anew, in the demo"
 	@echo "make deb                     build the packages for Debian and Ubuntu in dist/, or for this system with ARGS=--here (as root)"
 	@echo "make image                   build the container image in dist/ (as root)"
 	@echo "make audit                   check the pinned libraries against published advisories"
@@ -98,6 +99,9 @@ test-site: install
 
 docs: install
 	NO_MKDOCS_2_WARNING=1 .venv/bin/python -m mkdocs build
+
+pictures: install
+	.venv/bin/python -m tests.pictures
 
 deb: install
 	.venv/bin/python -m tests.install.packages $(ARGS)

@@ -11,13 +11,12 @@ from starlette.responses import PlainTextResponse
 
 from demo.telephones.handset import Handset
 from demo.tour.server import guarded
-from tests.support.chromium import chromium
 from tests.support.end_to_end.running import Cluster, wait_for
+from tests.support.end_to_end.tour import WAIT_MS, demo_page, enrollment_page, opened
 from tests.support.web.accessibility import examine
 from tests.support.web.browsing import press, sees
 
 URL = "http://127.0.0.1:7417"
-WAIT_MS = 60_000
 # A page that waits for a call has a navigation pending, during which Playwright can't read it.
 REPORT_CALLS = """document.addEventListener("readystatechange", () => {
   const number = document.querySelector(".number")?.textContent ?? "";
@@ -71,9 +70,7 @@ def answer_call(demo: Page, page: Page, button: str) -> None:
 
 
 def sign_in(demo: Page) -> Page:
-    with demo.context.expect_page() as opened:
-        press(demo, "Open the application")
-    page = opened.value
+    page = opened(demo, "Open the application")
     password = page.inner_text("#password")
     press(page, "Sign in with Watchword")
     page.get_by_label("Password").fill(password)
@@ -84,11 +81,8 @@ def sign_in(demo: Page) -> Page:
 
 
 def enroll(demo: Page) -> None:
-    press(demo, "Send the enrollment email")
-    with demo.context.expect_page() as opened:
-        demo.frame_locator("iframe").get_by_role("link").first.click()
+    page = enrollment_page(demo)
     examine(demo, "demo-invited")
-    page = opened.value
     press(page, "Get started")
     press(page, "Add phone number")
     page.get_by_label("Phone number").fill(demo.locator("#steps .whole").inner_text())
@@ -105,17 +99,11 @@ def test_a_newcomer_enrolls_opens_two_applications_kills_the_leader_and_is_disab
         lines = cluster.up.output.splitlines()
         (url,) = re.findall(r"https?://\S+", cluster.up.output)
         assert (len(lines) <= 5, lines[-1].endswith(url)) == (True, True), lines
-        with chromium() as browser:
-            context = browser.new_context(ignore_https_errors=True)
-            context.set_default_timeout(WAIT_MS)
-            context.add_init_script(REPORT_CALLS)
-            demo = context.new_page()
-            demo.goto(url)
+        with demo_page(cluster) as demo:
+            demo.context.add_init_script(REPORT_CALLS)
             enroll(demo)
             examine(sign_in(demo), "demo-signed-in")
-            with context.expect_page() as opened:
-                press(demo, "Open the wiki")
-            sees(wiki := opened.value, "You’re signed in")
+            sees(wiki := opened(demo, "Open the wiki"), "You’re signed in")
 
             leader = demo.locator("#nodes li").filter(has_text="Leader")
             name = leader.locator("strong").inner_text()

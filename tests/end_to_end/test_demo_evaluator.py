@@ -1,7 +1,6 @@
 """An evaluator's round through the demo, in a browser that has no passkeys."""
 
 import asyncio
-import re
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
@@ -11,49 +10,30 @@ import pytest
 from playwright.sync_api import Error, Page, expect
 
 from frontends.mailbox.service import codes_of
-from tests.support.chromium import chromium
 from tests.support.end_to_end.running import Cluster, wait_for
+from tests.support.end_to_end.tour import WAIT_MS, console_page, demo_page, go_to, opened
 from tests.support.web.accessibility import examine
 from tests.support.web.browsing import press, sees
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
-WAIT_MS = 60_000
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     with closing(Cluster.start(tmp_path_factory.mktemp("evaluator") / "cluster", "--web", "--phones")) as running:
-        running.up.says("Open the demo")
         yield running
 
 
 @pytest.fixture(scope="module")
 def demo(cluster: Cluster) -> Iterator[Page]:
-    with chromium() as browser:
-        context = browser.new_context(ignore_https_errors=True)
-        context.set_default_timeout(WAIT_MS)
-        page = context.new_page()
-        page.goto(re.findall(r"http://\S+", cluster.up.output)[0])
+    with demo_page(cluster) as page:
         yield page
-
-
-def opened(page: Page, link: str) -> Page:
-    with page.context.expect_page() as new:
-        press(page, link)
-    return new.value
 
 
 @pytest.fixture
 def console(demo: Page) -> Iterator[Page]:
-    page = opened(demo, "Open the console as operator")
-    page.get_by_text("Sample data", exact=True).wait_for()
-    yield page
-    page.close()
-
-
-def go_to(console: Page, name: str) -> None:
-    console.get_by_role("navigation", name="Main navigation").get_by_role("link", name=name, exact=True).click()
-    sees(console, name)
+    with closing(console_page(demo)) as page:
+        yield page
 
 
 async def has_pending_groups(cluster: Cluster) -> bool:
