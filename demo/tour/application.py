@@ -42,7 +42,7 @@ class Sample(NamedTuple):
 
 
 FIRST: Final = Sample("demo", "Sample application", "/application")
-SAMPLES: Final = (FIRST, Sample("wiki", "Sample wiki", "/wiki"))
+SAMPLES: Final = (FIRST, Sample("sample-wiki", "Sample wiki", "/wiki"))
 
 
 class NotSignedIn(Exception):

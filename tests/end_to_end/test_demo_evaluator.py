@@ -82,7 +82,7 @@ def test_protecting_a_vpn(cluster: Cluster, demo: Page, console: Page) -> None:
 
 
 def adds_a_stricter_rule_and_a_denial(console: Page) -> None:
-    """The first rule must not open the VPN, and the review must say that it overrules the second."""
+    """The first rule must not open the VPN, and must not overrule the second."""
     go_to(console, "Rules")
     press(console, "Add rule")
     console.get_by_label("Name", exact=True).fill("No calls or texts")
@@ -100,7 +100,8 @@ def adds_a_stricter_rule_and_a_denial(console: Page) -> None:
     console.keyboard.press("Tab")
     console.locator("[name=action]").select_option("deny")
     press(console, "Review changes…")
-    console.get_by_text("because the rule “No calls or texts” matches first").wait_for()
+    console.get_by_role("row").filter(has_text="Lose access").first.wait_for()
+    assert not console.get_by_text("matches first").count()
     press(console, "Cancel")
 
 

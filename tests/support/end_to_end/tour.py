@@ -32,7 +32,7 @@ def opened(page: Page, link: str) -> Page:
 
 
 def enrollment_page(demo: Page) -> Page:
-    press(demo, "Send the enrollment email")
+    press(demo, "Send a setup link")
     with demo.context.expect_page() as new:
         demo.frame_locator("iframe").get_by_role("link").first.click()
     return new.value
