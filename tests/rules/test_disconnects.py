@@ -238,10 +238,10 @@ async def test_a_renamed_user_is_disconnected_under_the_old_name_unless_it_has_p
     await org.operator.disable_user("new-user0")
     assert not await directory.put("newest", "id-user0", former="new-user0")
     assert await gateways.answer() == ["user0"], STAYED
-    assert (await gateways.receipts("newest"))["vpn"] == "ENDED"
     await gateways.connect("anna", name="user1")
     await org.operator.disable_user("new-user1")
     assert await gateways.answer() == [], KICKED
+    assert (await gateways.receipts("newest"))["vpn"] == "ENDED"
 
 
 async def test_a_synchronization_disconnects_a_few_users_and_many_only_after_an_approval(org, gateways, directory):
