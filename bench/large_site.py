@@ -92,7 +92,10 @@ async def stores(
     amended: Callable[[State], State] = lambda state: state,
     **tables: Any,
 ) -> AsyncIterator[Stores]:
-    """`amended` and `tables` are as in `ClusterUnderTest.make`."""
+    """`amended` and `tables` are as in `ClusterUnderTest.make`.
+
+    A single node has the CPU weight of its systemd unit. Three would then take the cores from the services.
+    """
 
     def make() -> ClusterUnderTest:
         def all_of(state: State) -> State:
@@ -104,6 +107,7 @@ async def stores(
         enter = stack.enter_async_context
         ldap = stack.enter_context(closing(await asyncio.to_thread(Directory, folder / "ldap", users, has_groups=True)))
         cluster = await asyncio.to_thread(make)
+        cluster.in_sessions = nodes == 1
         began = time.monotonic()
         await enter(cluster_under_test.running(cluster))
         start_s, endpoints = time.monotonic() - began, tuple(cluster.endpoints.values())

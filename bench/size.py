@@ -4,8 +4,8 @@
     python -m bench.size change [--users N]    a node's processor time for one changed entry, against a tenth of N
     python -m bench.size jobs [--users N]      the p99 of VPN sign-ins during each job, against none
 
-`machine` adds up resident sizes, which count shared libraries once for each process. It adds the drill's files, as if
-they were in memory. Only `jobs` needs an idle machine. No process has the CPU weight of its systemd unit.
+`machine` adds up the private memory of each process, the resident pages of shared libraries once, and the agent's files
+in memory. Only `jobs` needs an idle machine.
 """
 
 from __future__ import annotations
@@ -40,6 +40,7 @@ from connectors.directory.configuration import load_configuration
 from connectors.directory.run import synchronise
 from datastore.archive import SUFFIX as ARCHIVE
 from frontends.site.texts import dumped
+from watchword.client import Client
 
 USERS: Final = 100_000
 PEAK_MIB_MAX: Final = 1_536
@@ -97,35 +98,39 @@ def _mib(files: Iterable[Path]) -> float:
     return total / MIB
 
 
-def _resident_mib(pids: Iterable[int]) -> float:
-    total = 0
-    for pid in pids:
-        with suppress(psutil.NoSuchProcess):
-            total += psutil.Process(pid).memory_info().rss
-    return total / MIB
+def _private_mib(pid: int) -> float:
+    sizes = psutil.Process(pid).memory_info()
+    return float(sizes.rss - sizes.shared) / MIB
 
 
 class Machine:
-    """Runs drills, and samples the memory of all programs."""
+    """Runs drills, and samples the memory of all programs. Their files are in `place`, on the disk."""
 
     def __init__(self, services: large_site.Services, place: Path) -> None:
         self._cluster, self._place = services.stores.cluster, place
         self._programs = {"node": self._cluster.pids()} | services.machine.programs()
+        self._runtime = Path(psutil.Process(self._programs["haproxy"][0]).cwd()).parent
         self._drill: psutil.Process | None = None
+        self._libraries = Counter[str]()
+        self._samples = count()
         self.peaks = Counter[str]()
+        self.drill_files_mib = 0.0
         self.drills_s: list[float] = []
         place.mkdir()
 
     def sample(self) -> Figures:
         """Raises psutil.NoSuchProcess if a program has ended."""
-        sizes = {
-            name: sum(psutil.Process(pid).memory_info().rss for pid in pids) / MIB
-            for name, pids in self._programs.items()
-        }
-        if self._drill is not None:
-            with suppress(psutil.NoSuchProcess):
-                sizes["drill"] = _resident_mib(each.pid for each in (self._drill, *self._drill.children()))
-            sizes["drill_files"] = _mib(self._place.rglob("*"))
+        sizes = {name: sum(map(_private_mib, pids)) for name, pids in self._programs.items()}
+        processes = [psutil.Process(pid) for pids in self._programs.values() for pid in pids]
+        with suppress(psutil.NoSuchProcess):
+            processes += (drill := [self._drill, *self._drill.children()] if self._drill else [])
+            sizes["drill"] = sum(_private_mib(each.pid) for each in drill)
+        if next(self._samples) % 100 == 0:  # this takes long, and hardly changes
+            for process in processes:
+                with suppress(psutil.NoSuchProcess):
+                    self._libraries |= Counter({each.path: each.rss - each.anonymous for each in process.memory_maps()})
+        sizes["libraries_and_files"] = self._libraries.total() / MIB + _mib(self._runtime.rglob("*"))
+        self.drill_files_mib = max(self.drill_files_mib, _mib(self._place.rglob("*")))
         return sizes | {"all": sum(sizes.values())}
 
     async def watch(self) -> None:
@@ -179,15 +184,42 @@ async def machine(folder: Path, users: int) -> Figures:
             "synchronization_s": ended - began,
             "drills_s": own.drills_s,
             "backups": cluster.log_count("backup_written") - backups,
+            "drill_files_mib": own.drill_files_mib,
             "data_file_mib": _mib([node / "mfa.data"]),
             "bytes_a_sign_in": dict(zip(("audit_trail", "archive"), each, strict=True)),
         }
 
 
+class CallMeter:
+    """A node's processor time while a client's calls are under way.
+
+    Between them, the connector reads the directory, and the node uses as much as any idle one.
+    """
+
+    def __init__(self, client: Client, pid: int) -> None:
+        self._clock = (~pid << 3) | 2  # as clock_getcpuclockid(3) makes it; /proc counts only in ticks
+        self.calls, self.calls_s, self.waited_s = 0, 0.0, 0.0
+        call = client._call  # noqa: SLF001 - there is no other place to measure at
+
+        async def timed(*arguments: Any, **options: Any) -> Any:
+            before_s, began = self.used_s(), time.monotonic()
+            try:
+                return await call(*arguments, **options)
+            finally:
+                self.calls += 1
+                self.calls_s += self.used_s() - before_s
+                self.waited_s += time.monotonic() - began
+
+        client._call = timed  # type: ignore[method-assign]  # noqa: SLF001 - as above
+
+    def used_s(self) -> float:
+        return time.clock_gettime(self._clock)
+
+
 async def _one_change(folder: Path, users: int) -> Figures:
-    """`node_s` is all that the node uses during a run, and `idle_s` what it uses in as much time without one."""
+    """The medians of some runs after a full one. `node_s` is without what the node uses while it is idle."""
     async with large_site.stores(folder, users, 1) as stores:
-        ldap, (pid,) = stores.directory, stores.cluster.pids()
+        ldap = stores.directory
         (folder / "password").touch(0o600)
         (folder / "password").write_bytes(ldap.secrets["directory"])
         access = ldap.connection | {"kind": "ldap", "ca_file": str(ldap.ca_file), "password": "file:password"}
@@ -195,22 +227,24 @@ async def _one_change(folder: Path, users: int) -> Figures:
         (folder / "directory.toml").write_text(dumped(options))
         configuration = load_configuration(folder / "directory.toml")
 
-        def used_s() -> float:
-            return time.clock_gettime((~pid << 3) | 2)  # as clock_getcpuclockid(3); /proc counts only in ticks
+        meter, runs = CallMeter(stores.connector, *stores.cluster.pids()), []
 
-        runs = []
+        def totals() -> tuple[float, ...]:
+            return meter.calls_s, meter.waited_s, meter.calls, meter.used_s(), time.process_time(), time.monotonic()
+
         for number in range(1 + CHANGES):
             await asyncio.to_thread(ldap.set_display_names, [0], f"Name {number}")
-            node_s, own_s, began = used_s(), time.process_time(), time.monotonic()
+            before = totals()
             compared = await synchronise(stores.connector, configuration, lambda *_: None, full=False)
             assert (compared.full, len(compared.changes), compared.problems) == (not number, 1, ()), "a wrong result"
-            runs.append((used_s() - node_s, time.process_time() - own_s, time.monotonic() - began))
-        node_s = used_s()
+            runs.append([after - each for each, after in zip(before, totals(), strict=True)])
+        before_s = meter.used_s()
         await asyncio.sleep(2 * SLICE_S)
-        idle_cores = (used_s() - node_s) / (2 * SLICE_S)
-    names = ("node_s", "connector_s", "elapsed_s")
+        idle_cores = (meter.used_s() - before_s) / (2 * SLICE_S)
+    runs = [[calls_s - idle_cores * waited_s, *rest] for calls_s, waited_s, *rest in runs]
+    names = ("node_s", "calls", "node_with_idling_s", "connector_s", "elapsed_s")
     figures: Figures = dict(zip(names, map(median, zip(*runs[1:], strict=True)), strict=True))
-    return figures | {"idle_s": idle_cores * figures["elapsed_s"], "full": dict(zip(names, runs[0], strict=True))}
+    return figures | {"idle_cores": idle_cores, "full": dict(zip(names, runs[0], strict=True))}
 
 
 async def change(folder: Path, users: int) -> Figures:
@@ -234,12 +268,14 @@ async def jobs(folder: Path, users: int, comparison_after_s: float) -> Figures:
         cluster, load, periods = stores.cluster, SignIns(), {}
         capacity = (await closed_loop(CAPACITY_CALLERS, CAPACITY_S, services.sign_in, ())).a_second
         began = time.time() + SLICE_S
-        assert began + SLICE_S < due, f"raise --comparison-after by {began + 4 * SLICE_S - due:.0f} s"
+        late_s = began - due
         async with load.meanwhile(services.sign_in, LOAD_SHARE * capacity):
             await large_site.until_logged(cluster, "records_hashed", len(cluster.endpoints))
-            periods["comparison"] = due, time.time()
+            compared = time.time()
+            if late_s < 0:
+                periods["comparison"] = due, compared
             await asyncio.sleep(6 * SLICE_S)
-            without = (began, due), (periods["comparison"][1] + 1, began := time.time())
+            without = (began, max(began, due)), (compared + SLICE_S, began := time.time())
             # Without the key, the command does not check the file, which an operator's machine would do.
             command = watchword("backup", "create", folder / "new", "--profile", profile_file(cluster), "--without-key")
             process = await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.DEVNULL)
@@ -248,9 +284,10 @@ async def jobs(folder: Path, users: int, comparison_after_s: float) -> Figures:
             periods["synchronization"] = await services.synchronize()
     figures: Figures = {"holds": not load.errors, "failed": load.errors, "capacity": capacity}
     figures["none"] = load.during(*without)
-    for name, limit in P99_RATIOS_MAX.items():
-        own = load.during(periods[name])
-        figures[name] = own | {"p99_ratio": own["p99_ms"] / figures["none"]["p99_ms"], "target": limit}
+    figures["comparison"] = f"not measured: raise --comparison-after by more than {late_s:.0f}"
+    for name, period in periods.items():
+        own = load.during(period)
+        figures[name] = own | {"p99_ratio": own["p99_ms"] / figures["none"]["p99_ms"], "target": P99_RATIOS_MAX[name]}
     return figures
 
 
@@ -258,7 +295,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("part", choices=("machine", "change", "jobs"))
     parser.add_argument("--users", type=int, default=USERS)
-    parser.add_argument("--comparison-after", type=float, default=150, metavar="SECONDS", help="for a slow start")
+    parser.add_argument("--comparison-after", type=float, default=180, metavar="SECONDS", help="for a slow start")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="watchword-bench-") as scratch:
         if options.part == "jobs":

@@ -5,6 +5,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 _COMPONENT = re.compile(r"((?:\\.|[^\\,+])*)([,+]|\Z)", re.DOTALL)
+_PLAIN_PART = r"\w+=[\w@.-]+(?: [\w@.-]+)*"
+_PLAIN = re.compile(f"{_PLAIN_PART}(?:,{_PLAIN_PART})*", re.ASCII)
 _ESCAPE = re.compile(rb"\\([0-9A-Fa-f]{2}|.)", re.DOTALL)
 
 
@@ -46,6 +48,8 @@ def standard_filter(text: str) -> str:
 
 def canonical_name(name: str) -> str:
     """A distinguished name in a form that can be compared: case, spaces and the style of escapes don't matter."""
+    if _PLAIN.fullmatch(name):  # most are, and a synchronization needs this for every member of every group
+        return name.lower()
     return ",".join("+".join(sorted(f"{kind}={escaped_in_name(value)}" for kind, value in rdn)) for rdn in _rdns(name))
 
 
