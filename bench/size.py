@@ -19,7 +19,7 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import AsyncIterator, Iterable
-from contextlib import asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from itertools import count
 from pathlib import Path
 from typing import Any, Final
@@ -30,7 +30,7 @@ import psutil
 from bench import callers, large_site, open_loop
 from bench.backups import MIB, profile_file, watchword
 from bench.cluster_under_test import KEK_FILE
-from bench.figures import median, percentile
+from bench.figures import medians, percentile
 from bench.load import CAPACITY_CALLERS, CAPACITY_S, closed_loop
 from cluster.node.events.trail import DIRECTORY as EVENTS
 from cluster.state.apply import State
@@ -49,7 +49,7 @@ P99_RATIOS_MAX: Final = {"backup": 1.5, "comparison": 2.0, "synchronization": 2.
 A_SECOND: Final = 10.0  # sign-ins beside the jobs of `machine`
 EVERY_S: Final = 60  # a backup and a data file, so that they coincide with the other jobs
 SAMPLE_S: Final = 0.1
-CHANGES: Final = 3
+CHANGES: Final = 5
 LOAD_SHARE: Final = 0.4
 SLICE_S: Final = 5.0
 
@@ -216,41 +216,50 @@ class CallMeter:
         return time.clock_gettime(self._clock)
 
 
-async def _one_change(folder: Path, users: int) -> Figures:
-    """The medians of some runs after a full one. `node_s` is without what the node uses while it is idle."""
-    async with large_site.stores(folder, users, 1) as stores:
-        ldap = stores.directory
+class Changes:
+    """Synchronizes one changed entry at a time. The first run is a full one."""
+
+    def __init__(self, stores: large_site.Stores, folder: Path) -> None:
+        self._stores, ldap = stores, stores.directory
         (folder / "password").touch(0o600)
         (folder / "password").write_bytes(ldap.secrets["directory"])
         access = ldap.connection | {"kind": "ldap", "ca_file": str(ldap.ca_file), "password": "file:password"}
         options = {"profile": "connector/client.toml", "directory": access, "items": ldap.table["items"]}
         (folder / "directory.toml").write_text(dumped(options))
-        configuration = load_configuration(folder / "directory.toml")
+        self._configuration = load_configuration(folder / "directory.toml")
+        self._meter = CallMeter(stores.connector, *stores.cluster.pids())
+        self.runs: list[dict[str, float]] = []
 
-        meter, runs = CallMeter(stores.connector, *stores.cluster.pids()), []
+    def _totals(self) -> tuple[float, ...]:
+        meter = self._meter
+        return meter.calls_s, meter.waited_s, meter.calls, meter.used_s(), time.process_time(), time.monotonic()
 
-        def totals() -> tuple[float, ...]:
-            return meter.calls_s, meter.waited_s, meter.calls, meter.used_s(), time.process_time(), time.monotonic()
-
-        for number in range(1 + CHANGES):
-            await asyncio.to_thread(ldap.set_display_names, [0], f"Name {number}")
-            before = totals()
-            compared = await synchronise(stores.connector, configuration, lambda *_: None, full=False)
-            assert (compared.full, len(compared.changes), compared.problems) == (not number, 1, ()), "a wrong result"
-            runs.append([after - each for each, after in zip(before, totals(), strict=True)])
-        before_s = meter.used_s()
-        await asyncio.sleep(2 * SLICE_S)
-        idle_cores = (meter.used_s() - before_s) / (2 * SLICE_S)
-    runs = [[calls_s - idle_cores * waited_s, *rest] for calls_s, waited_s, *rest in runs]
-    names = ("node_s", "calls", "node_with_idling_s", "connector_s", "elapsed_s")
-    figures: Figures = dict(zip(names, map(median, zip(*runs[1:], strict=True)), strict=True))
-    return figures | {"idle_cores": idle_cores, "full": dict(zip(names, runs[0], strict=True))}
+    async def run(self) -> None:
+        """`node_s` is without what the node uses while it is idle."""
+        await asyncio.to_thread(self._stores.directory.set_display_names, [0], f"Name {len(self.runs)}")
+        before = self._totals()
+        compared = await synchronise(self._stores.connector, self._configuration, lambda *_: None, full=False)
+        assert (compared.full, len(compared.changes), compared.problems) == (not self.runs, 1, ()), "a wrong result"
+        calls_s, waited_s, *rest = (after - each for each, after in zip(before, self._totals(), strict=True))
+        before_s = self._meter.used_s()
+        await asyncio.sleep(SLICE_S)
+        idle_cores = (self._meter.used_s() - before_s) / SLICE_S
+        names = ("node_s", "calls", "node_with_idling_s", "connector_s", "elapsed_s", "idle_cores")
+        self.runs.append(dict(zip(names, (calls_s - idle_cores * waited_s, *rest, idle_cores), strict=True)))
 
 
 async def change(folder: Path, users: int) -> Figures:
-    small, large = [await _one_change(folder / str(each), each) for each in (users // 10, users)]
-    ratio = large["node_s"] / small["node_s"]
-    return {"holds": ratio <= CHANGE_RATIO_MAX, "ratio": ratio, str(users // 10): small, str(users): large}
+    """The two sites take turns, since the machine's speed varies."""
+    async with AsyncExitStack() as stack:
+        sites = {}
+        for each in (users // 10, users):
+            own = folder / str(each)
+            sites[each] = Changes(await stack.enter_async_context(large_site.stores(own, each, 1)), own)
+        for site in [*sites.values()] * (1 + CHANGES):
+            await site.run()
+    figures: Figures = {str(each): medians(own.runs[1:]) | {"full": own.runs[0]} for each, own in sites.items()}
+    small, large = (each["node_s"] for each in figures.values())
+    return {"holds": large / small <= CHANGE_RATIO_MAX, "ratio": large / small} | figures
 
 
 async def jobs(folder: Path, users: int, comparison_after_s: float) -> Figures:
