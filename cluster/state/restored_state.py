@@ -25,7 +25,7 @@ from cluster.state.core import digest, features
 from cluster.state.core.commands import VERSION
 from cluster.state.core.requests import CLIENTS, GENERATION_MS, REQUESTS
 from cluster.state.core.store import IDENTITY, SINGLE, Table
-from cluster.state.disconnects.records import DISCONNECTS, HOLDS, SWEEPS
+from cluster.state.disconnects.records import DISCONNECTS, SWEEPS
 from cluster.state.first_factor.records import TRIES
 from cluster.state.mail.records import LOCKOUT_NOTICES
 from cluster.state.members import origins
@@ -213,8 +213,7 @@ class _Work:
             BROWSERS.name: _gone,  # they may have been revoked since the backup
             WEB_SESSIONS.name: _gone,  # so may these
             DISCONNECTS.name: _gone,  # their users may have regained access since
-            HOLDS.name: _gone,
-            SWEEPS.name: _gone,
+            SWEEPS.name: _gone,  # holds stay, or the next sweep would disconnect their users without an approval
             ACTIVATIONS.name: _gone,
             MACHINE_REPORTS.name: _gone,  # agents report again
             REQUESTS: self._request,

@@ -266,6 +266,17 @@ async def test_a_synchronization_disconnects_a_few_users_and_many_only_after_an_
     assert (problems(org), org.node.state.count(HOLDS)) == ([], 0)
 
 
+async def test_disconnects_still_wait_for_their_approval_after_a_failover(org, gateways, directory):
+    await synchronize(directory, dict.fromkeys(directory.users, ()))
+    org.node.state = restore(org.node.state, org.node.now_ms, Options(failover=True)).driver.state
+    await gateways.permit("local:VPN", "directory:remote", "local:Sales")
+    assert await gateways.answer() == [], KICKED
+    assert await gateways.receipts("user0") == {"vpn": "NEEDS_APPROVAL"}
+    (waiting,) = (await org.operator.get_connector("directory")).waiting_disconnects
+    await org.operator.approve_connector("directory", waiting.run)
+    assert await gateways.answer() == directory.users, STAYED
+
+
 async def test_the_warning_ends_when_the_users_are_back(org, gateways, directory):
     await synchronize(directory, dict.fromkeys(directory.users, ()))
     await synchronize(directory, dict.fromkeys(directory.users, ("remote",)))

@@ -29,12 +29,13 @@ _IRRELEVANT_BECAUSE: Final = {
         password_tries reached recent_addresses
         refusal_events refusals revoked_sign_ins signed_in spraying tallies wrong_passwords""",
     "a restore ends them all": """activations browsers challenges continuations invitations join_codes links own_access
-        disconnect_holds disconnect_sweeps disconnects sessions spent user_challenges web_sessions""",
+        disconnect_sweeps disconnects sessions spent user_challenges web_sessions""",
     "they track email": "awaited_mails invited lockout_notices mails mails_failed notice_mails unwelcomed user_mails",
     "each incarnation has its own nodes": """compared comparison failover foreign_entries former_members identity
         locations member_reports members origins transfers""",
-    "programs report them again": """authority_holders connectors directory_reports group_lists group_names last_backup
-        last_drill last_offsite_drill leases lockout_policies machine_reports reviewed_groups watched_accounts""",
+    "programs report them again": """authority_holders connectors directory_reports disconnect_holds group_lists
+        group_names last_backup last_drill last_offsite_drill leases lockout_policies machine_reports reviewed_groups
+        watched_accounts""",
     "they follow from users, devices and rules": """bound_names bound_users deleted_tokens passkeys rule_entries
         serial_numbers""",
     "`revocations` compares the site file itself, and who may enter": """access_changed application_index
