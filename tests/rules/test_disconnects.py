@@ -277,6 +277,14 @@ async def test_disconnects_still_wait_for_their_approval_after_a_failover(org, g
     assert await gateways.answer() == directory.users, STAYED
 
 
+async def test_approved_disconnects_that_a_restore_has_dropped_count_as_not_sent(org, gateways, directory, monkeypatch):
+    monkeypatch.setattr(triggers, "SWEPT_MAX", 3)
+    await synchronize(directory, dict.fromkeys(directory.users, ()), allowed=8)
+    assert await gateways.receipts("user0") == {"vpn": "SENDING"}
+    org.node.state = restore(org.node.state, org.node.now_ms).driver.state
+    assert (await gateways.answer(), await gateways.receipts("user0")) == ([], {"vpn": "NOT_SENT"})
+
+
 async def test_the_warning_ends_when_the_users_are_back(org, gateways, directory):
     await synchronize(directory, dict.fromkeys(directory.users, ()))
     await synchronize(directory, dict.fromkeys(directory.users, ("remote",)))

@@ -7,7 +7,16 @@ from cluster.services.rules.policies import site_file
 from cluster.services.site.file_facts import applications_in, display_name_of
 from cluster.state.apply import State
 from cluster.state.disconnects import queue, signed_in, triggers
-from cluster.state.disconnects.records import DISCONNECTS, SIGNED_IN, Progress, SignedIn, hold_term, name_term
+from cluster.state.disconnects.records import (
+    DISCONNECTS,
+    HOLDS,
+    SIGNED_IN,
+    SWEEPS,
+    Progress,
+    SignedIn,
+    hold_term,
+    name_term,
+)
 from cluster.state.site.declarations import DISCONNECTING
 from watchword.v1 import disconnects_pb2 as messages
 from watchword.v1.disconnects_pb2 import DisconnectReceipt, DisconnectResult, WaitingDisconnects
@@ -60,7 +69,8 @@ def _result(state: State, one: SignedIn, now_ms: int) -> DisconnectResult.ValueT
     if one.progress is Progress.QUEUED and not is_queued:
         return messages.DISCONNECT_RESULT_NOT_SENT
     if one.progress is Progress.HELD and not triggers.is_waiting(state, one.hold):
-        return messages.DISCONNECT_RESULT_SENDING
+        is_coming = state.read(HOLDS, one.hold.encode()) or state.packed(SWEEPS, one.application.encode()) is not None
+        return messages.DISCONNECT_RESULT_SENDING if is_coming else messages.DISCONNECT_RESULT_NOT_SENT
     return DisconnectResult.ValueType(one.progress)
 
 
