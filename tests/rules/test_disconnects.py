@@ -28,6 +28,7 @@ from watchword.v1 import people_pb2 as people
 from watchword.v1.challenges_pb2 import OUTCOME_FRAUD
 from watchword.v1.errands_pb2 import Errand
 from watchword.v1.groups_pb2 import BoundGroup
+from watchword.v1.settings_pb2 import Settings
 
 GATEWAY = bytes([192, 0, 2, 1])
 APPLICATIONS = {
@@ -283,6 +284,19 @@ async def test_approved_disconnects_that_a_restore_has_dropped_count_as_not_sent
     assert await gateways.receipts("user0") == {"vpn": "SENDING"}
     org.node.state = restore(org.node.state, org.node.now_ms).driver.state
     assert (await gateways.answer(), await gateways.receipts("user0")) == ([], {"vpn": "NOT_SENT"})
+
+
+async def test_a_restored_user_is_disconnected_from_what_was_opened_since_the_deletion(org, gateways, directory):
+    await org.operator.set_settings(Settings(deleted_users_days=30))
+    await org.operator.delete_user("user0")
+    assert await gateways.answer() == ["user0"]
+    assert not await directory.put("user0", "id-user0")
+    await synchronize(directory, {"user0": ["remote"]})
+    await gateways.connect("user0")
+    await org.operator.restore_user("user0")
+    assert await gateways.answer() == [], KICKED
+    await org.operator.disable_user("user0")
+    assert await gateways.answer() == ["user0"], STAYED
 
 
 async def test_the_warning_ends_when_the_users_are_back(org, gateways, directory):

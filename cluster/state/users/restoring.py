@@ -9,6 +9,7 @@ from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, TABLES, Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.disconnects.records import SIGNED_IN
 from cluster.state.rules import memberships, named_users
 from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in.records import PINS
@@ -56,6 +57,7 @@ def restore_user(transaction: Transaction, command: RestoreUser, context: Contex
     ties = former_ties.of(transaction, key)
     interim_details = former_ties.without_withheld(transaction.read(USER_DETAILS, key) or NOBODY, ties)
     pin, report = transaction.read(PINS, key), transaction.read(FRAUD_REPORTS, key)
+    signed_in = transaction.read(SIGNED_IN, key)  # what that user has open must still end with a later revocation
     withheld = accounts.erase_records(transaction, user_id, interim, context) if interim else ()
     transaction.delete(DELETED_USERS, found[0])
     lost = _put_back(transaction, deleted)
@@ -64,6 +66,8 @@ def restore_user(transaction: Transaction, command: RestoreUser, context: Contex
         transaction.write(PINS, key, pin)
     if report:
         transaction.write(FRAUD_REPORTS, key, report)
+    if signed_in:
+        transaction.write(SIGNED_IN, key, signed_in)
     if deleted.account:
         _await_directory(transaction, deleted, interim, interim_details, context)
     former_ties.add(transaction, key, FormerTies(ties.groups))  # from a later deletion
