@@ -23,6 +23,7 @@ ENDED: Final = "no_longer_valid"
 GROUPS_UNKNOWN: Final = "groups_unknown"
 NO_EMAIL: Final = "no_email_address"
 UNSUITABLE: Final = "request_not_met"
+OUTSIDE_HOURS: Final = "outside_logon_hours"
 _ASK_DIRECTORY: Final = "ask_directory"
 _BY_DIRECTORY: Final = {
     browsers.ACCOUNT_CHECK_DISABLED: "account_disabled",
@@ -66,6 +67,8 @@ async def finish(
         account = await _account_of(sign_in, first.directory_id, directories, now_s)
         if first.session and account and not await web_sessions.survives(sign_in, first.session, account):
             return browsers.FinishSignInResponse(cause=ENDED)
+        if account and account.is_enabled and account.is_outside_hours:
+            return browsers.FinishSignInResponse(cause=sign_in.refuse(OUTSIDE_HOURS).because)
         request.account_check = _check_of(account)
         if lacks_time and account and not account.must_change:
             request.single_sign_on.password_ms = account.password_ms

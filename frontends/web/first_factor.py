@@ -47,6 +47,7 @@ NOT_BY_PIN: Final = said("You can’t sign in here with a PIN and code. Use your
 NO_NAME: Final = said("This isn’t a valid user name.")
 _PROBLEMS: Final = {
     "account_disabled": NOT_ENABLED,
+    finishing.OUTSIDE_HOURS: NOT_ENABLED,
     "user_unmatched": NOT_ENABLED,
     "passkey_not_sufficient": NOT_ALONE,
     "pin_not_sufficient": NOT_BY_PIN,

@@ -160,6 +160,19 @@ async def test_a_session_waits_outside_the_logon_hours(anna):
         assert await anna.is_admitted() != anna.person.account.has_no_hours, FORM
 
 
+async def test_a_passkey_alone_is_refused_outside_the_logon_hours(firm):
+    employee = await hired(firm, PASSKEY)
+    await firm.org.operator.link_passkey((await firm.org.operator.get_user(employee.person.user)).tokens[0].token_id)
+    employee.person.account.has_no_hours = True
+    firm.directory.publish()
+    assert await employee.opens("chat") is None
+    await with_passkey(employee.tab, employee.attempt())
+    assert (employee.sessions, "can’t be used to sign in" in employee.tab.text("//main")) == ((), True), FORM
+    employee.person.account.has_no_hours = False
+    firm.directory.publish()
+    await employee.signs_in("chat", with_passkey)
+
+
 async def test_a_directory_that_shows_no_password_change_gets_no_sessions(firm):
     employee = await hired(firm)
     for employee.person.account.password_changed, warned in (("", ["wiki"]), ("20250101000000Z", [])):
