@@ -12,7 +12,7 @@ import pytest
 from pyrad.packet import CoAPacket
 
 from cluster.state.disconnects import queue
-from cluster.state.disconnects.records import DISCONNECTS
+from cluster.state.disconnects.records import DISCONNECTS, PLACES_MAX
 from frontends import disconnects
 from frontends.oidc.back_channel import EVENT
 from frontends.radius.packets import attributes_of
@@ -189,6 +189,19 @@ async def test_a_sign_out_reaches_the_applications_of_that_browser_only(firm):
     await firm.org.operator.forget_browser(anna.person.user, anna.sessions[0].id)
     await all_answered(firm)
     assert firm.receiver.sessions() == sorted((e["aud"], e["sub"], e["sid"]) for e in there), OPEN
+
+
+async def test_sessions_that_were_signed_out_do_not_displace_an_open_one(firm):
+    anna = await hired(firm)
+    at_desk = await anna.signs_in()
+    for _ in range(PLACES_MAX):
+        await (visit := Employee(firm, anna.person, CODE)).signs_in()
+        await visit.tab.open("/oidc/logout", headers=OTHER_SITE, params={"id_token_hint": visit.tokens["wiki"]})
+    await all_answered(firm)
+    firm.receiver.forms.clear()
+    await anna.tab.open("/oidc/logout", headers=OTHER_SITE, params={"id_token_hint": anna.tokens["wiki"]})
+    await all_answered(firm)
+    assert firm.receiver.sessions() == [("wiki", at_desk["sub"], at_desk["sid"])], OPEN
 
 
 async def test_a_changed_password_logs_nobody_out_and_disabling_then_names_every_session(firm):

@@ -46,6 +46,7 @@ def put_sign_out(transaction: Transaction, user_id: str, application: str, index
     for one in signed_in.of(transaction, user_id.encode()).signed_in:
         if has_room and one.application == application and index in one.places:
             _put(transaction, Disconnect(application, one.name, (index,), user_id, context.now_ms, True), context)
+            signed_in.forget_place(transaction, user_id.encode(), one, index)
 
 
 def _put(transaction: Transaction, message: Disconnect, context: Context) -> None:

@@ -99,6 +99,12 @@ def advance(
     _write(transaction, key, (after if each == one else each for each in of(transaction, key).signed_in))
 
 
+def forget_place(transaction: Transaction, key: bytes, one: SignedIn, place: bytes) -> None:
+    """A session that was signed out must not displace an open one."""
+    after = replace(one, places=tuple(each for each in one.places if each != place))
+    _write(transaction, key, (after if each == one else each for each in of(transaction, key).signed_in))
+
+
 def follow_rename(transaction: Transaction, key: bytes) -> None:
     """The old names stay, since what is open has them. They are dropped when another user signs in with them."""
     if own := of(transaction, key).signed_in:
