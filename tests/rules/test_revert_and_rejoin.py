@@ -5,7 +5,7 @@ import pytest
 from cluster.state.rules import permitted
 from cluster.state.rules.records import BOUND_GROUPS
 from connectors.lease import under_lease
-from tests.rules.access_history import ACCESS, EXEMPTION, OUTSIDER, impatient, it, seed
+from tests.rules.access_history import ACCESS, CODE, EXEMPTION, OUTSIDER, impatient, it, seed
 from tests.support.rules.organization import problems
 from tools.restore.differences import differences
 from tools.site import changes
@@ -187,3 +187,46 @@ async def test_yes_repeats_no_wider_role_or_scope(it, before, after, is_repeated
     await it.do(give, *before)
     await after_a_failover(it, (give, *after))
     assert bool(await it.do(it.rejoin, True)) == is_repeated, "staff have gained by --yes"
+
+
+async def renamed(it, account):
+    await it.do(it.rename_account, account)
+    await it.do(it.synchronize)
+
+
+def only_for(name):
+    return [{"name": "In", "users": [name]}, {"name": "Out", "applications": ["vpn"], "action": "deny"}]
+
+
+@pytest.mark.parametrize("side", ["old", "new"])
+async def test_a_rejoin_takes_nothing_from_a_user_whom_one_side_has_renamed(it, side):
+    account = it.directory.accounts[0]
+    await it.do(it.enroll, account.name)
+    await it.do(it.org.operator.set_user_role, account.name, ROLE_HELPDESK)
+    await it.do(it.apply_rules, only_for(account.name))
+    await after_a_failover(it, *[(renamed, it, account)] * (side == "old"))
+    if side == "new":
+        await renamed(it, account)
+    assert await it.do(it.rejoin, True) == []
+    await it.do(it.synchronize)
+    assert ("vpn", CODE) in it.decided[account.name]
+
+
+async def test_a_rejoin_repeats_changes_under_the_new_name(it):
+    account = it.directory.accounts[0]
+    await after_a_failover(
+        it, (it.apply_rules, only_for(account.name)), (it.org.operator.block_user, account.name, "theft")
+    )
+    await renamed(it, account)
+    assert await it.do(it.rejoin, True) == ["user_blocked", "rules_changed"]
+    assert account.name.encode() in (await it.org.operator.get_rules()).file
+
+
+async def test_a_rejoin_gives_no_rule_of_a_deleted_user_to_a_namesake(it):
+    await it.org.add("temp")
+    await it.do(it.apply_rules, [SKIP[0] | {"users": ["temp"]}])
+    await after_a_failover(it)
+    await it.do(it.delete_user, "temp")
+    await it.do(it.rejoin, True)
+    await it.org.add("temp")
+    assert (await it.org.assess("temp", "vpn")).kind == "SECOND_FACTOR"

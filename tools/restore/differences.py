@@ -21,6 +21,7 @@ from cluster.state.sign_in.working_factors import has_enrolled
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.deleted_users import deleted_ms
 from cluster.state.users.records import DELETED_USERS, FORMER_ACCOUNTS, USERS
+from tools.restore.old_names import aligned
 from tools.restore.revocations import Revocation, parted_ms, revocations
 
 _IRRELEVANT_BECAUSE: Final = {
@@ -140,7 +141,12 @@ def differences(old: State, new: State, now_ms: int, parted: int | None = None) 
     `parted` is the last moment that both sides have in common, if that was before the restore or failover.
     """
     parted = parted or parted_ms(old, new)
+    old, renamed = aligned(old, new, parted)
     found = revocations(old, new, now_ms, parted)
+    found += (
+        Revocation("record_differs", name, f"user {name}: named {former} on the old side")
+        for name, former in renamed.items()
+    )
     explained = {(each.subject, place) for each in found for place in _EXPLAINED.get(each.kind, "").split()}
     for pair in _unequal(old, new):
         if _is_expected(pair, parted) or _is_part_of_another(pair, old, new):
