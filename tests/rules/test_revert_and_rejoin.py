@@ -230,3 +230,14 @@ async def test_a_rejoin_gives_no_rule_of_a_deleted_user_to_a_namesake(it):
     await it.do(it.rejoin, True)
     await it.org.add("temp")
     assert (await it.org.assess("temp", "vpn")).kind == "SECOND_FACTOR"
+
+
+async def test_a_rejoin_disables_the_right_one_of_two_users_who_have_swapped_names(it):
+    leaver, other, _ = it.directory.accounts
+    await after_a_failover(it, (it.set_user_enabled, leaver.name, False))
+    for account, logon in ((leaver, "aside"), (other, leaver.logon), (leaver, other.logon)):
+        account.logon = logon
+        it.directory.publish()
+        await it.do(it.synchronize)
+    await it.do(it.rejoin, True)
+    assert [("vpn", ACCESS) in it.decided[each.name] for each in (leaver, other)] == [False, True]
