@@ -388,3 +388,11 @@ async def test_a_run_disconnects_up_to_departures_max_and_a_deleted_group_nobody
             await connector.sync()
         assert await org.verify(USERS[7], "vpn", "000000") == "NOT_PERMITTED"
         assert (await gateways.answer(), "disconnects_wait" in problems(org)) == ([], False), KICKED
+
+
+async def test_nothing_waits_for_an_application_that_was_removed(org, gateways, directory):
+    await synchronize(directory, dict.fromkeys(directory.users, ()))
+    assert problems(org)
+    await permit(org, {}, {}, radius=["wifi"], saml=[], directory=[])
+    assert not problems(org)
+    assert await gateways.answer() == [], KICKED

@@ -171,6 +171,9 @@ def _follow_permitted(before: Reads, transaction: Transaction) -> None:
     for key in transaction.keys(SWEEPS):
         if not permitted.is_of_site(transaction, key.decode()):
             transaction.delete(SWEEPS, key)
+    for hold, each in holds_of(transaction):
+        if not permitted.is_of_site(transaction, each.application):
+            transaction.delete(HOLDS, hold.encode())
 
 
 def _sweep(transaction: Transaction, application: str, start: bytes, context: Context) -> None:
