@@ -133,5 +133,5 @@ class Forwarding:
                 is_other = account.name and account.name.casefold() != attempt.name.casefold()
                 if is_other and not await self._forwarded(attempt, account.name, "forwarded as"):
                     return Rejected("forwarded_as_other_user")
-                accepted = Progress(Stage.CODE, attribute_bytes(account.attributes), group=groups_of(granted.result))
-                return accept(attempt, replace(accepted, user=granted.resolved_user), "forwarded")
+                attributes, groups = attribute_bytes(account.attributes), groups_of(granted.result)
+                return accept(attempt, Progress(Stage.CODE, attributes, granted.resolved_user, groups), "forwarded")
