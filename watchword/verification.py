@@ -1,7 +1,6 @@
 """The request and the result of a sign-in."""
 
 from dataclasses import dataclass
-from functools import lru_cache
 from typing import Any
 
 from watchword import errors
@@ -99,7 +98,6 @@ def text(field: str, value: str) -> str:
     return value
 
 
-@lru_cache(maxsize=1_024)
 def name_of(enumeration: Any, value: int, prefix: str) -> str:
     """The name of an enum's value without its prefix; empty if it is unspecified, or newer than this client."""
     name = enumeration.DESCRIPTOR.values_by_number.get(value)

@@ -144,7 +144,7 @@ def exit_codes() -> dict[str, Any]:
                 found[f"{module}.{name}"] = dict(zip(("command", "running node", "starting node"), codes, strict=True))
     for words, command in each_command():
         promised = (command.help or "").partition("Exit codes:")[2].partition("\n\n")[0]
-        found[words] = dict.fromkeys(re.findall(r"\b\d+\b", promised))
+        found[words] = dict.fromkeys(re.findall(r"\b(?<!\d\.)\d+\b(?!\.\d)", promised))  # no version
     importlib.import_module("tools.restore.restore_run")  # its codes are not in the same module in every release
     found |= {kind.__name__: dict(kind.__members__) for kind in IntEnum.__subclasses__() if "Exit" in kind.__name__}
     return found

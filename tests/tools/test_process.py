@@ -114,7 +114,7 @@ def test_json_stays_json_where_the_terminal_has_no_unicode(fake_cluster: FakeClu
     [(), *((name,) for name in ("up", "serve", "status", "user", "token", "verify", "unlock")), ("token", "add")],
 )
 def test_help_is_a_manual(arguments: tuple[str, ...]) -> None:
-    done = watchword(*arguments, "--help")
+    done = watchword(*arguments, "--help") if arguments else watchword("help")
     assert done.returncode == (2 if arguments == ("verify",) else 0)
     assert done.stderr == ""
     for words in ("--profile", "--json", "--verbose"):

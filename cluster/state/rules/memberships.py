@@ -62,11 +62,13 @@ def follow_restore(transaction: Transaction, key: bytes, lease: str, earlier: tu
 
 
 def _own(reads: Reads, key: bytes, lease: str) -> set[str]:
-    return set(dict(reads.read(MEMBERSHIPS, key) or ()).get(lease, ()))
+    record = reads.read(MEMBERSHIPS, key) or ()
+    return set(dict(record).get(lease, ()))
 
 
 def _put_own(transaction: Transaction, key: bytes, lease: str, groups: set[str]) -> None:
-    stored = dict(transaction.read(MEMBERSHIPS, key) or ()) | {lease: tuple(sorted(groups))}
+    record = transaction.read(MEMBERSHIPS, key) or ()
+    stored = dict(record) | {lease: tuple(sorted(groups))}
     transaction.write(MEMBERSHIPS, key, tuple(sorted(stored.items())))
 
 

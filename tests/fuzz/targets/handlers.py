@@ -306,7 +306,7 @@ def _filled(message: Any) -> Any:
     for field in message.DESCRIPTOR.fields:
         if field.is_repeated or field.message_type is not None:
             continue
-        if field.name in _SAID and field.cpp_type == field.CPPTYPE_STRING:
+        if field.name in _SAID and field.type == field.TYPE_STRING:
             setattr(message, field.name, _SAID[field.name])
         elif field.cpp_type in (field.CPPTYPE_INT64, field.CPPTYPE_INT32, field.CPPTYPE_UINT32, field.CPPTYPE_UINT64):
             setattr(message, field.name, 60)
