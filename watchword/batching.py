@@ -5,8 +5,7 @@ requests are in progress at its busiest moments, and waits only until a share of
 
 - One or two callers never wait, and neither does an import, whose requests arrive together.
 - The shares of a client and a node add up to one, so they never hold back all callers at once.
-- No request waits for longer than `INTERVAL_S` after the previous message. With few requests in progress, there is
-  processor time to spare, so the interval is shorter in proportion, down to `INTERVAL_S_MIN`.
+- No request waits for longer than `INTERVAL_S` after the previous message.
 
 This module has no clock: the sender passes in the time of a monotonic one.
 """
@@ -18,8 +17,6 @@ from typing import Final
 CLIENT_SHARE: Final = 2 / 3
 NODE_SHARE: Final = 1 / 3
 INTERVAL_S: Final = 0.05
-INTERVAL_S_MIN: Final = 0.01
-INTERVAL_S_A_REQUEST: Final = 0.0015
 ENOUGH: Final = 64  # a larger batch would save next to nothing
 FADING: Final = 0.995  # of the estimate, with each message
 RECENT: Final = 8  # after this many messages, the estimate has followed a sudden fall in the load
@@ -53,6 +50,4 @@ class Batching:
         risen = min(self._concurrency + 1, self._peak)
         self._concurrency = min(max(self._concurrency * FADING, risen), 2 * max(self._peaks))
         self._peak, self._unsent = 0, unsent
-        self._due_at = (
-            now if unsent else now + max(INTERVAL_S_MIN, min(INTERVAL_S, self._concurrency * INTERVAL_S_A_REQUEST))
-        )
+        self._due_at = now if unsent else now + INTERVAL_S

@@ -103,12 +103,12 @@ def test_one_burst_does_not_delay_the_caller_after_it() -> None:
     assert max(sender.waits_s) == 0
 
 
-@pytest.mark.parametrize(("rate", "each_message", "longest_s"), [(120, 1.3, INTERVAL_S / 3), (500, 3, INTERVAL_S)])
-def test_a_busier_sender_collects_more_but_for_a_limited_time(rate: int, each_message: float, longest_s: float) -> None:
+@pytest.mark.parametrize("rate", [120, 500])
+def test_a_busy_sender_collects_for_a_limited_time(rate: int) -> None:
     sender = Sender(Clock())
     sender.arrive(rate, 10)
-    assert sender.messages < len(sender.waits_s) / each_message
-    assert max(sender.waits_s) <= longest_s + 1e-6
+    assert sender.messages < len(sender.waits_s) / 3
+    assert max(sender.waits_s) <= INTERVAL_S + 1e-6
 
 
 def test_a_single_caller_soon_stops_waiting_when_the_others_have_left() -> None:
@@ -136,9 +136,9 @@ def test_a_client_and_a_node_never_hold_back_all_callers(callers: int) -> None:
 
 def test_requests_that_did_not_fit_into_a_message_wait_no_longer() -> None:
     batching = Batching(CLIENT_SHARE)
-    for _ in range(40):
-        batching.wait_s(0, unsent=30, unanswered=40)
+    for _ in range(30):
+        batching.wait_s(0, unsent=20, unanswered=30)
         batching.sent(0, unsent=0)
-    assert batching.wait_s(0, unsent=1, unanswered=40) == INTERVAL_S
+    assert batching.wait_s(0, unsent=1, unanswered=30) == INTERVAL_S
     batching.sent(0, unsent=1)
-    assert batching.wait_s(0, unsent=1, unanswered=40) == 0
+    assert batching.wait_s(0, unsent=1, unanswered=30) == 0

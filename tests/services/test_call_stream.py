@@ -308,7 +308,7 @@ async def test_closing_waits_until_grpc_has_confirmed_the_last_write(node, clien
 
 
 async def test_calls_that_wait_for_users_do_not_make_a_client_collect(node, client_of, monkeypatch):
-    monkeypatch.setattr(batching, "INTERVAL_S_MIN", 3600)
+    monkeypatch.setattr(batching, "INTERVAL_S", 3600)
     monkeypatch.setattr(call_stream, "LONG_POLLS", {VERIFY})
     async with client_of(node) as client:
         waiting = [await slow_call(client, node) for _ in range(10)]
@@ -317,8 +317,7 @@ async def test_calls_that_wait_for_users_do_not_make_a_client_collect(node, clie
 
 
 @pytest.mark.parametrize("streamed", [False, True])
-async def test_a_busy_client_collects_calls_for_a_limited_time(node, client_of, streamed, monkeypatch):
-    monkeypatch.setattr(batching, "INTERVAL_S_MIN", batching.INTERVAL_S)
+async def test_a_busy_client_collects_calls_for_a_limited_time(node, client_of, streamed):
     async with client_of(node) as client, client.stream() as verifier:
         verify = (verifier if streamed else client).verify
         slow = asyncio.create_task(verify("slow", "1"))  # so the others are not taken for one caller's
