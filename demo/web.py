@@ -41,6 +41,7 @@ from cluster.node.certificates.x509 import Credential, issue_server
 from cluster.node.clock import system_wall_ms
 from cluster.state.core.names import Address
 from cluster.state.site.records import SIGNING_KEYS
+from cluster.state.site.upgrades import FIRST_WITH_AGENTS
 from demo import agent
 from demo.files import NAME, OTHER_PORTS, ROOT_KEY_FILE, DevelopmentDirectory
 from demo.mail import BOX
@@ -134,7 +135,10 @@ class DevelopmentWeb:
         }
         earlier = {name: self.directory / file for name, file in FILES_OF_0_2_0.items()}
         first_values |= {name: file.read_bytes for name, file in earlier.items() if file.exists()}
-        await add_missing(client, self._tables(), first_values)
+        wanted = self._tables()
+        if self.demo and (await changes.unfinished_upgrade(client))[0] == FIRST_WITH_AGENTS:
+            del wanted["applications"][SAMPLES[1].key]  # that release lacks its options, so the next start adds it
+        await add_missing(client, wanted, first_values)
         async with Client(load_profile(profile_path(self.place.path / agent.DIRECTORY))) as machine:
             delivery = await machine.deliver_site()
         secrets = {each.name: each.value for each in delivery.secrets}
@@ -252,7 +256,7 @@ class DevelopmentWeb:
         certificate = self.directory / "web.pem"
         _write(certificate, value_of(tables["web"], "certificate_file"))
         _write(self.directory / "web.key", secrets.get(KEY, b""))
-        for each in SAMPLES if self.demo else ():
+        for each in (each for each in SAMPLES if self.demo and each.key in tables["applications"]):
             _write(self.directory / each.secret_file, value_of(tables["applications"][each.key], "secret"))
         plugin = value_of(tables["applications"][PLUGIN], "secret").decode(errors="replace").strip()
         addresses = {
