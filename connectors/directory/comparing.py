@@ -56,7 +56,7 @@ class Comparing:
 
     @property
     def ids(self) -> set[str]:
-        """With `names`, all that the cluster must be asked for if only some entries were examined."""
+        """The IDs to look up in the cluster, together with `names`, if only some entries were examined."""
         return set(self._examined or ()).union(*self._by_id)
 
     @property
@@ -117,7 +117,7 @@ class Comparing:
 
 
 def _holders(entries: Iterable[Entry], attribute: Sequence[str]) -> dict[str, str]:
-    """The ID of the entry with each name. It is empty if different entries have that name, or that ID."""
+    """Map each name to its entry's ID, or to an empty string if several entries share the name or the ID."""
 
     def name_of(entry: Entry) -> str:
         return normalised_name(entry.first(attribute).strip())

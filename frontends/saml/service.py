@@ -128,7 +128,7 @@ class SamlPages:
         return _download(pem, "application/x-pem-file", f"{options.application_key}.pem")
 
     async def saml_signed_out(self, request: Request) -> Response:
-        """Some gateways only open this URL, or send what we can't read. Their users must be able to sign out too."""
+        """Offer a sign-out even if the gateway sends no LogoutRequest, or one that can't be read."""
         provider, wanted, relay_state = self._provider_of(request), None, ""
         with suppress(Unreadable, FormError):
             wanted, relay_state = await _request_in(request)

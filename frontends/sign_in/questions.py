@@ -24,7 +24,7 @@ class FirstFactorKind(IntEnum):
 
 
 class UsedSession(msgspec.Struct, frozen=True, array_like=True):
-    """A session of single sign-on, as the cluster has described it. It decides again at the end."""
+    """A single sign-on session. The cluster checks it again when the sign-in finishes."""
 
     secret: bytes
     signed_in_s: int

@@ -1,4 +1,4 @@
-"""Gives the users of a replaced cluster the names that they have in the new one, so that both compare. It is pure.
+"""Gives a replaced cluster's users their names in the new cluster, so that the two states can be compared.
 
 Otherwise a user whom only one side has renamed would look deleted, and repeated rules would name somebody else.
 """
