@@ -40,7 +40,6 @@ from connectors.directory.configuration import load_configuration
 from connectors.directory.run import synchronise
 from datastore.archive import SUFFIX as ARCHIVE
 from frontends.site.texts import dumped
-from watchword.client import Client
 
 USERS: Final = 100_000
 PEAK_MIB_MAX: Final = 1_536
@@ -190,32 +189,6 @@ async def machine(folder: Path, users: int) -> Figures:
         }
 
 
-class CallMeter:
-    """A node's processor time while a client's calls are under way.
-
-    Between them, the connector reads the directory, and the node uses as much as any idle one.
-    """
-
-    def __init__(self, client: Client, pid: int) -> None:
-        self._clock = (~pid << 3) | 2  # as clock_getcpuclockid(3) makes it; /proc counts only in ticks
-        self.calls, self.calls_s, self.waited_s = 0, 0.0, 0.0
-        call = client._call  # noqa: SLF001 - there is no other place to measure at
-
-        async def timed(*arguments: Any, **options: Any) -> Any:
-            before_s, began = self.used_s(), time.monotonic()
-            try:
-                return await call(*arguments, **options)
-            finally:
-                self.calls += 1
-                self.calls_s += self.used_s() - before_s
-                self.waited_s += time.monotonic() - began
-
-        client._call = timed  # type: ignore[method-assign]  # noqa: SLF001 - as above
-
-    def used_s(self) -> float:
-        return time.clock_gettime(self._clock)
-
-
 class Changes:
     """Synchronizes one changed entry at a time. The first run is a full one."""
 
@@ -227,25 +200,20 @@ class Changes:
         options = {"profile": "connector/client.toml", "directory": access, "items": ldap.table["items"]}
         (folder / "directory.toml").write_text(dumped(options))
         self._configuration = load_configuration(folder / "directory.toml")
-        self._meter = CallMeter(stores.connector, *stores.cluster.pids())
+        (pid,) = stores.cluster.pids()
+        self._node_clock = (~pid << 3) | 2  # as clock_getcpuclockid(3) makes it; /proc counts only in ticks
         self.runs: list[dict[str, float]] = []
 
     def _totals(self) -> tuple[float, ...]:
-        meter = self._meter
-        return meter.calls_s, meter.waited_s, meter.calls, meter.used_s(), time.process_time(), time.monotonic()
+        return time.clock_gettime(self._node_clock), time.process_time(), time.monotonic()
 
     async def run(self) -> None:
-        """`node_s` is without what the node uses while it is idle."""
         await asyncio.to_thread(self._stores.directory.set_display_names, [0], f"Name {len(self.runs)}")
         before = self._totals()
         compared = await synchronise(self._stores.connector, self._configuration, lambda *_: None, full=False)
         assert (compared.full, len(compared.changes), compared.problems) == (not self.runs, 1, ()), "a wrong result"
-        calls_s, waited_s, *rest = (after - each for each, after in zip(before, self._totals(), strict=True))
-        before_s = self._meter.used_s()
-        await asyncio.sleep(SLICE_S)
-        idle_cores = (self._meter.used_s() - before_s) / SLICE_S
-        names = ("node_s", "calls", "node_with_idling_s", "connector_s", "elapsed_s", "idle_cores")
-        self.runs.append(dict(zip(names, (calls_s - idle_cores * waited_s, *rest, idle_cores), strict=True)))
+        used = (after - each for each, after in zip(before, self._totals(), strict=True))
+        self.runs.append(dict(zip(("node_s", "connector_s", "elapsed_s"), used, strict=True)))
 
 
 async def change(folder: Path, users: int) -> Figures:

@@ -55,6 +55,8 @@ def canonical_name(name: str) -> str:
 
 def domain_of(name: str) -> str:
     """The DNS name in a distinguished name, in lower case: corp.example for OU=Staff,DC=corp,DC=example."""
+    if _PLAIN.fullmatch(name):  # as above
+        return ".".join(each[3:] for each in name.lower().split(",") if each.startswith("dc="))
     return ".".join(value for rdn in _rdns(name) for kind, value in rdn if kind == "dc")
 
 

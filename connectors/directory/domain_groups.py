@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from connectors.directory import active_directory
 from connectors.directory.connection import Connection
+from connectors.directory.groups import digest
 from connectors.directory.users import Problem, Trouble
 from connectors.ldap import Scope
 from connectors.ldap_entries import LdapEntry, canonical_name, domain_of, escaped
@@ -26,13 +27,15 @@ class Nesting:
     """Some groups, and all that are nested in them.
 
     `parents`: each member has one of these in `memberOf`, except for the `missed` ones, whose entries can be read apart
-    from that attribute. `problems` are about all other members that don't count.
+    from that attribute. `problems` are about all other members that don't count. `listed` is a digest of the groups and
+    their own lists.
     """
 
     groups: tuple[LdapEntry, ...] = ()
     parents: tuple[str, ...] = ()
     missed: tuple[str, ...] = ()
     problems: tuple[Problem, ...] = ()
+    listed: str = ""
 
 
 async def nested_groups(connection: Connection, top: str, names: Sequence[str]) -> list[LdapEntry]:
@@ -47,9 +50,16 @@ async def nested_groups(connection: Connection, top: str, names: Sequence[str]) 
     return [*found.values()]
 
 
-async def nesting_of(connection: Connection, top: str, names: Sequence[str], domains: Collection[str]) -> Nesting:
-    """Follow these groups, level by level. `top` is the server's domain, and `domains` are all that are searched."""
-    base = _base_of(connection, top)
+async def nesting_of(
+    connection: Connection, top: str, names: Sequence[str], domains: Collection[str], newer: str = ""
+) -> Nesting:
+    """Follow these groups, level by level. `top` is the server's domain, and `domains` are all that are searched.
+
+    With `newer`, a filter for changed entries, the entries of unchanged users are neither read nor missed.
+    """
+    base, domain = _base_of(connection, top), domain_of(top)
+    # In a global catalog, the unchanged users of other domains would be taken for groups.
+    only = f"(|{_ONLY_WITH_MEMBERS}{newer})" if newer and not connection.is_catalog else ""
     level = await _search(connection, base, "distinguishedName", names, active_directory.GROUPS)
     groups, found = [*level], {each.name for each in level}
     parents, listed = list[str](), list[tuple[LdapEntry, str]]()
@@ -58,16 +68,19 @@ async def nesting_of(connection: Connection, top: str, names: Sequence[str], dom
         parents += waiting
         lists = {group.name: await _members(connection, group.name) for group in level}
         members = [(group, member) for group in level for member in lists[group.name]]
-        below = [each for each in await _entries_in(connection, base, waiting, lists) if each.name not in found]
+        below = [each for each in await _entries_in(connection, base, waiting, lists, only) if each.name not in found]
         found.update(each.name for each in below)
         # A controller that also has the global catalog knows which of its users are in another domain's group.
-        outside = {member for _, member in members if member not in found and domain_of(member) != domain_of(top)}
+        outside = {member for _, member in members if member not in found and domain_of(member) != domain}
         found |= outside
         waiting = [*(each.name for each in below if _WITH_MEMBERS & _classes(each)), *sorted(outside)]
         level = [each for each in below if b"group" in _classes(each)]
         groups += level
         listed += members
     unseen = [(group, member) for group, member in listed if member not in found]
+    if only:
+        changed = {each.name for each in await connection.search(base, Scope.SUBTREE, newer, ["objectClass"])}
+        unseen = [(group, member) for group, member in unseen if member in changed]
     # A missed group was not followed, so its own members are unknown.
     no_group = f"(objectCategory=*)(objectClass=top)(!{active_directory.GROUPS})"
     entries = await _search(connection, base, "distinguishedName", sorted({each for _, each in unseen}), no_group)
@@ -76,21 +89,25 @@ async def nesting_of(connection: Connection, top: str, names: Sequence[str], dom
     hidden = {group.name for group, member in unseen if canonical_name(member) not in explained}
     hidden |= {group.name for group in groups if not group.value(active_directory.GROUP_TYPE)}
     problems = [Problem(group, Trouble.HIDDEN_MEMBERS) for group in sorted(hidden)]
-    return Nesting(tuple(groups), tuple(parents), tuple(readable), (*problems, *_not_counted(listed, domains)))
+    problems += _not_counted(listed, domains)
+    lists_digest = digest(f"{group.name}\n{member}".encode() for group, member in listed)
+    groups_digest = digest((*map(str.encode, parents), *(each.value(active_directory.SID) for each in groups)))
+    return Nesting(tuple(groups), tuple(parents), tuple(readable), tuple(problems), lists_digest + groups_digest)
 
 
 async def _entries_in(
-    connection: Connection, base: str, parents: Sequence[str], lists: Mapping[str, Sequence[str]]
+    connection: Connection, base: str, parents: Sequence[str], lists: Mapping[str, Sequence[str]], condition: str
 ) -> list[LdapEntry]:
-    """The entries that have one of `parents` in `memberOf`.
+    """The entries that have one of `parents` in `memberOf`, and meet the condition.
 
     Samba has no index for that attribute, and would look at every entry. So the search also names the members, if the
     parents' own `lists` are short. An empty list may be a hidden one.
     """
     names = sorted({name for each in lists.values() for name in each})
     if len(parents) <= NAMES_PER_SEARCH and len(names) <= NAMED_MEMBERS_MAX and all(map(lists.get, parents)):
-        return await _search(connection, base, "distinguishedName", names, next(filters_for("memberOf", parents)))
-    return await _search(connection, base, "memberOf", parents)
+        condition += next(filters_for("memberOf", parents))
+        return await _search(connection, base, "distinguishedName", names, condition)
+    return await _search(connection, base, "memberOf", parents, condition)
 
 
 def _not_counted(listed: Sequence[tuple[LdapEntry, str]], domains: Collection[str]) -> Iterator[Problem]:

@@ -1,5 +1,6 @@
 """Finds the members of groups on LDAP servers. These can't search nested groups, so they are followed here."""
 
+import hashlib
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -48,6 +49,15 @@ class Members:
             or (bool(self.uids) and entry.text("uid") in self.uids)
             or (bool(self.numbers) and entry.text(BY_NUMBER) in self.numbers)
         )
+
+    def listed(self) -> str:
+        """A digest of what the groups list."""
+        return "".join(digest(map(str.encode, each)) for each in (self.names, self.uids, self.numbers, self.unlisted))
+
+
+def digest(parts: Iterable[bytes]) -> str:
+    """A short digest of a set."""
+    return hashlib.sha256(b"\0".join(sorted(parts))).hexdigest()[:16]
 
 
 async def all_groups(connection: Connection, base: str) -> frozenset[str]:

@@ -1,6 +1,5 @@
 """Reads the users that the items select from the directory: all of them, or those that changed since a mark."""
 
-import hashlib
 import json
 import re
 import time
@@ -17,7 +16,7 @@ from connectors.directory.account_marks import is_enabled, ldap_time, marks_of_o
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection
 from connectors.directory.domain_groups import Nesting, filters_for, nested_groups, nesting_of
-from connectors.directory.groups import BY_NUMBER, BY_UID, GROUPS, Members, all_groups, members_of
+from connectors.directory.groups import BY_NUMBER, BY_UID, GROUPS, Members, all_groups, digest, members_of
 from connectors.directory.options import ItemOptions, Options
 from connectors.directory.users import Entry, PackedValues, Problem, Trouble
 from connectors.errors import DirectoryRefused
@@ -52,11 +51,13 @@ class GroupMembers:
     """The users that were found in a group. `problems` say why there may be others.
 
     `resolved`: how many members of another domain's group are of this domain, and have no members from a third.
+    `listed`: a digest of the groups' own lists. While it is the same, only changed accounts can have joined or left.
     """
 
     entries: list[Entry]
     problems: tuple[Problem, ...] = ()
     resolved: int = 0
+    listed: str = ""
 
     @property
     def has_hidden(self) -> bool:
@@ -84,14 +85,14 @@ class Reader(Protocol):
         ...
 
     async def selected(self, item: ItemOptions, newer: str = "") -> list[Entry]:
-        """The entries that an item selects. `newer` is a filter for changed entries."""
+        """The entries that an item selects. Here and below, the filter `newer` leaves out the unchanged ones."""
         ...
 
     async def find_groups(self, filter_text: str, attributes: Sequence[str]) -> list[LdapEntry]:
         """The groups that match the filter; all if it is empty."""
         ...
 
-    async def members(self, group: str) -> GroupMembers | None:
+    async def members(self, group: str, newer: str = "") -> GroupMembers | None:
         """The users in the group with this distinguished name, or in a nested one. None if there is no such group."""
         ...
 
@@ -99,7 +100,7 @@ class Reader(Protocol):
         """The entry with this distinguished name, if there is one."""
         ...
 
-    async def foreign_members(self, members: Sequence[str]) -> GroupMembers:
+    async def foreign_members(self, members: Sequence[str], newer: str = "") -> GroupMembers:
         """The users that the members of another domain's group stand for here, by SID or distinguished name."""
         ...
 
@@ -111,8 +112,12 @@ class Reader(Protocol):
         """All entries that the items select. Raises DirectoryRefused if a base or a group does not exist."""
         ...
 
-    async def changed(self, mark: str) -> ChangedEntries | None:
-        """The entries that changed since a mark; None if a full comparison is needed."""
+    async def newer(self, mark: str) -> str | None:
+        """A filter for the entries that changed since a mark; None if unchanged users may be affected too."""
+        ...
+
+    async def changed(self, newer: str) -> ChangedEntries:
+        """The entries that this filter finds."""
         ...
 
 
@@ -307,7 +312,7 @@ class ActiveDirectory(_Items):
     def __init__(self, connection: Connection, options: Options, missing: frozenset[str]) -> None:
         super().__init__(connection, options, missing)
         self._of_items: set[bytes] | None = None
-        self._nestings: dict[tuple[str, ...], Nesting] = {(): Nesting()}
+        self._nestings: dict[tuple[tuple[str, ...], str], Nesting] = {}
 
     async def mark(self) -> str:
         root = await self._connection.read("", ["dsServiceName", "highestCommittedUSN"])
@@ -333,14 +338,15 @@ class ActiveDirectory(_Items):
             self._of_items = {each.value(active_directory.ID) for each in groups}
         return self._of_items
 
-    async def members(self, group: str) -> GroupMembers | None:
+    async def members(self, group: str, newer: str = "") -> GroupMembers | None:
         if await self._connection.read(group, ["objectClass"]) is None:
             return None
-        found = [await self._users(ItemOptions(group, (group,), base), "") for base in await self.bases()]
+        found = [await self._users(ItemOptions(group, (group,), base), newer) for base in await self.bases()]
         entries = {entry.id: entry for entries in found for entry in entries}
-        return GroupMembers([*entries.values()], (await self._nesting((group,))).problems)
+        nesting = await self._nesting((group,), newer)
+        return GroupMembers([*entries.values()], nesting.problems, listed=nesting.listed)
 
-    async def foreign_members(self, members: Sequence[str]) -> GroupMembers:
+    async def foreign_members(self, members: Sequence[str], newer: str = "") -> GroupMembers:
         """A member that is not found counts as resolved: the SIDs of deleted accounts stay in other forests' groups."""
         top = await self.top()
         domain = await self._connection.read(top, [active_directory.SID])
@@ -350,31 +356,31 @@ class ActiveDirectory(_Items):
         entries, groups = list[Entry](), list[GroupMembers]()
         for any_of in (*filters_for(active_directory.SID, sids), *filters_for("distinguishedName", names)):
             for base in await self.bases():
-                entries += await self._users(ItemOptions(base, base=base), any_of)
+                entries += await self._users(ItemOptions(base, base=base, filter=any_of), newer)
             for group in await self.find_groups(any_of, ["objectClass"]):
-                groups += filter(None, [await self.members(group.name)])
+                groups += filter(None, [await self.members(group.name, newer)])
         beyond = sum(any(each.trouble is Trouble.OTHER_DOMAIN for each in group.problems) for group in groups)
         return GroupMembers(
             entries + [entry for group in groups for entry in group.entries],
             tuple(problem for group in groups for problem in group.problems),
             len(sids) + len(names) - beyond,
+            digest(map(str.encode, (*members, *(each.listed for each in groups)))),
         )
 
-    async def _nesting(self, groups: tuple[str, ...]) -> Nesting:
+    async def _nesting(self, groups: tuple[str, ...], newer: str) -> Nesting:
         """The result of the first call is cached."""
-        if groups not in self._nestings:
+        if groups and (groups, newer) not in self._nestings:
             top = await self.top()
             bases = (top, *(item.base or self.options.directory.base for item in self.options.items))
-            self._nestings[groups] = await nesting_of(self._connection, top, groups, {*map(domain_of, bases)})
-        return self._nestings[groups]
+            domains = {*map(domain_of, bases)}
+            self._nestings[groups, newer] = await nesting_of(self._connection, top, groups, domains, newer)
+        return self._nestings.get((groups, newer), Nesting())
 
-    async def changed(self, mark: str) -> ChangedEntries | None:
+    async def newer(self, mark: str) -> str | None:
         before, _, since = mark.rpartition(":")
         now, _, number = (await self.mark()).rpartition(":")
         if not now or before != now or int(number) < int(since):
             return None
-        if number == since:
-            return ChangedEntries([], frozenset())
         newer = active_directory.newer(int(since))
         # These changes can affect users whose own entries have not changed.
         if await self._any(await self.top(), f"(&{newer}{active_directory.CONTAINERS})"):
@@ -382,6 +388,9 @@ class ActiveDirectory(_Items):
         groups = await self.find_groups(newer, [active_directory.ID]) if self._all_groups else []
         if (await self._groups_of_items()).intersection(each.value(active_directory.ID) for each in groups):
             return None
+        return newer
+
+    async def changed(self, newer: str) -> ChangedEntries:
         users = f"(&{active_directory.USERS}{newer})"
         ids = await self._connection.search(await self.top(), Scope.SUBTREE, users, [active_directory.ID])
         if not ids:
@@ -390,7 +399,7 @@ class ActiveDirectory(_Items):
         return ChangedEntries(found, frozenset(map(active_directory.id_of, ids)))
 
     async def selected(self, item: ItemOptions, newer: str = "") -> list[Entry]:
-        found = GroupMembers(await self._users(item, newer), (await self._nesting(item.groups)).problems)
+        found = GroupMembers(await self._users(item, newer), (await self._nesting(item.groups, newer)).problems)
         self._note(found.problems)
         if found.has_hidden:
             self.possible[item] = await self._users(replace(item, groups=()), newer)
@@ -398,7 +407,7 @@ class ActiveDirectory(_Items):
 
     async def _users(self, item: ItemOptions, newer: str) -> list[Entry]:
         base = await self._checked_base(item)
-        nesting, further = await self._nesting(item.groups), f"{item.filter}{newer}"
+        nesting, further = await self._nesting(item.groups, newer), f"{item.filter}{newer}"
         members = [*filters_for("memberOf", nesting.parents), *filters_for("distinguishedName", nesting.missed)]
         found: list[Entry] = []
         for any_of in members if item.groups else [""]:
@@ -419,7 +428,7 @@ class Ldap(_Items):
     def __init__(self, connection: Connection, options: Options, missing: frozenset[str]) -> None:
         super().__init__(connection, options, missing)
         self._existing: frozenset[str] | None = None
-        self._everyone: list[tuple[Entry, str]] | None = None  # each with its canonical name
+        self._everyone: dict[str, list[tuple[Entry, str]]] = {}  # by `newer`, each with its canonical name
 
     async def mark(self) -> str:
         groups = digest(name.encode() for name in await self._groups()) if self._all_groups else ""
@@ -434,33 +443,34 @@ class Ldap(_Items):
             self._existing = await all_groups(self._connection, await self.base())
         return self._existing
 
-    async def changed(self, mark: str) -> ChangedEntries | None:
+    async def newer(self, mark: str) -> str | None:
         before, _, since = mark.rpartition(":")
         if before != (await self.mark()).rpartition(":")[0]:
             return None
         newer = f"(modifyTimestamp>={since})"
-        top = await self.top()
-        if await self._any(top, f"(&{newer}(|(objectClass=organizationalUnit){GROUPS}))"):
+        if await self._any(await self.top(), f"(&{newer}(|(objectClass=organizationalUnit){GROUPS}))"):
             return None
-        ids = await self._connection.search(top, Scope.SUBTREE, newer, [LDAP_ID])
+        return newer
+
+    async def changed(self, newer: str) -> ChangedEntries:
+        ids = await self._connection.search(await self.top(), Scope.SUBTREE, newer, [LDAP_ID])
         if not ids:
             return ChangedEntries([], frozenset())
         found = [(item, await self.selected(item, newer)) for item in self.options.items]
         return ChangedEntries(found, frozenset(each.text(LDAP_ID) for each in ids))
 
-    async def members(self, group: str) -> GroupMembers | None:
+    async def members(self, group: str, newer: str = "") -> GroupMembers | None:
         if await self._connection.read(group, ["objectClass"]) is None:
             return None
-        if self._everyone is None:
-            users = f"(|{LDAP_USERS}{''.join(item.filter for item in self.options.items)})"
+        if newer not in self._everyone:
+            users = f"(&(|{LDAP_USERS}{''.join(item.filter for item in self.options.items)}){newer})"
             found = [await self._search(ItemOptions(group), base, users) for base in await self.bases()]
-            self._everyone = [(entry, canonical_name(entry.name)) for entries in found for entry in entries]
+            self._everyone[newer] = [(entry, canonical_name(entry.name)) for entries in found for entry in entries]
         members = await members_of(self._connection, await self._groups(), [group], run_searches=True)
-        return GroupMembers(
-            [entry for entry, form in self._everyone if members.has(entry, form)], _problems_of(members)
-        )
+        entries = [entry for entry, form in self._everyone[newer] if members.has(entry, form)]
+        return GroupMembers(entries, _problems_of(members), listed=members.listed())
 
-    async def foreign_members(self, members: Sequence[str]) -> GroupMembers:  # noqa: ARG002 - a subclass uses it
+    async def foreign_members(self, members: Sequence[str], newer: str = "") -> GroupMembers:  # noqa: ARG002 - as Reader
         """Only Active Directory domains have members in each other's groups."""
         return GroupMembers([])
 
@@ -511,8 +521,3 @@ def check_ids(found: Selection) -> None:
             f"no entry has an {LDAP_ID} or {active_directory.ID}, which identifies it",
             advice="let the account read this attribute",
         )
-
-
-def digest(parts: Iterable[bytes]) -> str:
-    """A short digest of a set."""
-    return hashlib.sha256(b"\0".join(sorted(parts))).hexdigest()[:16]

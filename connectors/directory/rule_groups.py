@@ -1,25 +1,33 @@
 """Follows the directory groups that are in use, with the groups nested in them.
 
 The cluster stores these memberships apart from its users, so the items need not select the groups.
+
+Reading each member's entry takes long in a large directory. So a run of changes first reads only the groups' own lists
+and the changed accounts. If these agree with what is stored, it reads no more. Otherwise it reads all, and stores only
+that. An account that is deleted without a change of any list therefore keeps its groups until the next full run.
 """
 
 import asyncio
 from collections import deque
 from collections.abc import Collection, Iterable, Mapping
 from collections.abc import Set as AbstractSet
+from contextlib import suppress
+from dataclasses import dataclass, field
 from functools import cache
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from cluster.state.core import features
+from cluster.state.rules.group_lists import part_of
 from cluster.state.rules.records import GROUP_CHARACTERS_MAX, MISSES_UNTIL_GONE
 from cluster.state.users.fields import FOREIGN, POSSIBLY
 from connectors.directory import group_entries
 from connectors.directory.cluster import all_known, known_among, stored_memberships
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
-from connectors.directory.options import AttributeOptions
+from connectors.directory.groups import digest
+from connectors.directory.options import AttributeOptions, ItemOptions
 from connectors.directory.reading import GroupMembers, Reader, reader_of
 from connectors.directory.users import NAME_BYTES_MAX, Trouble
 from connectors.errors import DirectoryRefused, DirectoryUnavailable
@@ -47,12 +55,30 @@ Found = GroupMembers | str | None
 """A group's members; or why it can't be read; or None if the directory has no such group."""
 
 
-class _Read(NamedTuple):
-    """`bound` has the bindings of the groups that were looked up. `missing` are those that were not found."""
+@dataclass(slots=True)
+class _Read:
+    """`bound` has the bindings of the groups that were looked up. `missing` are those that were not found.
 
-    found: dict[str, Found]
-    bound: dict[str, BoundGroup]
+    `position` is the directory's mark from before, if one connection has read everything. With the filter `newer`,
+    `found` has only members that have changed, and `changed` has the names of all changed accounts.
+    """
+
+    found: dict[str, Found] = field(default_factory=dict)
+    bound: dict[str, BoundGroup] = field(default_factory=dict)
+    missing: list[BoundGroup] = field(default_factory=list)
+    position: str | None = None
+    newer: str = ""
+    changed: set[str] = field(default_factory=set)
+
+
+class Followed(NamedTuple):
+    """`missing`: the groups that the directory no longer has, and that are not gone yet, for `count_misses`.
+
+    `mark`: the next run's `since`. It is empty if that run must read all members.
+    """
+
     missing: list[BoundGroup]
+    mark: str
 
 
 async def wanted_groups(client: Client, lease: str) -> GetWantedGroupsResponse | None:
@@ -74,20 +100,29 @@ async def follow_groups(
     by_names: bool = False,
     reassigned: Collection[str] = (),
     full: bool = False,
-) -> list[BoundGroup]:
+    since: str = "",
+) -> Followed:
     """Store the members of each group in use. A group that can't be read keeps its last members.
 
     `new_users` are about to be added. The last members say nothing about them, so they are possibly in such a group.
     Members are compared with the users by ID if their groups have changed, or their names were `reassigned`. In a
     `full` run, that is then done for all members.
-    Returns the groups that the directory no longer has, and that are not gone yet, for `count_misses`.
     """
     wanted = await wanted_groups(client, lease.name)
     if wanted is None:
-        return []
+        return Followed([], "")
     before, was_bound = {each.name: each for each in wanted.reported}, {each.name: each for each in wanted.bound}
-    found, bound, missing = await _read(configuration, wanted, by_names=by_names)
-    missing = [each for each in missing if each.id or before.get(each.name, RuleGroup()).exists]
+    last_digest, _, position = since.partition("/")
+    read = await _read(configuration, wanted, position, by_names=by_names)
+    if read.newer:
+        mark = await _mark_of(client, lease, read, wanted.reported)
+        is_bound = all(each == was_bound.get(name, BoundGroup(name=name)) for name, each in read.bound.items())
+        if is_bound and mark.startswith(f"{last_digest}/") and await _are_stored(client, configuration, lease, read):
+            await client.report_groups(lease.name, lease.epoch, wanted.reported)
+            return Followed([], mark)
+        read = await _read(configuration, wanted, "", by_names=by_names)
+    found, bound = read.found, read.bound
+    missing = [each for each in read.missing if each.id or before.get(each.name, RuleGroup()).exists]
     for name in {each.name for each in missing} & {name for name, each in before.items() if each.exists}:
         found[name] = "it was deleted, or the account may no longer read it"
     # Members are stored only under a binding, or a namesake could get them after a crash. But the last members of a
@@ -102,8 +137,28 @@ async def follow_groups(
         possible = dict.fromkeys(new_users if unread else (), unread)
         await _store_members(client, configuration, lease, found, possible, reassigned, full=full)
     await client.bind_groups(lease, [each for each in changed if each.name in was_bound])
-    await client.report_groups(lease.name, lease.epoch, _report(found, before))
-    return [each for each in missing if wanted.binds and each.misses < MISSES_UNTIL_GONE]
+    await client.report_groups(lease.name, lease.epoch, report := _report(found, before))
+    mark = "" if missing else await _mark_of(client, lease, read, report)
+    return Followed([each for each in missing if wanted.binds and each.misses < MISSES_UNTIL_GONE], mark)
+
+
+async def _mark_of(client: Client, lease: HeldLease, read: _Read, report: Iterable[RuleGroup]) -> str:
+    """A digest of the groups' lists and of what the cluster has stored, and the directory's position."""
+    if not read.position or any(map(_is_unread, read.found.values())):
+        return ""
+    lists = [(name, isinstance(each, GroupMembers) and each.listed) for name, each in read.found.items()]
+    groups = [(each.name, each.known, each.exists, each.members, each.problem) for each in report]
+    stored = await client.get_membership_digests(lease.name)
+    return f"{digest(repr(each).encode() for each in (*lists, *groups, stored))}/{read.position}" if stored else ""
+
+
+async def _are_stored(client: Client, configuration: Configuration, lease: HeldLease, read: _Read) -> bool:
+    """Whether the cluster has the present groups of all changed accounts."""
+    present = await asyncio.to_thread(memberships_of, read.found, {}, configuration.options.attributes.user_name, {})
+    names, stored = read.changed.union(present), dict[str, frozenset[str]]()
+    for part in sorted({*map(part_of, names)}):
+        stored |= await client.list_memberships(lease.name, part=part)
+    return all(present.get(name) == stored.get(name) for name in names)
 
 
 async def count_misses(client: Client, lease: HeldLease, missing: Iterable[BoundGroup]) -> None:
@@ -190,25 +245,35 @@ def _is_unread(members: Found) -> bool:
     return members.has_hidden if isinstance(members, GroupMembers) else members is not None
 
 
-async def _read(configuration: Configuration, wanted: GetWantedGroupsResponse, *, by_names: bool) -> _Read:
+async def _read(configuration: Configuration, wanted: GetWantedGroupsResponse, since: str, *, by_names: bool) -> _Read:
     """Read each group from the first server that answers for it. A group that none does costs only its own members.
 
-    A group that can't be read is not missing, and its binding doesn't change.
+    A group that can't be read is not missing, and its binding doesn't change. `since` is an earlier `position`.
     """
     stored, foreign = {each.name: each for each in wanted.bound}, {each.name: each.foreign for each in wanted.foreign}
-    result, waiting, servers = _Read({}, {}, []), deque([*wanted.names, *foreign]), configuration.access.servers
+    result, waiting, servers = _Read(), deque([*wanted.names, *foreign]), configuration.access.servers
     stopped: list[str] = []  # the servers that have answered at first, but not for the first waiting group
-    only_names = AttributeOptions(configuration.options.attributes.user_name, (), (), (), (), (), ())
+    attribute = configuration.options.attributes.user_name
+    only_names = AttributeOptions(attribute, (), (), (), (), (), ())
+    items = tuple(replace(each, groups=()) for each in configuration.options.items)
 
     async def read(connection: Connection) -> None:
-        reader = reader_of(connection, replace(configuration.options, attributes=only_names))
-        await reader.top()  # a server that doesn't even answer this would fail for every group
+        reader = reader_of(connection, replace(configuration.options, attributes=only_names, items=items))
+        top = await reader.top()  # a server that doesn't even answer this would fail for every group
+        result.position = await reader.mark() if result.position is None else ""
+        with suppress(DirectoryRefused):  # such as for too many changes
+            if since and result.position and (newer := await reader.newer(since)):
+                changed = await reader.selected(ItemOptions(top, base=top, filter="(objectClass=*)"), newer)
+                result.newer, result.changed = (
+                    newer,
+                    {normalised_name(each.first(attribute).strip()) for each in changed},
+                )
         while waiting:
             name = waiting[0]
             stopped.append(connection.server)
             try:
                 if name in foreign:
-                    result.found[name] = await reader.foreign_members(foreign[name])
+                    result.found[name] = await reader.foreign_members(foreign[name], result.newer)
                 else:
                     await _read_group(reader, stored.get(name) or BoundGroup(name=name), result, by_names=by_names)
             except DirectoryRefused as error:
@@ -239,7 +304,7 @@ async def _read_group(reader: Reader, before: BoundGroup, result: _Read, *, by_n
     if isinstance(entry, group_entries.Namesakes):
         result.found[name] = f"{entry.count} groups have this name; write the distinguished name of one"
         return
-    result.found[name] = members = await reader.members(entry.name) if entry else None
+    result.found[name] = members = await reader.members(entry.name, result.newer) if entry else None
     if entry is None or members is None:
         result.bound[name] = _changed(before, misses=before.misses)
         result.missing.append(result.bound[name])
@@ -267,7 +332,7 @@ def _pass_on_foreign(result: _Read) -> None:
             size = sum(len(each.encode()) + 3 for each in foreign)
             if size <= min(left, FOREIGN_BYTES_MAX) and all(map(_shown, foreign)):
                 bound.foreign[:], left = sorted(foreign), left - size
-                result.found[name] = GroupMembers(members.entries, others)
+                result.found[name] = GroupMembers(members.entries, others, listed=members.listed)
 
 
 def _report(found: Mapping[str, Found], before: Mapping[str, RuleGroup]) -> list[RuleGroup]:

@@ -155,7 +155,8 @@ async def _read(
     if since is not None and not reader.missing:
         # If this is refused, for example because there are too many changes, all users are read instead.
         with suppress(DirectoryRefused):
-            if (changed := await reader.changed(since)) is not None:
+            if (newer := await reader.newer(since)) is not None:
+                changed = await reader.changed(newer)
                 return reader, mark, changed.found, changed.examined, None
     found = await reader.all_entries()
     return reader, mark, found, None, await read_policy(connection, reader, found)
@@ -193,6 +194,7 @@ class Run:
         self._lease = lease
         self._progress = progress
         self._recorded_s = 0.0
+        self._groups_mark = ""
 
     async def run(self, *, full: bool, by_names: bool = False) -> Comparison:
         """Compare, and apply the changes. Errors of either step are recorded, and raised."""
@@ -208,7 +210,10 @@ class Run:
         try:
             # Groups are followed even if the rest fails or waits.
             full = full or by_names or is_full(memory, options, memory.begun_ms)
-            missing = await follow_groups(self._client, self._configuration, self._lease, by_names=by_names, full=full)
+            since = "" if full else memory.groups_mark
+            missing, self._groups_mark = await follow_groups(
+                self._client, self._configuration, self._lease, by_names=by_names, full=full, since=since
+            )
             await disconnects.settle()
             full = full or bool(missing)
             compared = await compare(self._client, self._configuration, memory, full=full, by_names=by_names)
@@ -261,7 +266,9 @@ class Run:
         if added or moved:
             new_users = [each.user_id for each in added]
             names = [*new_users, *(name for each in moved for name in (each.user_id, each.former_user_id))]
-            await follow_groups(self._client, self._configuration, self._lease, new_users, reassigned=names, full=full)
+            _, self._groups_mark = await follow_groups(
+                self._client, self._configuration, self._lease, new_users, reassigned=names, full=full
+            )
         return refused + await apply(self._client, self._lease, added, partial(progress, len(first)))
 
     async def _report_policy(self, compared: Comparison) -> None:
@@ -297,7 +304,8 @@ class Run:
 
     async def _remember(self, memory: Memory) -> None:
         memory = memory.with_failed_servers(self._configuration.access.servers.problems)
-        memory = msgspec.structs.replace(memory, pause_s=pause_s(memory, self._configuration.options))
+        pause = pause_s(memory, self._configuration.options)
+        memory = msgspec.structs.replace(memory, pause_s=pause, groups_mark=self._groups_mark)
         await self._client.put_connector(self._lease, packed(memory))
 
 

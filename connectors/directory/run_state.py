@@ -38,6 +38,7 @@ class Memory(Struct, frozen=True, omit_defaults=True):
 
     options: str = ""  # a digest of the options with which `mark` was reached
     mark: str = ""  # the position from which the next run reads the directory's changes
+    groups_mark: str = ""  # the same for the groups in use, as `follow_groups` has returned it
     begun_ms: int = 0
     ended_ms: int = 0  # of the last complete run
     full_ms: int = 0  # the beginning of the last complete run with a full comparison

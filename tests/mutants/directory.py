@@ -26,6 +26,7 @@ HIDDEN = "connectors/directory/test_hidden.py::test_"
 ENTRIES = "connectors/directory/test_group_entries.py::test_"
 CHANGES = "connectors/directory/test_changes.py::test_"
 NESTING = "connectors/directory/test_nesting.py::test_"
+MEMBERSHIPS, MISSED = "a run of changes finds changed memberships, and reads only those", "membership was missed"
 FROM_SITE = "site/test_commands_from_site.py::test_"
 
 
@@ -55,6 +56,13 @@ MUTANTS = (
          ("changes-first-page", cluster.known_among, "if page.next_page_token", "if False", "departure was missed")),
     *_of("nested groups count", f"{NESTING}the_members_are_those_that_the_controller_finds_itself",
          ("nested-one-level", domain_groups.nesting_of, "if _WITH_MEMBERS & _classes(each)", "if False", "differs")),
+    *_of(MEMBERSHIPS, f"{NESTING}a_run_of_changes_reads_other_members_only_if_a_membership_has_changed",
+         ("members-all-read", domain_groups.nesting_of, "if newer and not", "if False and not", "members were read"),
+         ("members-lists", domain_groups.nesting_of, "lists_digest + groups_digest", "groups_digest", MISSED),
+         ("members-stored", rule_groups._mark_of, "*groups, stored)", "*groups)", MISSED)),
+    *_of(MEMBERSHIPS, f"{CHANGES}a_changed_account_is_the_only_member_that_is_read_unless_its_groups_change",
+         ("members-no-mark", run.Run.run, "else memory.groups_mark", 'else ""', "members were read"),
+         ("members-left", rule_groups._are_stored, "read.changed.union(present)", "set(present)", MISSED)),
     *_of("one group's failure costs no other", f"{NESTING}a_group_that_times_out_keeps_its_members_and_others_change",
          ("one-group-fails-all", rule_groups._read, "if not stopped or", "if True or", "was not updated")),
     *_of(UNKNOWN, f"{HIDDEN}an_ldap_group_with_hidden_members_is_not_empty",

@@ -12,13 +12,16 @@ import pytest
 from cluster.services import administration
 from cluster.state.core import copy_on_write
 from cluster.state.users import reads
-from connectors.directory import cluster, comparing
+from connectors.directory import cluster, comparing, reading
 from connectors.directory.account_marks import ldap_time
 from connectors.directory.comparing import Comparing
+from connectors.directory.configuration import load_configuration
 from connectors.directory.hidden_members import certain_users, possible_ids
 from connectors.directory.options import AttributeOptions, ItemOptions
 from connectors.directory.plan import KnownUser, plan, still_enabled
+from connectors.directory.rule_groups import follow_groups
 from connectors.directory.users import Entry, UserDetails
+from connectors.lease import under_lease
 from demo.directory.server import LdapServer
 from tests.support.directory.hidden import Connector
 from tests.support.rules import directory
@@ -89,10 +92,10 @@ def test_the_pages_do_not_change_the_result(monkeypatch):
 
 
 class Accounts(LdapServer):
-    """A directory with two groups. Their members change with the accounts' names and primary groups."""
+    """A directory with two groups. Their members change with their lists, and with names and primary groups."""
 
     def __init__(self, count):
-        self.accounts, self._made = {}, 0
+        self.accounts, self._made, self.listed = {}, 0, {"vpn": ["user1"], "wiki": ["user2"]}
         for number in range(count):
             self.add(f"user{number}")
         self.grow_old()
@@ -117,7 +120,7 @@ class Accounts(LdapServer):
             f"cn=reader,{BASE}": {"objectClass": ["applicationProcess"]},
         }
         for number, name in enumerate(("vpn", "wiki"), 1):
-            group = {"cn": [name], "entryUUID": [name], "gidNumber": [str(number)], "memberUid": [f"user{number}"]}
+            group = {"cn": [name], "entryUUID": [name], "gidNumber": [str(number)], "memberUid": self.listed[name]}
             entries[f"cn={name},{BASE}"] = {"objectClass": ["posixGroup"], **group}
         for key, each in self.accounts.items():
             values = {name: [value] for name, value in each.items()}
@@ -127,7 +130,7 @@ class Accounts(LdapServer):
     def change_one(self, random):
         key = random.choice([*self.accounts])
         free = random.choice(sorted({f"user{n}" for n in range(40)} - {each["uid"] for each in self.accounts.values()}))
-        match random.randrange(8):
+        match random.randrange(9):
             case 0:
                 self.add(free)
             case 1:
@@ -142,6 +145,8 @@ class Accounts(LdapServer):
                 self.change(key, ou=random.choice(["sales", "office", "former"]))
             case 6:
                 self.change(key, gidNumber=random.choice("123"))
+            case 7:
+                self.listed[random.choice(["vpn", "wiki"])] = [f"user{random.randrange(20)}" for _ in range(3)]
             case _:
                 self.change(key, mail=f"{random.randrange(100)}@example.org")
         self.publish()
@@ -168,6 +173,11 @@ async def state_of(connector):
     return users, await connector.org.role("connector").list_memberships("directory")
 
 
+async def groups_of_accounts(connector, accounts):
+    stored = await connector.org.role("connector").list_memberships("directory")
+    return {each["uid"]: stored.get(each["uid"]) for each in accounts.accounts.values()}
+
+
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 20))])
 async def test_changes_and_then_a_full_run_end_like_a_full_run_alone(tmp_path, monkeypatch, seed):
     for name, size in (("PAGE_SIZE", 9), ("ASKED", 2), ("ACCOUNTS_A_CALL", 1)):
@@ -183,6 +193,10 @@ async def test_changes_and_then_a_full_run_end_like_a_full_run_alone(tmp_path, m
             assert not changes.full
             applied += len(changes.changes)
             accounts.grow_old()
+            early = await groups_of_accounts(both, accounts)
+            client = both.org.role("connector")
+            await under_lease(client, "directory", partial(follow_groups, client, load_configuration(both.file)))
+            assert early == await groups_of_accounts(both, accounts), "reading all members has found other groups"
             left, _ = await both.sync(), await full.sync()
             assert not left.changes or before - accounts.accounts.keys(), "a change has waited for the full run"
         assert await state_of(both) == await state_of(full), DIFFERS
@@ -208,6 +222,20 @@ async def test_one_change_lists_no_other_users_and_many_departures_still_wait(tm
             compared = await connector.sync(full=False)
             assert (compared.full, bool(compared.waiting)) == (False, waits), "the limit is another one"
         assert len(await connector.enabled()) == 36
+
+
+async def test_a_changed_account_is_the_only_member_that_is_read_unless_its_groups_change(tmp_path, monkeypatch):
+    async with synchronized(tmp_path, accounts := Accounts(9)) as connector:
+        seen, entry_of = set(), reading.Ldap._entry_of
+        monkeypatch.setattr(reading.Ldap, "_entry_of", lambda *each: seen.add(each[1].text("uid")) or entry_of(*each))
+        accounts.change("id-8", mail="new@example.org")
+        accounts.publish()
+        assert len((await connector.sync(full=False)).changes) == 1
+        assert seen == {"user7"}, "unchanged members were read"
+        accounts.change("id-8", gidNumber="3")
+        accounts.publish()
+        await connector.sync(full=False)
+        assert "user7" not in await connector.members(), "a changed membership was missed"
 
 
 async def test_a_node_that_ignores_the_lists_hides_no_departure(tmp_path, monkeypatch):

@@ -9,6 +9,7 @@ from random import Random
 import pytest
 
 from connectors.directory import domain_groups
+from connectors.directory.active_directory import SID, sid_text
 from connectors.directory.configuration import load_configuration
 from connectors.directory.connection import read_from_any
 from connectors.directory.reading import reader_of
@@ -115,7 +116,7 @@ async def test_a_group_that_times_out_keeps_its_members_and_others_change(domain
         await org.apply(rule('groups = ["early", "slow", "tardy"]'))
         await connector.sync()
         domain.change("".join(modification(each, "member", f"CN=Berta,{STAFF}") for each in groups))
-        timeouts += ["at one server", "and at the other"]
+        timeouts += ["at one server", "and at the other"] * 2  # for the changed members, and then for all
         await connector.sync(full=False)
         assert await members() == {"early": ["bert"], "slow": ["anna"], "tardy": ["bert"]}, "a group was not updated"
         assert re.findall(r'group "(\w+)": the search .*? \(no answer within', connector.status()) == ["slow"]
@@ -126,6 +127,54 @@ async def test_a_group_that_times_out_keeps_its_members_and_others_change(domain
         assert await members() == {name: ["bert"] for name in names}
         assert "slow" not in connector.status()
     assert not [each for each in filters if IN_CHAIN in each]
+
+
+async def test_a_run_of_changes_reads_other_members_only_if_a_membership_has_changed(domain, tmp_path, monkeypatch):
+    async def search(session, base, scope, filter_text, attributes, page_size=0, take=None):
+        async def noting(page, has_more):
+            seen.update(each.name for each in page)
+            await take(page, has_more)
+
+        return await unseen(session, base, scope, filter_text, attributes, page_size, take and noting)
+
+    async def after(*changes):
+        """The members of each group, and whether an unchanged member's entry was read."""
+        domain.change("".join(changes)) if changes else None
+        seen.clear()
+        assert not (await connector.sync(full=False)).full
+        stored = await org.role("connector").list_memberships("directory")
+        members = (sorted(user.partition("@")[0] for user, own in stored.items() if each in own) for each in names)
+        return *map(" ".join, members), not seen.isdisjoint({user0, user1})
+
+    unseen, seen, names = Session.search, set(), ("wiki", "kiosks")
+    monkeypatch.setattr(Session, "search", search)
+    wiki, team, kiosks, anna, carl, dora, user0, user1 = (
+        f"CN={name},{STAFF}" for name in ("Wiki", "Team", "Kiosks", "Anna", "Carl", "Dora", "user0", "user1")
+    )
+    domain.change(ldif(team, "group", member=[user0, dora]) + ldif(wiki, "group", member=[team, anna]))
+    domain.change(ldif(kiosks, "group", member=carl))
+    async with organization(tmp_path) as org:
+        connector = Connector(org, tmp_path, samba.READER_PASSWORD, examples.active_directory(domain))
+        await org.apply(rule('groups = ["wiki", "kiosks"]'))
+        await connector.sync()
+        (group,) = await read_from_any(
+            load_configuration(connector.file).access, lambda each: each.search(kiosks, Scope.BASE, "(cn=*)", [SID])
+        )
+        primary = modification(carl, "primaryGroupID", sid_text(group).rpartition("-")[2])
+        unchanged = ("anna dora user0", "carl", False)
+        assert await after() == unchanged, "unchanged members were read"
+        assert await after(modification(anna, "mail", "new@example.test")) == unchanged, "unchanged members were read"
+        assert (await org.operator.get_user("anna@example.test")).user.person.mail == "new@example.test"
+
+        missed = "a changed membership was missed"
+        assert await after(modification(team, "member", user0, carl)) == ("anna carl user0", "carl", True), missed
+        assert await after(modification(team, "member", user0, dora), primary) == ("anna dora user0", "carl", True)
+        renamed = modification(dora, "userPrincipalName", "doris@example.test")
+        assert await after(renamed) == ("anna doris user0", "carl", True), missed
+        assert await after(f"dn: {dora}\nchangetype: delete\n\n") == ("anna user0", "carl", True), missed
+        assert await after() == ("anna user0", "carl", False)
+        await org.operator.delete_user("anna@example.test")  # this makes the groups of her name uncertain
+        assert await after() == ("anna user0", "carl", True), missed
 
 
 async def test_authenticated_users_count_as_nobody_and_status_names_the_group(domain, tmp_path):
