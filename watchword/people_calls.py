@@ -20,11 +20,13 @@ class PlannedChange(NamedTuple):
     """What a change would do, or why it would be refused.
 
     `changed_fields`: the fields of an existing user that would get another value. Nodes of release 0.2.0 name none.
+    `disconnects`: the user would be disconnected at an application.
     """
 
     error: WatchwordError | None
     effect: Effect
     changed_fields: Sequence[str] = ()
+    disconnects: bool = False
 
 
 class PeopleCalls(Calls):
@@ -67,7 +69,7 @@ class PeopleCalls(Calls):
         request = people.PutPeopleRequest(changes=changes, lease=lease)
         response = await self._call(lambda stubs: stubs.people.CheckPeople, request)
         return [
-            PlannedChange(error, _effect(result), tuple(result.changed_fields))
+            PlannedChange(error, _effect(result), tuple(result.changed_fields), result.disconnects)
             for error, result in zip(_refusals(response), response.results, strict=True)
         ]
 

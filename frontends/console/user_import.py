@@ -44,6 +44,7 @@ EFFECTS: Final = {
     "changed": said("changed"),
     "unchanged": said("unchanged"),
     "disabled": said("disabled"),
+    "disconnected": said("disconnected, if still connected"),
     "enabled again": said("enabled again"),
 }
 FIELD_CHANGED: Final = said("%(field)s changed")

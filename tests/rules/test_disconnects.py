@@ -1,6 +1,7 @@
 """Who is disconnected and who isn't, and what the cluster does with the answers."""
 
 import asyncio
+import json
 from contextlib import closing
 
 import pytest
@@ -22,6 +23,7 @@ from tests.support.rules.permitting import permit
 from tests.support.rules.reviews import changes_in
 from tests.support.state.restored import restore
 from watchword import errors
+from watchword.access import AccessContext
 from watchword.rule_calls import ProposedChange
 from watchword.v1 import disconnects_pb2 as messages
 from watchword.v1 import people_pb2 as people
@@ -193,6 +195,26 @@ async def test_the_page_has_a_receipt_for_every_application(org, gateways):
     assert (await gateways.receipts())["vpn"] == "SIGNED_IN_AGAIN"
     org.node.now_ms += 30 * DAY_MS
     assert await gateways.receipts() == {}
+
+
+async def test_a_user_who_leaves_a_group_has_a_receipt_where_no_disconnect_can_be_sent(org, gateways):
+    await permit(org, {"intranet": ["local:VPN"]}, APPLICATIONS, radius=["vpn", "wifi"], saml=["intranet"])
+    saml, access = await org.service("saml"), AccessContext("intranet", "", password_checked=True)
+    assert (await saml.verify("anna", org.code("anna"), application="Intranet", access=access)).accepted
+    assert await gateways.receipts() == {}
+    await org.operator.put_people([people.PersonChange(user_id=each, person={"group": ""}) for each in ("anna", "ben")])
+    assert (await gateways.receipts(), await gateways.receipts("ben")) == ({"Intranet": "UNREACHABLE"}, {})
+
+
+async def test_the_plan_of_an_import_counts_the_users_whom_it_disconnects(org, gateways, tmp_path, capsys):
+    await org.add("carl", group="VPN")  # he has never connected
+    rows = "user,group,enabled\nanna,Sales,yes\nben,VPN,no\ncarl,Sales,no\n"
+    (file := tmp_path / "users.csv").write_text(rows)
+    assert await org.command("user", "import", str(file), "--dry-run", "--json") == 0
+    assert json.loads(capsys.readouterr().out)["plan"] == {"disabled": 2, "disconnected": 2, "group changed": 2}
+    assert await gateways.take() == [], KICKED
+    assert await org.command("user", "import", str(file)) == 0
+    assert await gateways.answer() == ["CORP\\Anna", "ben"], STAYED
 
 
 async def test_a_connection_that_was_still_being_made_is_ended_a_minute_later(org, gateways):

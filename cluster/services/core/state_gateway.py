@@ -20,6 +20,7 @@ from cluster.state.core.commands import Barrier, Command, Passkey
 from cluster.state.core.names import STAFF_USER
 from cluster.state.core.records import NO_ACCESS, AccessContext, without_page
 from cluster.state.core.results import Result
+from cluster.state.core.store import Transaction
 from cluster.state.members.versions import needed_version
 
 TRIAL: Final = "trial"  # the request id of a trial, which the state does not remember
@@ -72,9 +73,13 @@ class StateGateway:
         """
         return self.state.trial(self._packed(command, TRIAL, client or current_caller().identity, generated, access))
 
+    def tried(self, command: Command) -> tuple[Result, Transaction | None]:
+        """As `trial`, with the transaction of a command that would not be refused."""
+        return self.state.tried(self._packed(command, TRIAL, current_caller().identity, b"", NO_ACCESS))
+
     def if_unchanged(self, command: Command) -> Result | None:
         """The result of the caller's command if it would succeed without changing anything in this node's state."""
-        result, transaction = self.state.tried(self._packed(command, TRIAL, current_caller().identity, b"", NO_ACCESS))
+        result, transaction = self.tried(command)
         return result if transaction is not None and not transaction.writes else None
 
     def after(self, state: State, command: Command, generated: bytes = b"") -> State:

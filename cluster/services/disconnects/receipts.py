@@ -6,6 +6,7 @@ from typing import Any, Final
 from cluster.services.rules.policies import site_file
 from cluster.services.site.file_facts import applications_in, display_name_of
 from cluster.state.apply import State
+from cluster.state.core.results import Reason
 from cluster.state.disconnects import queue, signed_in, triggers
 from cluster.state.disconnects.records import (
     DISCONNECTS,
@@ -17,6 +18,7 @@ from cluster.state.disconnects.records import (
     hold_term,
     name_term,
 )
+from cluster.state.sign_in.records import ATTEMPTS
 from cluster.state.site.declarations import DISCONNECTING
 from watchword.v1 import disconnects_pb2 as messages
 from watchword.v1.disconnects_pb2 import DisconnectReceipt, DisconnectResult, WaitingDisconnects
@@ -37,8 +39,12 @@ def is_reachable(options: Mapping[str, Any]) -> bool:
 
 
 def of_user(state: State, user_id: str, now_ms: int) -> list[DisconnectReceipt]:
-    """The receipts of the last 30 days. After a revocation, every application of the site is in one of them."""
-    own = signed_in.of(state, user_id.encode())
+    """The receipts of the last 30 days. After a revocation, every application of the site is in one of them.
+
+    Sign-ins to an application that can't be reached are not kept. So after the user has left its permitted groups, it
+    has a receipt only if it is in the user's last attempts.
+    """
+    own = signed_in.of(state, key := user_id.encode())
     is_revoked = bool(own.revoked_ms) and now_ms < own.revoked_ms + SHOWN_MS
     results: dict[str, list[tuple[DisconnectResult.ValueType, int]]] = {}
     for each in own.signed_in:
@@ -46,9 +52,12 @@ def of_user(state: State, user_id: str, now_ms: int) -> list[DisconnectReceipt]:
             results.setdefault(each.application, []).append((_result(state, each, now_ms), each.changed_ms))
         elif is_revoked:
             results.setdefault(each.application, []).append((messages.DISCONNECT_RESULT_SIGNED_IN_AGAIN, 0))
-    applications = applications_in(site_file(state)) if is_revoked or results else {}
+    attempts = state.read(ATTEMPTS, key) or []
+    used = {each.application for each in attempts if each.reason == Reason.ACCEPTED and now_ms < each.at_ms + SHOWN_MS}
+    applications = applications_in(site_file(state)) if is_revoked or results or used else {}
     for name, options in applications.items():
-        if not is_reachable(options) and (is_revoked or name in results):
+        has_left = display_name_of(name, options) in used and signed_in.has_left(state, name, key, now_ms)
+        if not is_reachable(options) and (is_revoked or has_left or name in results):
             results[name] = [(messages.DISCONNECT_RESULT_UNREACHABLE, 0)]
         elif is_revoked:
             results.setdefault(name, [(messages.DISCONNECT_RESULT_NO_SIGN_IN, 0)])

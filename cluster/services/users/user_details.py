@@ -31,6 +31,7 @@ from cluster.state.clients.commands import ApproveConnector, PutConnector, Reque
 from cluster.state.core import expiring
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Result
+from cluster.state.disconnects import queue
 from cluster.state.disconnects.commands import SettleDisconnects
 from cluster.state.first_factor.commands import ReportLockoutPolicy
 from cluster.state.mail import reads as mail_reads
@@ -112,7 +113,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
     def _check(self, change: messages.PersonChange, lease: tuple[str, int]) -> messages.PersonResult:
         try:
             command = self._command(change, lease)
-            result = self._gateway.trial(command)
+            result, transaction = self._gateway.tried(command)
         except CallError as error:
             return details_result(error)
         # STALE means that the change would need an initial PIN, which a check does not generate.
@@ -121,6 +122,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         answer.unchanged = answer.exists and result.code is Code.OK and not result.events
         if answer.exists and result.code in (Code.OK, Code.STALE) and not answer.unchanged:
             answer.changed_fields.extend(changed_fields(self._gateway.state, command))
+        answer.disconnects = transaction is not None and queue.is_added_to(transaction)
         return answer
 
     async def _tell_former_phone(self, user_id: str, before_ms: int, request_id: str, until: float) -> None:

@@ -40,6 +40,12 @@ def put(transaction: Transaction, user_id: str, one: SignedIn, context: Context)
     _put(transaction, Disconnect(one.application, one.name, one.places, user_id, context.now_ms), context)
 
 
+def is_added_to(transaction: Transaction) -> bool:
+    """Whether the transaction's command disconnects anybody."""
+    written = (transaction.read(DISCONNECTS, key) for table, key in transaction.writes if table == DISCONNECTS.name)
+    return any(each is not None and not each.is_sign_out for each in written)
+
+
 def put_sign_out(transaction: Transaction, user_id: str, application: str, index: bytes, context: Context) -> None:
     """Queue the logout of one session of single sign-on, if the application has got its index and takes logouts."""
     has_room = len(transaction.before(DISCONNECTS)) < SIGN_OUTS_MAX

@@ -88,6 +88,8 @@ class Review:
             self.plan.counts[kind] += 1
         if not planned.changed_fields:
             self.plan.counts[planned.effect] += 1
+        if planned.disconnects:
+            self.plan.counts["disconnected"] += 1
         if "enabled" in planned.changed_fields and person.enabled:
             self.plan.warn(row.line, ENABLES)
         if planned.effect == "added" and len(self._new_contacts) < NEW_CONTACTS_MAX:
