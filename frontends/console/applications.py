@@ -168,7 +168,7 @@ class Entered(NamedTuple):
     display_name: str = ""
     details: Details | None = None
     unreadable_metadata: str = ""
-    saml: importing.Imported | None = None  # of a new application
+    saml: importing.ImportedMetadata | None = None  # of a new application
     metadata: str = ""  # as it was pasted, so that a corrected form still has it
     single_sign_on: bool = False  # of a new application
 
@@ -436,7 +436,7 @@ def entered_in(form: Mapping[str, str], tables: Tables) -> Entered:
     )
 
 
-def _with_metadata(typed: importing.Imported, metadata: str, *, has_groups: bool) -> importing.Imported:
+def _with_metadata(typed: importing.ImportedMetadata, metadata: str, *, has_groups: bool) -> importing.ImportedMetadata:
     """A URL that was only typed has no index. Raises Unreadable."""
     found = importing.imported([provider_in(metadata.encode())], has_groups=has_groups)
     both = importing.typed(typed.entity_ids + found.entity_ids, typed.acs_urls + found.acs_urls)

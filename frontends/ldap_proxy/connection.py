@@ -30,7 +30,7 @@ from frontends.radius.errors import Discarded
 from frontends.radius.typed import Typed
 from frontends.sign_in import sign_in, steps
 from frontends.sign_in.admission import WAIT_S, Arrival, within
-from frontends.sign_in.binds import Attempt, BindDirectory, Binds, UnknownUser
+from frontends.sign_in.binds import BindAttempt, BindDirectory, Binds, UnknownUser
 from watchword import errors
 from watchword.methods import APP, CALL, CODE, FALLBACKS, TEXT
 
@@ -209,7 +209,7 @@ class Connection:
             upstream, result = await self._try_password(request, entry, fields.password)
             return result.why
 
-        attempt = Attempt(
+        attempt = BindAttempt(
             self._context.signs_in_to,
             options.remember_s,
             bind.name,

@@ -17,7 +17,7 @@ from connectors.reporting import reporting
 from frontends.addresses import listen
 from frontends.ldap_proxy.configuration import Application, Configuration
 from frontends.ldap_proxy.connection import Context, serve
-from frontends.sign_in.admission import Admission
+from frontends.sign_in.admission import FrontEndAdmission
 from frontends.sign_in.binds import BindDirectory, Binds
 from watchword.client import Client
 
@@ -30,7 +30,7 @@ async def run(
     configuration: Configuration, log: FilteringBoundLogger, stop: asyncio.Event, ready: Callable[[], object]
 ) -> None:
     """Serve until `stop` is set. Raises ConfigurationError or watchword.errors.ProfileError."""
-    admission = Admission(log, configuration.options.ldap)
+    admission = FrontEndAdmission(log, configuration.options.ldap)
     async with (
         cluster_client(configuration.profile, prefer_leader=True) as client,
         reporting(client, admission.load),
@@ -48,11 +48,11 @@ async def serving(
     cluster: Client,
     log: FilteringBoundLogger,
     now_s: Callable[[], float] = time.time,
-    admission: Admission | None = None,
+    admission: FrontEndAdmission | None = None,
 ) -> AsyncIterator[None]:
     """Listen and serve until the block ends, which closes all connections."""
     server = _Server(
-        configuration, Binds(cluster, configuration.state_key, now_s, log, admission or Admission(log)), log
+        configuration, Binds(cluster, configuration.state_key, now_s, log, admission or FrontEndAdmission(log)), log
     )
     with ExitStack() as stack:
         listeners = [stack.enter_context(listen(address)) for address in configuration.all_addresses]

@@ -22,7 +22,7 @@ AUTHENTICATION_METHODS = ["client_secret_basic", "client_secret_post", "none"]
 ACCESS = "openid access"
 
 
-class Access(Struct, frozen=True, array_like=True):
+class AccessTokenContents(Struct, frozen=True, array_like=True):
     """The contents of an access token. Only our own UserInfo endpoint accepts it."""
 
     subject: str
@@ -79,7 +79,9 @@ class Tokens:
                 sent=fields.get("redirect_uri", "").partition("?")[0],  # a faulty client repeats the code in its query
             )
         of_user = {name: value for name, value in answered.claims.items() if name in NAMES}
-        access = Access(answered.subject, of_user, answered.client, answered.user, answered.holder, answered.generation)
+        access = AccessTokenContents(
+            answered.subject, of_user, answered.client, answered.user, answered.holder, answered.generation
+        )
         try:
             if client.options.backchannel_logout_uri and not await self._record(client, access, answered):
                 return self._refusals.answer(claimed, "invalid_grant", "the user has lost access since the sign-in")
@@ -96,7 +98,7 @@ class Tokens:
             }
         )
 
-    async def _record(self, client: OidcClient, access: Access, answered: CodeContents) -> bool:
+    async def _record(self, client: OidcClient, access: AccessTokenContents, answered: CodeContents) -> bool:
         """Tell the cluster what a logout must name. A revocation before that has sent none, so it refuses the code."""
         subject, index = access.subject.encode(), bytes.fromhex(str(answered.claims.get("sid", "")))
         with until_upgraded():
@@ -124,7 +126,7 @@ class Tokens:
         tokens = await _tokens_in(request)
         if len(tokens) > 1:
             return error_answer("invalid_request", "the header and the form have different access tokens")
-        access = self._site.forms.open(ACCESS, tokens.pop(), Access) if tokens else None
+        access = self._site.forms.open(ACCESS, tokens.pop(), AccessTokenContents) if tokens else None
         try:
             if access is not None and await self._stands(access):
                 return JSONResponse({"sub": access.subject, **access.claims})
@@ -133,7 +135,7 @@ class Tokens:
         headers = {"www-authenticate": 'Bearer error="invalid_token"'}
         return error_answer("invalid_token", "the access token is invalid or expired", 401, headers)
 
-    async def _stands(self, access: Access) -> bool:
+    async def _stands(self, access: AccessTokenContents) -> bool:
         """A token of release 0.4.0 names no user, and lasts five minutes."""
         if not access.user:
             return True

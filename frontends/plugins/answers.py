@@ -11,7 +11,7 @@ from typing import Any, Final, Literal, NamedTuple
 
 from starlette.responses import JSONResponse
 
-from frontends.sign_in.logons import NoOfflineKey, OfflineKey
+from frontends.sign_in.logons import NoOfflineKey, OfflineLogonKey
 
 _UNKNOWN_USER: Final = 904  # the only error after which the credential provider returns to its first step
 _NO_LONGER_OFFLINE: Final = 905  # the only answer to a refill after which it deletes its copy of a key
@@ -25,23 +25,23 @@ class PasskeyOffer(NamedTuple):
     is_preferred: bool
 
 
-def accepted(message: str, token_id: str, offline: OfflineKey | None = None, name: str = "") -> JSONResponse:
+def accepted(message: str, token_id: str, offline: OfflineLogonKey | None = None, name: str = "") -> JSONResponse:
     """The credential provider stores an `offline` key under `name`, and later logs that name on."""
     detail = {"message": message, "serial": token_id, "type": "totp"}
     items = [] if offline is None else [_offline_item(offline) | {"username": name, "serial": token_id}]
     return _answer({"status": True, "value": True, "authentication": "ACCEPT"}, detail, offline=items)
 
 
-def refilled(found: OfflineKey | NoOfflineKey) -> JSONResponse:
+def refilled(found: OfflineLogonKey | NoOfflineKey) -> JSONResponse:
     """Answer a refill. Only a refill token renews the PC's copy."""
-    if isinstance(found, OfflineKey):
+    if isinstance(found, OfflineLogonKey):
         return _answer({"status": True, "value": True}, offline=[_offline_item(found)])
     code = _NO_LONGER_OFFLINE if found.is_lasting else 403
     message = "this key can no longer be used offline" if found.is_lasting else "this key was not renewed"
     return _answer({"status": False, "error": {"code": code, "message": message}}, status=400)
 
 
-def _offline_item(key: OfflineKey) -> dict[str, Any]:
+def _offline_item(key: OfflineLogonKey) -> dict[str, Any]:
     """The provider compares the credential's ID as text, without padding, and takes a key of even length for hex."""
     credential_id = base64.urlsafe_b64encode(key.credential_id).rstrip(b"=").decode()
     stored = {"pubKey": key.public_key.hex(), "credentialId": credential_id, "rpId": key.domain}

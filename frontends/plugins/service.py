@@ -15,7 +15,7 @@ from frontends.plugins import answers
 from frontends.plugins.clients import PluginClient, find_client, load_clients
 from frontends.plugins.fields import WINDOWS_PASSKEY, address_of_user, decoded, fields_of, passkey_of, user_of
 from frontends.plugins.options import RELATED_ORIGINS, PluginsOptions
-from frontends.plugins.sign_in import Attempt, PluginRequests
+from frontends.plugins.sign_in import PluginAttempt, PluginRequests
 from frontends.sign_in.sign_in import SignInAddress
 from frontends.web.site import WebService, WebSite, address_of
 from watchword import errors
@@ -105,7 +105,7 @@ class Calls:
         match request.method, request.path_params["call"].strip("/"):
             case "POST", "validate/check" | "validate/triggerchallenge" as call:
                 user = user_of(fields, self._domains)
-                attempt = Attempt(
+                attempt = PluginAttempt(
                     client,
                     user,
                     fields.get("pass", ""),

@@ -18,8 +18,8 @@ from frontends.plugins.options import PluginsOptions
 from frontends.plugins.transactions import VALID_S, Progress, Transactions
 from frontends.sign_in import steps
 from frontends.sign_in.admission import WAIT_S, Arrival, within
-from frontends.sign_in.dialog import Dialog, PhoneOffer
-from frontends.sign_in.logons import Logons, NoOfflineKey, OfflineKey
+from frontends.sign_in.dialog import PhoneOffer, SignInDialog
+from frontends.sign_in.logons import Logons, NoOfflineKey, OfflineLogonKey
 from frontends.sign_in.sign_in import (
     ProtocolTurn,
     Proved,
@@ -37,7 +37,7 @@ from watchword.methods import ALL, BY_PHONE, FALLBACKS, PASSKEY
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class Attempt:
+class PluginAttempt:
     """A plug-in's request. `user` is the name in the cluster, and `other_names` may be the same account's."""
 
     client: PluginClient
@@ -60,7 +60,7 @@ class PluginRequests:
         self._logons = Logons(options.ldap, site.directory, site.sign_ins)
         self.prompts = options.prompts
 
-    async def answer(self, attempt: Attempt, *, triggers: bool) -> JSONResponse:
+    async def answer(self, attempt: PluginAttempt, *, triggers: bool) -> JSONResponse:
         """Start a sign-in, or continue with what the user typed. After a poll, plug-ins send an empty text."""
         options, dialog = attempt.client.options, self._dialog(attempt.client, attempt.user, attempt.address)
         passcode = attempt.typed if may_be_passcode(attempt.typed) and not triggers else None
@@ -79,7 +79,7 @@ class PluginRequests:
             return rejected(self.prompts.expired)
         return await self._go_on(attempt, dialog, progress, method)
 
-    async def _log_on(self, attempt: Attempt, dialog: Dialog, arrival: Arrival) -> JSONResponse:
+    async def _log_on(self, attempt: PluginAttempt, dialog: SignInDialog, arrival: Arrival) -> JSONResponse:
         """Check the password, and begin the second factor.
 
         The credential provider asks for a code after every answer but an acceptance. Without a transaction, it would
@@ -106,13 +106,15 @@ class PluginRequests:
         failing = self._transactions.begin(attempt.client.options.name, attempt.user, Progress(Stage.CODE))
         return challenged(f"{problem} {self.prompts.start_over}", failing)
 
-    async def _resume(self, dialog: Dialog, progress: Progress | None) -> bool:
+    async def _resume(self, dialog: SignInDialog, progress: Progress | None) -> bool:
         """Each prompt renews the transaction, but not the password's age."""
         if progress is None or progress.logon is None or self._now_s() >= progress.logon_s + VALID_S:
             return False
         return await self._logons.resume(dialog, progress.logon)
 
-    async def _go_on(self, attempt: Attempt, dialog: Dialog, progress: Progress, method: str) -> JSONResponse:
+    async def _go_on(
+        self, attempt: PluginAttempt, dialog: SignInDialog, progress: Progress, method: str
+    ) -> JSONResponse:
         typed, stage = attempt.typed, Stage.RINGING if progress.challenge_id else progress.stage
         if stage is Stage.PIN and not without_separators(typed).isdigit():  # a recovery code, a bypass or a method
             stage = Stage.CODE
@@ -137,7 +139,7 @@ class PluginRequests:
                     return rejected(self.prompts.expired)
         return await self._render(attempt, dialog, outcome, progress)
 
-    async def _reject(self, attempt: Attempt, dialog: Dialog, progress: Progress) -> JSONResponse:
+    async def _reject(self, attempt: PluginAttempt, dialog: SignInDialog, progress: Progress) -> JSONResponse:
         """The credential provider stops polling at a rejection, so it gets an open challenge again instead."""
         if progress.logon and progress.challenge_id:
             outcome = await dialog.sign_in.poll(progress.challenge_id, 0)
@@ -145,7 +147,7 @@ class PluginRequests:
                 return await self._render(attempt, dialog, outcome, progress, self._why_rejected(attempt))
         return rejected(self._why_rejected(attempt))
 
-    def _why_rejected(self, attempt: Attempt) -> str:
+    def _why_rejected(self, attempt: PluginAttempt) -> str:
         return self.prompts.passkey_rejected if attempt.passkey else self.prompts.rejected
 
     async def poll(self, client: PluginClient, transaction_id: str) -> JSONResponse:
@@ -173,7 +175,7 @@ class PluginRequests:
                 return refilled(await self._logons.offline_key(sign_in, token_id, proof, offered=offered))
         return refilled(NoOfflineKey(is_lasting=False))
 
-    async def _offline_key(self, attempt: Attempt, dialog: Dialog, token_id: str) -> OfflineKey | None:
+    async def _offline_key(self, attempt: PluginAttempt, dialog: SignInDialog, token_id: str) -> OfflineLogonKey | None:
         """The user is accepted already, so a failure here only leaves the PC without a new copy."""
         if not (attempt.passkey and attempt.client.options.offline):
             return None
@@ -182,9 +184,9 @@ class PluginRequests:
         except errors.WatchwordError as error:
             self._shared.log.warning("no_decision", why=error.reason)
             return None
-        return found if isinstance(found, OfflineKey) else None
+        return found if isinstance(found, OfflineLogonKey) else None
 
-    def _dialog(self, client: PluginClient, user: str, address: SignInAddress) -> Dialog:
+    def _dialog(self, client: PluginClient, user: str, address: SignInAddress) -> SignInDialog:
         options = client.options
         name, proved = options.name, Proved.PASSWORD if options.password_checked else Proved.NOTHING
         methods = ALL if options.has_passkeys else ALL - {PASSKEY}
@@ -192,12 +194,12 @@ class PluginRequests:
             name, options.application or name, methods, WaitingScreen.PROMPT, needs_factor=False
         )
         turn = ProtocolTurn(session=os.urandom(SESSION_BYTES))
-        return Dialog(
+        return SignInDialog(
             SignIn(self._shared, user, application, address, proved, turn), PhoneOffer.START, options.change_pin
         )
 
     async def _render(
-        self, attempt: Attempt, dialog: Dialog, outcome: StepOutcome, before: Progress, problem: str = ""
+        self, attempt: PluginAttempt, dialog: SignInDialog, outcome: StepOutcome, before: Progress, problem: str = ""
     ) -> JSONResponse:
         match step := outcome.step:
             case steps.Accept():
@@ -220,13 +222,13 @@ class PluginRequests:
             case _:
                 assert_never(step)
 
-    async def _passkey_offer(self, dialog: Dialog, step: steps.Ask) -> PasskeyOffer | None:
+    async def _passkey_offer(self, dialog: SignInDialog, step: steps.Ask) -> PasskeyOffer | None:
         if step.passcode or not (options := await self._logons.passkey_options(dialog.sign_in)):
             return None
         is_only_method = dialog.choice is not None and dialog.choice.methods - FALLBACKS == {PASSKEY}
         return PasskeyOffer(self.prompts.passkey, options, is_only_method or step.method == PASSKEY)
 
-    async def _prompt(self, dialog: Dialog, step: steps.Ask) -> str:
+    async def _prompt(self, dialog: SignInDialog, step: steps.Ask) -> str:
         prompts, challenge = self.prompts, step.challenge
         if challenge is not None and challenge.method in BY_PHONE:
             return prompts.for_challenge(challenge)

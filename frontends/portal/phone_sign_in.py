@@ -19,7 +19,7 @@ from frontends.portal.sign_in import PortalSignIn
 from frontends.portal.visit import PortalVisit
 from frontends.sign_in.sign_in import ProtocolTurn, Proved, SignIn, SignInApplication, WaitingScreen
 from frontends.sign_in.steps import Ask, BeginByPhone, Stage
-from frontends.sign_in.tries import Pace
+from frontends.sign_in.tries import RefusalPace
 from frontends.web.forms import form_of
 from frontends.web.site import origin_at, sign_in_address
 from watchword import errors
@@ -35,7 +35,8 @@ class PhoneSignIn:
 
     portal: Portal
     sign_in: PortalSignIn
-    pace: Pace = field(default_factory=Pace)  # a password is tried only for users with a phone, which must not show
+    # A password is tried only for users with a phone, which must not show.
+    pace: RefusalPace = field(default_factory=RefusalPace)
 
     def routes(self) -> tuple[Route, ...]:
         if not self.portal.phones:

@@ -7,7 +7,7 @@ Three attributes are added when the packet is made: State in `server.py`, Messag
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from frontends.radius.attempt import Attempt
+from frontends.radius.attempt import RadiusAttempt
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.merging import added_up, disputed, merged, replaced, with_upstream
 from frontends.radius.packets import Attribute, Type, attribute_bytes, attributes_of
@@ -54,7 +54,7 @@ Answer = Accepted | Rejected | Challenged
 
 
 def accept(
-    attempt: Attempt, progress: Progress, because: str, further: tuple[Attribute, ...] = ()
+    attempt: RadiusAttempt, progress: Progress, because: str, further: tuple[Attribute, ...] = ()
 ) -> Accepted | Rejected:
     """Accept with the attributes of the user's groups, then the client's, then the upstream server's.
 

@@ -39,7 +39,7 @@ _PURPOSES: Final[dict[Purpose, str]] = {
 
 
 @dataclass(frozen=True, slots=True)
-class Attempt:
+class RadiusAttempt:
     """A parsed request. `name` is the user name as typed, and `user` is the name in the cluster.
 
     `typed` is the password field, or only the password if the field also held a `code` or a `method`. `deadline` is a

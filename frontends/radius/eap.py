@@ -23,7 +23,7 @@ from frontends.radius.packets import VALUE_BYTES_MAX, Attribute, Request, Type, 
 from frontends.radius.sign_in import AccessRequests
 from frontends.radius.state import Unusable, sealed_state
 from frontends.sealing import unseal
-from frontends.sign_in.admission import Admission
+from frontends.sign_in.admission import FrontEndAdmission
 
 PURPOSE = b"watchword radius eap 1"
 REQUEST, RESPONSE, SUCCESS, FAILURE = 1, 2, 3, 4  # codes
@@ -91,7 +91,7 @@ class EapSignIn:
         return self._sign_in.held
 
     @property
-    def admission(self) -> Admission:
+    def admission(self) -> FrontEndAdmission:
         return self._sign_in.admission
 
     def has_begun(self, request: Request, client: RadiusClient) -> bool:

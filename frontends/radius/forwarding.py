@@ -14,7 +14,7 @@ from functools import partial
 
 from frontends.errors import NoDecision
 from frontends.radius.answers import Answer, Rejected, accept, groups_of, pass_on, state_refused
-from frontends.radius.attempt import Attempt
+from frontends.radius.attempt import RadiusAttempt
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.eap import BEFORE_IDENTITY, EapSignIn, with_failure
 from frontends.radius.first_factor import Authenticated, Refused, UpstreamChallenge
@@ -25,7 +25,7 @@ from frontends.radius.relay import Relay
 from frontends.radius.shared_answers import SharedAnswers
 from frontends.radius.sign_in import AccessRequests
 from frontends.radius.state import Progress, StateSealer, Unusable
-from frontends.sign_in.admission import Admission
+from frontends.sign_in.admission import FrontEndAdmission
 from frontends.sign_in.cluster import Storage, await_until
 from frontends.sign_in.gateways import UPSTREAM_S
 from frontends.sign_in.sign_in import Purpose
@@ -66,7 +66,7 @@ class Forwarding:
         return self._handler.held + self._held
 
     @property
-    def admission(self) -> Admission:
+    def admission(self) -> FrontEndAdmission:
         return self._handler.admission
 
     def has_begun(self, request: Request, client: RadiusClient) -> bool:
@@ -91,10 +91,10 @@ class Forwarding:
             return Rejected("no_longer_forwarded")
         return await self._handler.answer(request, client, request_id)
 
-    async def _forwarded(self, attempt: Attempt, name: str, purpose: Purpose) -> Accept | None:
+    async def _forwarded(self, attempt: RadiusAttempt, name: str, purpose: Purpose) -> Accept | None:
         return await self._sign_in.dialog(attempt).forwarded(name, purpose, unknown_names=self._unknown_names)
 
-    async def _relay_once(self, attempt: Attempt, granted: Accept, progress: Progress | None) -> Answer:
+    async def _relay_once(self, attempt: RadiusAttempt, granted: Accept, progress: Progress | None) -> Answer:
         """Relay the request, or wait for the answer of another server that has received it too."""
         relay = partial(self._relay, attempt, granted, progress)
         self._held += self._waits
@@ -106,7 +106,7 @@ class Forwarding:
         finally:
             self._held -= self._waits
 
-    async def _relay(self, attempt: Attempt, granted: Accept, progress: Progress | None) -> Answer:
+    async def _relay(self, attempt: RadiusAttempt, granted: Accept, progress: Progress | None) -> Answer:
         if why := await self._sign_in.dialog(attempt).refuse_own_account(attempt.name):
             return Rejected(why)
         request = attempt.request

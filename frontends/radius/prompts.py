@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from frontends.errors import CallEnded, NoDecision
 from frontends.pins import CODE_DIGITS, without_separators
 from frontends.radius.answers import Answer, Challenged, Rejected, accept, ask, groups_of
-from frontends.radius.attempt import Attempt, derived_id
+from frontends.radius.attempt import RadiusAttempt, derived_id
 from frontends.radius.errors import StateTooLarge
 from frontends.radius.large_state import LargeStateSealer
 from frontends.radius.options import Prompts
@@ -27,7 +27,7 @@ from frontends.radius.state import Expired, Progress
 from frontends.radius.typed import DUO_WORDS
 from frontends.sign_in import password_changes, steps
 from frontends.sign_in.cluster import Storage, await_until, claim
-from frontends.sign_in.dialog import NOT_POSSIBLE, Dialog, PhoneOffer
+from frontends.sign_in.dialog import NOT_POSSIBLE, PhoneOffer, SignInDialog
 from frontends.sign_in.finishing import ENDED
 from frontends.sign_in.gateways import GatewayDialog
 from frontends.sign_in.sign_in import StepOutcome
@@ -54,7 +54,7 @@ class Prompter:
         self._prompts = prompts
         self.held = 0
 
-    def chosen(self, attempt: Attempt) -> steps.BeginByPhone | None:
+    def chosen(self, attempt: RadiusAttempt) -> steps.BeginByPhone | None:
         """Parse a method that the user typed, such as `phone`, and the PIN before it. None for any other input."""
         if attempt.client.options.phones == "none":
             return None
@@ -65,7 +65,7 @@ class Prompter:
                 return steps.BeginByPhone(method, words.removesuffix(word).strip(" ,;"))
         return None
 
-    async def go_on(self, attempt: Attempt, dialog: Dialog, progress: Progress) -> Answer:
+    async def go_on(self, attempt: RadiusAttempt, dialog: SignInDialog, progress: Progress) -> Answer:
         """Continue with the user's answer to a prompt."""
         stage, passcode, chosen = progress.stage, attempt.typed.passcode, self.chosen(attempt)
         if stage is Stage.NEXT_CODE:
@@ -86,7 +86,7 @@ class Prompter:
             await dialog.sign_in.cancel(challenge_id)
         return answer
 
-    async def change_password(self, attempt: Attempt, dialog: GatewayDialog, progress: Progress) -> Answer:
+    async def change_password(self, attempt: RadiusAttempt, dialog: GatewayDialog, progress: Progress) -> Answer:
         """Continue with a new password, or with its confirmation."""
         expired, typed, prompts = progress.expired, attempt.typed.text, self._prompts
         assert expired is not None, "only such a sign-in reaches this stage"
@@ -114,7 +114,13 @@ class Prompter:
         return _told(because, self._prompts.expired)
 
     async def render(
-        self, attempt: Attempt, dialog: Dialog, progress: Progress, outcome: StepOutcome, *, again: bool = False
+        self,
+        attempt: RadiusAttempt,
+        dialog: SignInDialog,
+        progress: Progress,
+        outcome: StepOutcome,
+        *,
+        again: bool = False,
     ) -> Answer:
         """The answer to the packet. `again`: the user has been prompted for this challenge before."""
         if isinstance(outcome.answer, Challenge) and dialog.phones is PhoneOffer.HOLD:
@@ -138,12 +144,12 @@ class Prompter:
             case _:
                 assert_never(step)
 
-    async def state(self, attempt: Attempt, progress: Progress) -> bytes:
+    async def state(self, attempt: RadiusAttempt, progress: Progress) -> bytes:
         """Seal the progress into the value of the State attribute."""
         sealing = self._states.seal(progress, attempt.client.options.name, attempt.name, progress.user or attempt.user)
         return await await_until(attempt.deadline, sealing)
 
-    async def hold(self, attempt: Attempt, dialog: Dialog, progress: Progress) -> Answer:
+    async def hold(self, attempt: RadiusAttempt, dialog: SignInDialog, progress: Progress) -> Answer:
         """Wait for the end of the challenge. Raises NoDecision if it is still open at the packet's deadline."""
         self.held += 1
         try:
@@ -157,7 +163,9 @@ class Prompter:
             return Rejected("decided", why=outcome.because)
         return await self.render(attempt, dialog, progress, outcome)
 
-    async def _accept(self, attempt: Attempt, dialog: Dialog, progress: Progress, outcome: StepOutcome) -> Answer:
+    async def _accept(
+        self, attempt: RadiusAttempt, dialog: SignInDialog, progress: Progress, outcome: StepOutcome
+    ) -> Answer:
         """The cluster remembers the claim's request ID for as long as it reports a challenge's acceptance."""
         if (
             isinstance(outcome.answer, Challenge)
@@ -175,20 +183,20 @@ class Prompter:
             return Rejected(ENDED)
         return await self._ask_password(attempt, progress, replace(expired, proof=proof), self._prompts.change)
 
-    async def _ask_password(self, attempt: Attempt, progress: Progress, expired: Expired, prompt: str) -> Answer:
+    async def _ask_password(self, attempt: RadiusAttempt, progress: Progress, expired: Expired, prompt: str) -> Answer:
         if expired.rounds >= CHOICES_MAX:
             return _told("new_password_refused", self._prompts.change_failed)
         progress = replace(progress, stage=Stage.NEW_PASSWORD, challenge=b"", expired=expired)
         return ask(prompt, await self.state(attempt, progress), "new_password", is_secret=True)
 
-    def _admit(self, attempt: Attempt, dialog: Dialog, progress: Progress, because: str) -> Answer:
+    def _admit(self, attempt: RadiusAttempt, dialog: SignInDialog, progress: Progress, because: str) -> Answer:
         answer = accept(attempt, progress, because)
         if isinstance(answer, Rejected):
             dialog.sign_in.refuse(answer.because)
         return answer
 
     async def _ask(
-        self, attempt: Attempt, dialog: Dialog, progress: Progress, step: steps.Ask, *, again: bool
+        self, attempt: RadiusAttempt, dialog: SignInDialog, progress: Progress, step: steps.Ask, *, again: bool
     ) -> Challenged:
         progress = replace(progress, stage=step.stage, challenge=b"", passcode=step.passcode, new_pin=step.new_pin)
         if step.challenge is not None:
@@ -223,7 +231,7 @@ def _without_prompt(outcome: StepOutcome) -> StepOutcome:
     return StepOutcome(steps.Reject(), "text_sent" if challenge.is_open else outcome.because, challenge)
 
 
-async def _offers(dialog: Dialog) -> tuple[str, ...]:
+async def _offers(dialog: SignInDialog) -> tuple[str, ...]:
     if dialog.phones is PhoneOffer.ASK:
         with suppress(NoDecision, errors.WatchwordError):  # an older or slow node; a code may still work
             return await await_until(asyncio.get_running_loop().time() + LOOK_S, dialog.offers())

@@ -27,7 +27,7 @@ from frontends.radius.packets import Code, Request, Type
 from frontends.radius.sockets import Sender
 from frontends.radius.typed import name_of
 from frontends.radius.user_address import user_address
-from frontends.sign_in.admission import WAIT_S, Admission, Arrival, TurnedAway
+from frontends.sign_in.admission import WAIT_S, Arrival, FrontEndAdmission, TurnedAway
 from watchword.errors import WatchwordError
 from watchword.v1.cluster_pb2 import FrontEndLoad
 
@@ -49,7 +49,7 @@ class RequestHandler(Protocol):
     def has_begun(self, request: Request, client: RadiusClient) -> bool: ...
 
     @property
-    def admission(self) -> Admission: ...
+    def admission(self) -> FrontEndAdmission: ...
 
     @property
     def held(self) -> int:

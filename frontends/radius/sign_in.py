@@ -15,7 +15,7 @@ from frontends.errors import AmbiguousDomain, AmbiguousName, NoDecision
 from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPassword
 from frontends.radius import ms_chap
 from frontends.radius.answers import Answer, Challenged, Rejected, accept, groups_of, pass_on, state_refused
-from frontends.radius.attempt import Attempt
+from frontends.radius.attempt import RadiusAttempt
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.errors import Discarded
 from frontends.radius.first_factor import Authenticated, FirstFactor, Refused, UpstreamChallenge
@@ -35,7 +35,7 @@ from frontends.radius.typed import (
     static_challenge,
 )
 from frontends.radius.user_address import user_address, written_address
-from frontends.sign_in.admission import Admission
+from frontends.sign_in.admission import FrontEndAdmission
 from frontends.sign_in.cluster import await_until
 from frontends.sign_in.dialog import PhoneOffer
 from frontends.sign_in.gateways import CheckedBy, GatewayDialog, Gateways, status_s
@@ -77,7 +77,7 @@ class AccessRequests:
             return Rejected("sshd_refused_account")
         return await self._answer(self.attempt_of(request, client, request_id, typed or b""), state, hidden)
 
-    async def _answer(self, attempt: Attempt, state: bytes | None, hidden: ms_chap.Response | None) -> Answer:
+    async def _answer(self, attempt: RadiusAttempt, state: bytes | None, hidden: ms_chap.Response | None) -> Answer:
         try:
             if hidden is not None:
                 return await self._verify_hidden(attempt, hidden)
@@ -99,14 +99,14 @@ class AccessRequests:
                 return await self._answer(replace(attempt, address=written), state, hidden)
             return Rejected("not_to_be_asked")  # a name or passcode is empty, too long, or has control characters
 
-    def attempt_of(self, request: Request, client: RadiusClient, request_id: str, typed: bytes) -> Attempt:
+    def attempt_of(self, request: Request, client: RadiusClient, request_id: str, typed: bytes) -> RadiusAttempt:
         options = client.options
         name = name_of(request.value(Type.USER_NAME) or b"", options.encoding)
         address = user_address(request, client.address_attribute)
         # The cluster answers a retransmission only if it has the same address, also from a server of another release.
         matches_calls = options.phones == "hold" or options.remember_call_s
         reserved_s = status_s(options.timeout_s, fails_open=options.on_unavailable == "accept")
-        return Attempt(
+        return RadiusAttempt(
             request=request,
             client=client,
             name=name,
@@ -119,7 +119,7 @@ class AccessRequests:
             deadline=(request.arrived or asyncio.get_running_loop().time()) + options.timeout_s - reserved_s,
         )
 
-    def dialog(self, attempt: Attempt) -> GatewayDialog:
+    def dialog(self, attempt: RadiusAttempt) -> GatewayDialog:
         options = attempt.client.options
         sign_in = attempt.sign_in(self._shared, self._state_key)
         dialog = self._shared.dialog(
@@ -132,7 +132,7 @@ class AccessRequests:
         return self._states.is_valid(request, client)
 
     @property
-    def admission(self) -> Admission:
+    def admission(self) -> FrontEndAdmission:
         return self._shared.admission
 
     @property
@@ -144,7 +144,7 @@ class AccessRequests:
         """Whether the cluster can decide on sign-ins now."""
         return await self._cluster.serves()
 
-    async def _begin(self, attempt: Attempt) -> Answer:
+    async def _begin(self, attempt: RadiusAttempt) -> Answer:
         options, typed = attempt.client.options, attempt.typed
         if options.password == "passcode":  # noqa: S105  # the option's value
             if (fields := static_challenge(typed.raw)) is not None:  # the first answer is the PIN
@@ -165,14 +165,14 @@ class AccessRequests:
             return await self._after_expired(attempt, found) if found.is_changeable else Rejected(found.because)
         return await self._after_password(attempt, found, CheckedBy.DIRECTORY)
 
-    async def _after_expired(self, attempt: Attempt, refusal: RefusedPassword) -> Answer:
+    async def _after_expired(self, attempt: RadiusAttempt, refusal: RefusedPassword) -> Answer:
         options = attempt.client.options
         if options.phones == "hold" or not options.change_pin:  # the gateway can't show prompts
             return self._prompter.to_portal(refusal.because)
         expired = Expired(attempt.typed.text, ChangeProof(refusal.account.directory_id))
         return await self._after_password(replace(attempt, expired=expired), refusal.account, CheckedBy.DIRECTORY)
 
-    async def _verify_hidden(self, attempt: Attempt, response: ms_chap.Response) -> Answer:
+    async def _verify_hidden(self, attempt: RadiusAttempt, response: ms_chap.Response) -> Answer:
         await (dialog := self.dialog(attempt)).resolve(attempt.name)
         verified = await dialog.verify_ms_chap(response.challenge, response.nt_response)
         if verified is None:
@@ -182,7 +182,7 @@ class AccessRequests:
         progress = Progress(Stage.CODE, group=groups_of(verified.verification), user=dialog.sign_in.user)
         return accept(attempt, progress, "decided", ms_chap.acceptance(response, verified))
 
-    def _first_progress(self, attempt: Attempt, dialog: GatewayDialog, attributes: bytes = b"") -> Progress:
+    def _first_progress(self, attempt: RadiusAttempt, dialog: GatewayDialog, attributes: bytes = b"") -> Progress:
         """The progress before the second factor. It stores the name in the cluster only if the typed name differs."""
         user, without_codes = dialog.sign_in.user, dialog.choice is not None and dialog.choice.is_without_codes
         is_typed = user == self._shared.domains.full_name(attempt.name)
@@ -190,7 +190,7 @@ class AccessRequests:
             Stage.CODE, attributes, user="" if is_typed else user, without_codes=without_codes, expired=attempt.expired
         )
 
-    async def _check_once(self, attempt: Attempt, challenge: UpstreamChallenge | None = None) -> Answer:
+    async def _check_once(self, attempt: RadiusAttempt, challenge: UpstreamChallenge | None = None) -> Answer:
         """Ask the upstream servers, unless another server has already done so for the same packet."""
         options = attempt.client.options
         # With on_unavailable = "accept", time must be left for the password check if the cluster does not answer.
@@ -200,7 +200,7 @@ class AccessRequests:
             attempt.request_id, check, attempt.deadline, alone_after_s=alone_after_s
         )
 
-    async def _check(self, attempt: Attempt, challenge: UpstreamChallenge | None) -> Answer:
+    async def _check(self, attempt: RadiusAttempt, challenge: UpstreamChallenge | None) -> Answer:
         dialog, by = self.dialog(attempt), attempt.client.options.password
         if why := await dialog.refuse_own_account(attempt.name):
             return Rejected(why)
@@ -217,7 +217,7 @@ class AccessRequests:
                 return pass_on(further.attributes, await self._prompter.state(attempt, progress))
 
     async def _after_password(
-        self, attempt: Attempt, checked: RightPassword, by: CheckedBy, attributes: bytes = b""
+        self, attempt: RadiusAttempt, checked: RightPassword, by: CheckedBy, attributes: bytes = b""
     ) -> Answer:
         dialog, trial = self.dialog(attempt), accept(attempt, Progress(Stage.CODE, attributes), "")
         decided = await dialog.after_password(
@@ -233,7 +233,7 @@ class AccessRequests:
         except NoDecision as why:
             return await render(await dialog.without_decision(why))
 
-    async def _go_on(self, attempt: Attempt, progress: Progress) -> Answer:
+    async def _go_on(self, attempt: RadiusAttempt, progress: Progress) -> Answer:
         if progress.stage is Stage.NEW_PASSWORD:
             return await self._prompter.change_password(attempt, self.dialog(attempt), progress)
         if progress.stage is not Stage.UPSTREAM:
@@ -244,7 +244,7 @@ class AccessRequests:
             attempt, UpstreamChallenge(progress.server, tuple(attributes_of(progress.attributes)))
         )
 
-    async def _held(self, attempt: Attempt, answer: Answer) -> Answer:
+    async def _held(self, attempt: RadiusAttempt, answer: Answer) -> Answer:
         """In hold mode, wait instead of prompting. Servers share only the prompt, and each one waits."""
         if attempt.client.options.phones != "hold" or not isinstance(answer, Challenged) or answer.because != "ringing":
             return answer

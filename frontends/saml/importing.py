@@ -27,7 +27,7 @@ _SHOWN_CHARACTERS_MAX: Final = 400
 Demand = Literal["url", "index", "format", "attribute"]
 
 
-class Imported(NamedTuple):
+class ImportedMetadata(NamedTuple):
     """The options. `acs_indexes` is None for one URL. `unmet` has the values that aren't followed, as one line each."""
 
     entity_ids: tuple[str, ...]
@@ -39,7 +39,7 @@ class Imported(NamedTuple):
     slo_url: str = ""
 
 
-def imported(providers: Sequence[ServiceProvider], name_id: str = "", *, has_groups: bool = False) -> Imported:
+def imported(providers: Sequence[ServiceProvider], name_id: str = "", *, has_groups: bool = False) -> ImportedMetadata:
     """`name_id` overrides the metadata. If no URL can be used, all stay, so that the validation names the first."""
     listed = [*dict.fromkeys(pair for each in providers for pair in zip(each.acs_urls, each.acs_indexes, strict=True))]
     unusable = {url for url, _ in listed if not is_return_url(url, is_posted=True)}
@@ -58,7 +58,7 @@ def imported(providers: Sequence[ServiceProvider], name_id: str = "", *, has_gro
         "attribute": [name for name in required if name not in sent],
     }
     slo_url, *others = {each.slo_url for each in providers}  # one server must not get another's response
-    return Imported(
+    return ImportedMetadata(
         tuple(dict.fromkeys(each.entity_id for each in providers)),
         urls if is_indexed else distinct,
         indexes if is_indexed else () if len(distinct) > 1 else None,
@@ -69,10 +69,10 @@ def imported(providers: Sequence[ServiceProvider], name_id: str = "", *, has_gro
     )
 
 
-def typed(entity_ids: Sequence[str], acs_urls: Sequence[str]) -> Imported:
+def typed(entity_ids: Sequence[str], acs_urls: Sequence[str]) -> ImportedMetadata:
     """The options for values that an administrator has entered instead of metadata."""
     urls = tuple(dict.fromkeys(acs_urls))
-    return Imported(tuple(dict.fromkeys(entity_ids)), urls, () if len(urls) > 1 else None, "name", {}, {})
+    return ImportedMetadata(tuple(dict.fromkeys(entity_ids)), urls, () if len(urls) > 1 else None, "name", {}, {})
 
 
 def _is_usable(url: str) -> bool:

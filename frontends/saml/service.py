@@ -166,7 +166,7 @@ class SamlPages:
         request_id, relay_state = msgspec.msgpack.decode(asked.context, type=tuple[str, str])
         if (provider := self._providers.get(asked.key)) is None or not (url := provider.options.slo_url):
             return None
-        envelope = writing.Envelope(os.urandom(20).hex(), request_id, "", url, int(self._site.now_s()))
+        envelope = writing.ResponseEnvelope(os.urandom(20).hex(), request_id, "", url, int(self._site.now_s()))
         fields = writing.logout_query(provider.signer, envelope, relay_state)
         return back_to(self._site.pages, url, fields, is_posted=False)
 
@@ -282,8 +282,10 @@ class SamlPages:
         """It is no fault, so it is not logged."""
         return self._post(asked, writing.failure(provider.signer.urls, self._envelope(asked), "NoPassive"))
 
-    def _envelope(self, asked: SamlRequest) -> writing.Envelope:
-        return writing.Envelope(asked.id, asked.request_id, asked.audience, asked.acs_url, int(self._site.now_s()))
+    def _envelope(self, asked: SamlRequest) -> writing.ResponseEnvelope:
+        return writing.ResponseEnvelope(
+            asked.id, asked.request_id, asked.audience, asked.acs_url, int(self._site.now_s())
+        )
 
     def _stop(self, provider: SamlProvider, why: str, cause: str, text: str, sent: str = "") -> Response:
         """End on a page of our own, and send nothing to the application."""

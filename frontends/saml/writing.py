@@ -36,7 +36,7 @@ class Signer(NamedTuple):
     certificates: Sequence[x509.Certificate]
 
 
-class Envelope(NamedTuple):
+class ResponseEnvelope(NamedTuple):
     """What every response has. `request_id` is empty if the sign-in has started at Watchword."""
 
     id: str
@@ -57,7 +57,7 @@ class Statement(NamedTuple):
     session_index: str = ""  # of single sign-on
 
 
-def success(signer: Signer, envelope: Envelope, statement: Statement) -> bytes:
+def success(signer: Signer, envelope: ResponseEnvelope, statement: Statement) -> bytes:
     """A signed response with a signed assertion. Raises ValueError for a character that XML doesn't allow."""
     until = _time(envelope.now_s + VALID_S)
     recipient = _element(
@@ -88,7 +88,7 @@ def success(signer: Signer, envelope: Envelope, statement: Statement) -> bytes:
     return etree.tostring(_signed(signer, response), encoding="UTF-8")
 
 
-def failure(urls: Urls, envelope: Envelope, status: str) -> bytes:
+def failure(urls: Urls, envelope: ResponseEnvelope, status: str) -> bytes:
     """A response without an assertion. `status` is a second-level status code, such as `NoPassive`.
 
     It is not signed. Anyone can get one, and signature wrapping at a service provider begins with any signed document.
@@ -96,7 +96,7 @@ def failure(urls: Urls, envelope: Envelope, status: str) -> bytes:
     return etree.tostring(_response(urls, envelope, _status_code("Responder", _status_code(status))), encoding="UTF-8")
 
 
-def logout_query(signer: Signer, envelope: Envelope, relay_state: str) -> dict[str, str]:
+def logout_query(signer: Signer, envelope: ResponseEnvelope, relay_state: str) -> dict[str, str]:
     """A LogoutResponse for the Redirect binding (SAML bindings, section 3.4.4.1).
 
     Anyone can get one. So only the query is signed, which unlike a signed document can't be wrapped into a response.
@@ -147,7 +147,7 @@ def _status_code(name: str, *inner: Element) -> Element:
     return _element("samlp:StatusCode", *inner, Value=f"{SAML}:status:{name}")
 
 
-def _response(urls: Urls, envelope: Envelope, code: Element, *assertions: Element) -> Element:
+def _response(urls: Urls, envelope: ResponseEnvelope, code: Element, *assertions: Element) -> Element:
     response = _element(
         "samlp:Response",
         _element("samlp:Status", code),

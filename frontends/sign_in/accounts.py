@@ -25,7 +25,7 @@ class PasswordCheck(Protocol):
     async def change_password(self, user: str, directory_id: str, old: str, new: str) -> tuple[PasswordChange, str]: ...
 
 
-class Accounts:
+class AccountNames:
     """Resolves names by the option `domains`, and in the directory if there is one to look them up in."""
 
     def __init__(self, domains: Domains, lookup: UserLookup | None, own: OwnAccounts | None = None) -> None:

@@ -132,7 +132,7 @@ class _Overload:
     unlogged: int = 0
 
 
-class Admission:
+class FrontEndAdmission:
     """The admission of one program, in which each request has its own task.
 
     There are enough places to keep the connections to the directories of `tables` busy.

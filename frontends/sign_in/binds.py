@@ -27,8 +27,8 @@ from frontends.password.options import BIND_ATTRIBUTES, LdapOptions
 from frontends.password.own_accounts import OWN_ACCOUNT, OwnAccounts
 from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPassword
 from frontends.sign_in import steps
-from frontends.sign_in.admission import Admission
-from frontends.sign_in.dialog import NOT_POSSIBLE, Dialog, PhoneOffer
+from frontends.sign_in.admission import FrontEndAdmission
+from frontends.sign_in.dialog import NOT_POSSIBLE, PhoneOffer, SignInDialog
 from frontends.sign_in.sign_in import (
     ProtocolTurn,
     Proved,
@@ -91,7 +91,7 @@ class BindDirectory:
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class Attempt:
+class BindAttempt:
     """A user's bind.
 
     - `typed`: its whole password field. `passcode` and `method` are parts of it.
@@ -115,7 +115,12 @@ class Binds:
     """`key` is the same on all servers, and keys the hash by which a bind is remembered."""
 
     def __init__(
-        self, cluster: Client, key: bytes, now_s: Callable[[], float], log: FilteringBoundLogger, admission: Admission
+        self,
+        cluster: Client,
+        key: bytes,
+        now_s: Callable[[], float],
+        log: FilteringBoundLogger,
+        admission: FrontEndAdmission,
     ) -> None:
         self._cluster = cluster
         self._shared = SharedSignIns(cluster, log, admission)
@@ -124,7 +129,7 @@ class Binds:
         self._now_s = now_s
         self._waiting: Counter[str] = Counter()  # the binds at this server, by their challenge
 
-    async def sign_in(self, directory: BindDirectory, attempt: Attempt) -> StepOutcome | RefusedPassword:
+    async def sign_in(self, directory: BindDirectory, attempt: BindAttempt) -> StepOutcome | RefusedPassword:
         """Check the password of the entry whose second factor follows, so the two can't belong to different users.
 
         Raises UnknownUser, NoDecision, and WatchwordError if the cluster gives no decision.
@@ -150,9 +155,11 @@ class Binds:
         """A bind has no address, since the application's is not the user's."""
         return SignIn(self._shared, user, application, SignInAddress("", ""), proved, ProtocolTurn())
 
-    async def _check(self, attempt: Attempt) -> StepOutcome:
+    async def _check(self, attempt: BindAttempt) -> StepOutcome:
         account = replace(attempt.account, others=attempt.account.others[:OTHER_NAMES_MAX])
-        dialog = Dialog(self._of(attempt.application, account.name, Proved.PASSWORD), PhoneOffer.HOLD, change_pin=False)
+        dialog = SignInDialog(
+            self._of(attempt.application, account.name, Proved.PASSWORD), PhoneOffer.HOLD, change_pin=False
+        )
         if decided := dialog.apply(required := await dialog.sign_in.assess(account)):
             return decided._replace(because="rule") if required.accepted else decided
         attempt = replace(attempt, account=replace(account, name=dialog.sign_in.user))
@@ -181,7 +188,7 @@ class Binds:
         ids = {purpose: self._derived(sign_in, word).hex() for purpose, word in _PURPOSES.items()}
         return ProtocolTurn(ids.get, self._derived(sign_in, "session")[:SESSION_BYTES])
 
-    async def _wait(self, attempt: Attempt, sign_in: SignIn, outcome: StepOutcome) -> StepOutcome:
+    async def _wait(self, attempt: BindAttempt, sign_in: SignIn, outcome: StepOutcome) -> StepOutcome:
         """Wait for the user. An abandoned challenge is canceled, or it would compete with the user's next one."""
         begun, challenge_id = outcome.challenge, outcome.challenge.challenge_id
         if begun.is_open and begun.method == TEXT:
@@ -201,7 +208,7 @@ class Binds:
             await sign_in.cancel(challenge_id)
         return sign_in.refuse("phone_too_late")
 
-    async def _sign_in_of(self, attempt: Attempt) -> str:
+    async def _sign_in_of(self, attempt: BindAttempt) -> str:
         """Return the id of the sign-in that this bind starts, or that the same bind started within `remember_s`.
 
         Each period has one record, with the time of the first bind that asked for it. A bind also asks for the previous
@@ -229,7 +236,7 @@ class Binds:
 
     # A remembered bind is a continuation with the time of the bind, since the cluster may keep it a minute longer.
 
-    async def _is_remembered(self, attempt: Attempt) -> bool:
+    async def _is_remembered(self, attempt: BindAttempt) -> bool:
         for earlier in (0, 1) if attempt.remember_s else ():
             period = int(self._now_s()) // attempt.remember_s - earlier
             at = await self._cluster.find_continuation(attempt.account.name, self._memory_id(attempt, period))
@@ -237,13 +244,13 @@ class Binds:
                 return True
         return False
 
-    async def _remember(self, attempt: Attempt) -> None:
+    async def _remember(self, attempt: BindAttempt) -> None:
         if seconds := attempt.remember_s:
             with suppress(errors.WatchwordError):  # the user is accepted all the same
                 request_id, at = self._memory_id(attempt, int(self._now_s()) // seconds), str(self._now_s()).encode()
                 await self._cluster.put_continuation(attempt.account.name, at, seconds=seconds, request_id=request_id)
 
-    def _memory_id(self, attempt: Attempt, period: int) -> str:
+    def _memory_id(self, attempt: BindAttempt, period: int) -> str:
         """The id includes the period, because the cluster would take a later bind with the same id for a retry."""
         head = f"watchword ldap bind 1\0{period}\0{attempt.application.key}\0{attempt.account.name}\0"
         return hmac.digest(self._key, head.encode() + attempt.typed, "sha256").hex()

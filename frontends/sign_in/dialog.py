@@ -41,7 +41,7 @@ class PhoneOffer(StrEnum):
 
 
 @dataclass(slots=True, repr=False)
-class Dialog:
+class SignInDialog:
     """One turn of a sign-in. `change_pin`: the front end can ask for a new PIN.
 
     `choice` is what the access rules leave the user, once this turn has asked the cluster.

@@ -28,10 +28,10 @@ from frontends.password.options import LdapOptions
 from frontends.password.own_accounts import OWN_ACCOUNT, OwnAccounts
 from frontends.password.results import RefusedPassword, RightPassword
 from frontends.pins import may_be_passcode, without_separators
-from frontends.sign_in.accounts import Accounts, PasswordCheck
-from frontends.sign_in.admission import Admission
+from frontends.sign_in.accounts import AccountNames, PasswordCheck
+from frontends.sign_in.admission import FrontEndAdmission
 from frontends.sign_in.cluster import EnrollmentStatus, WatchwordCluster
-from frontends.sign_in.dialog import Dialog, PhoneOffer
+from frontends.sign_in.dialog import PhoneOffer, SignInDialog
 from frontends.sign_in.sign_in import Proved, Purpose, SharedSignIns, SignIn, StepOutcome
 from frontends.sign_in.steps import Accept, BeginByPhone, VerifyFactor
 from watchword import errors
@@ -112,10 +112,10 @@ class Gateways(SharedSignIns):
     def __init__(
         self,
         cluster: WatchwordCluster,
-        accounts: Accounts,
+        accounts: AccountNames,
         directory: PasswordCheck,
         log: FilteringBoundLogger | None = None,
-        admission: Admission | None = None,
+        admission: FrontEndAdmission | None = None,
     ) -> None:
         super().__init__(cluster, log, admission)
         self._outage = Outage()
@@ -146,7 +146,11 @@ class Gateways(SharedSignIns):
         # With several directories, `[domains]` must not turn a name from one of them into that of another one's user.
         looks_up = len(tables) > 1 or any(each.bind_name for each in tables)
         return cls(
-            cluster, Accounts(domains, directories if looks_up else None, own), directories, log, Admission(log, tables)
+            cluster,
+            AccountNames(domains, directories if looks_up else None, own),
+            directories,
+            log,
+            FrontEndAdmission(log, tables),
         )
 
     def dialog(self, sign_in: SignIn, gateway: Gateway, phones: PhoneOffer, *, change_pin: bool) -> "GatewayDialog":
@@ -163,11 +167,11 @@ class Gateways(SharedSignIns):
 
 
 @dataclass(repr=False, kw_only=True)
-class GatewayDialog(Dialog):
+class GatewayDialog(SignInDialog):
     """A dialog whose turn has a deadline. `has_time`: a timeout can't be blamed on a slow password check."""
 
     cluster: WatchwordCluster
-    accounts: Accounts
+    accounts: AccountNames
     directory: PasswordCheck
     outage: Outage
     gateway: Gateway

@@ -11,7 +11,7 @@ from frontends.password.options import BIND_ATTRIBUTES, LdapTables, tables_of
 from frontends.password.own_accounts import OWN_ACCOUNT
 from frontends.password.results import RefusedPassword, RightPassword
 from frontends.sign_in.browser import WebSignIns
-from frontends.sign_in.dialog import Dialog
+from frontends.sign_in.dialog import SignInDialog
 from frontends.sign_in.finishing import ENDED
 from frontends.sign_in.passwords import PagePasswords
 from frontends.sign_in.sign_in import Proved, SignIn
@@ -26,7 +26,7 @@ class Logon(NamedTuple):
     permanent_id: str
 
 
-class OfflineKey(NamedTuple):
+class OfflineLogonKey(NamedTuple):
     """What a PC stores for logon without a network. `public_key` is in COSE format; `domain` is the relying party."""
 
     refill_token: bytes
@@ -53,7 +53,7 @@ class Logons:
         self._passwords = PagePasswords(tables, folder, shared)
         self._cluster = shared.cluster
 
-    async def check(self, dialog: Dialog, password: str) -> tuple[Logon, RightPassword] | None:
+    async def check(self, dialog: SignInDialog, password: str) -> tuple[Logon, RightPassword] | None:
         """Check a password, and give the dialog its user if it is correct. Raises NoDecision and WatchwordError."""
         sign_in = dialog.sign_in
         try:
@@ -76,7 +76,7 @@ class Logons:
             dialog.sign_in = strict
         return Logon(found.user, found.directory_id, found.permanent_id), account
 
-    async def resume(self, dialog: Dialog, logon: Logon) -> bool:
+    async def resume(self, dialog: SignInDialog, logon: Logon) -> bool:
         """Give the dialog its user again, unless the name has passed to another user or account."""
         if not await self._cluster.recheck_first_factor(
             logon.user, logon.permanent_id, logon.directory_id, by_pin=False
@@ -94,9 +94,9 @@ class Logons:
 
     async def offline_key(
         self, sign_in: SignIn, token_id: str, refill_token: bytes = b"", *, offered: bool
-    ) -> OfflineKey | NoOfflineKey:
+    ) -> OfflineLogonKey | NoOfflineKey:
         """Without a refill token, the passkey must have just been accepted in this sign-in. Raises WatchwordError."""
         found = await self._cluster.check_offline_key(sign_in.described, token_id, refill_token, offered=offered)
         if not found.refill_token:
             return NoOfflineKey(found.delete)
-        return OfflineKey(found.refill_token, found.credential_id, found.public_key, found.domain)
+        return OfflineLogonKey(found.refill_token, found.credential_id, found.public_key, found.domain)

@@ -13,7 +13,7 @@ from frontends.password.options import LdapTables, tables_of
 from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPassword
 from frontends.sign_in.browser import BrowserSignIn, WebSignIns
 from frontends.sign_in.sign_in import SignIn
-from frontends.sign_in.tries import Pace, try_password
+from frontends.sign_in.tries import RefusalPace, try_password
 from watchword import errors
 from watchword.client import Client
 from watchword.first_factor_calls import CodeIdentity
@@ -35,7 +35,7 @@ class PagePasswords:
     def __init__(self, ldap: LdapTables, folder: Path, shared: WebSignIns) -> None:
         self.directories = Directories(tables_of(ldap), ldap_accesses(ldap, folder), shared.log)
         self._shared = shared
-        self._pace = Pace()
+        self._pace = RefusalPace()
 
     async def identify(self, sign_in: BrowserSignIn, name: str, passcode: str) -> CodeIdentity | None:
         """Verify a code before the password. A correct code gives the user further password tries."""

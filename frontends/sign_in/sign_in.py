@@ -9,7 +9,7 @@ from structlog.typing import FilteringBoundLogger
 
 from frontends.errors import BindUnanswered, NoDecision
 from frontends.password.results import NO_ACCOUNT, RightPassword
-from frontends.sign_in.admission import Admission
+from frontends.sign_in.admission import FrontEndAdmission
 from frontends.sign_in.cluster import WatchwordCluster, await_until
 from frontends.sign_in.refusals import Refusals
 from frontends.sign_in.steps import (
@@ -106,11 +106,14 @@ class SharedSignIns:
     """What the sign-ins of one program share."""
 
     def __init__(
-        self, cluster: Client | WatchwordCluster, log: FilteringBoundLogger | None, admission: Admission | None = None
+        self,
+        cluster: Client | WatchwordCluster,
+        log: FilteringBoundLogger | None,
+        admission: FrontEndAdmission | None = None,
     ) -> None:
         self.cluster = cluster
         self.log = log
-        self.admission = admission or Admission(log)
+        self.admission = admission or FrontEndAdmission(log)
         self.refusals = Refusals(cluster, log)
 
 

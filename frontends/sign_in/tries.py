@@ -24,7 +24,7 @@ from uuid import uuid4
 from frontends.errors import AmbiguousName, BindNotChecked, NoDecision
 from frontends.password.directories import Directories
 from frontends.password.results import NO_ACCOUNT, OTHER_COMPUTER, PASSWORD_MAX, RefusedPassword, RightPassword
-from frontends.sign_in.admission import Admission
+from frontends.sign_in.admission import FrontEndAdmission
 from frontends.sign_in.sign_in import outage_of
 from watchword import errors
 
@@ -116,13 +116,13 @@ async def _give_back(give_back: Callable[[], Awaitable[None]]) -> None:
                 return
 
 
-class Pace:
+class RefusalPace:
     """Makes each refusal as slow as the slowest recent one, since only names that exist have to wait for a bind."""
 
     def __init__(self) -> None:
         self._slowest_s = self._until_s = 0.0
 
-    async def wait(self, began_s: float, admission: Admission) -> None:
+    async def wait(self, began_s: float, admission: FrontEndAdmission) -> None:
         """`began_s` is the event loop's time at which the check began."""
         admission.step_aside()
         now_s = asyncio.get_running_loop().time()

@@ -252,7 +252,7 @@ async def test_refusals_do_not_reveal_who_exists(wiki, monkeypatch):
     page = await wiki.arrive()
     monkeypatch.setattr(Client, "_call", AsyncMock(side_effect=Unavailable("no quorum")))
     for name in ("alice", "nobody"):
-        monkeypatch.setattr(tries.Pace, "wait", wait := AsyncMock())
+        monkeypatch.setattr(tries.RefusalPace, "wait", wait := AsyncMock())
         assert says(await wiki.send(page, user=name, password="guess"), pages.NO_ANSWER), LET_IN
         assert wait.await_count == 1, LET_IN
 

@@ -9,7 +9,7 @@ from cluster.state.sign_in.records import LOGON_NAMES
 from connectors import reporting
 from connectors.ldap import Code, Session
 from frontends.sign_in import admission, tries
-from frontends.sign_in.admission import Admission
+from frontends.sign_in.admission import FrontEndAdmission
 from frontends.web.first_factor import NO_ANSWER
 from tests.support.end_to_end.running import WAIT_S
 from tests.support.first_factor.directory import connector, id_of, ldap
@@ -49,13 +49,13 @@ async def wiki(org, connector, ldap, tmp_path):
 @pytest.fixture
 def overload(monkeypatch):
     """Call it to have every new sign-in turned away. It returns the list of their applications and names."""
-    arrivals, admit = [], Admission._admit
+    arrivals, admit = [], FrontEndAdmission._admit
 
     async def too_late(self, entry, arrival):
         arrivals.extend([] if arrival.has_begun else [arrival[:2]])
         await admit(self, entry, arrival if arrival.has_begun else arrival._replace(until=0))
 
-    return lambda: monkeypatch.setattr(Admission, "_admit", too_late) or arrivals
+    return lambda: monkeypatch.setattr(FrontEndAdmission, "_admit", too_late) or arrivals
 
 
 async def test_a_page_turns_a_password_away_unsent_and_takes_a_code(org, wiki, overload, monkeypatch):
@@ -121,8 +121,8 @@ async def test_the_cluster_learns_a_logon_name_for_after_a_restart(
     await org.add("schulz")
     await org.verify("schulz", "wiki")
     typed, table = "thomas", f'{table_of(ldap)}\nlogin_attributes = ["uid"]\nname_attribute = "sn"'
-    used, enter = set(), Admission.enter
-    monkeypatch.setattr(Admission, "enter", lambda self, arrival: used.add(self) or enter(self, arrival))
+    used, enter = set(), FrontEndAdmission.enter
+    monkeypatch.setattr(FrontEndAdmission, "enter", lambda self, arrival: used.add(self) or enter(self, arrival))
     monkeypatch.setattr(admission, "RECORD_PAUSE_S", 0.01)
     if front_end == "page":
         assert is_prompt(await Wiki.of(tmp_path, org.frontend, table, SERVICE_PASSWORD).password(typed, PASSWORD))

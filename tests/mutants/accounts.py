@@ -10,7 +10,7 @@ from connectors.directory import run, unmatched
 from frontends.password.directory import Directory
 from frontends.radius.forwarding import Forwarding
 from frontends.radius.sign_in import AccessRequests
-from frontends.sign_in.accounts import Accounts
+from frontends.sign_in.accounts import AccountNames
 from frontends.sign_in.binds import Binds
 from frontends.sign_in.logons import Logons
 from tests.mutants.credentials import editing
@@ -51,7 +51,7 @@ MUTANTS = (
             for name, function, old, new in (
                 ("own_account_upstream", AccessRequests._check, "if why := ", "if why := False and "),
                 ("own_account_forwarded", Forwarding._relay, "if why := ", "if why := False and "),
-                ("own_account_under_another_name", Accounts.is_only_own, "if self._lookup:", "if False:"),
+                ("own_account_under_another_name", AccountNames.is_only_own, "if self._lookup:", "if False:"),
             )
         ),
     ),

@@ -16,7 +16,7 @@ from frontends.sign_in.finishing import _account_of, finish
 from frontends.sign_in.passkeys import identify
 from frontends.sign_in.passwords import PagePasswords
 from frontends.sign_in.sessions import _Allowance
-from frontends.sign_in.tries import Pace, try_password
+from frontends.sign_in.tries import RefusalPace, try_password
 from frontends.web import around_factor, first_factor, second_factor
 from frontends.web.history import BrowserHistory
 from tests.mutants.credentials import editing
@@ -95,9 +95,9 @@ MUTANTS = (
     _row("any_method", identify, "counts = found.accepted", "counts = True or found.accepted", _METHOD),
     _row("replay_earns_a_try", deciding.identify_by_passkey, "context) is Reason.ACCEPTED", "context)", _METHOD),
     _row("outage_reveals_names", try_password, "await allowance.without_account()", "pass", _EXISTS),
-    _row("time_reveals_names", Pace.wait, "REFUSED_AFTER_S", "0", _EXISTS),
+    _row("time_reveals_names", RefusalPace.wait, "REFUSED_AFTER_S", "0", _EXISTS),
     _row("outage_is_quick", PagePasswords.check, "(NoDecision, errors.WatchwordError)", "()", _EXISTS),
-    _row("slow_bind_reveals_names", Pace.wait, "self._slowest_s) -", "0) -", _SLOW),
+    _row("slow_bind_reveals_names", RefusalPace.wait, "self._slowest_s) -", "0) -", _SLOW),
     _row("lost_bind_reveals_names", PagePasswords.check, "if sign_in.user", "if True", _LOST),
     _row("stays_passwordless", finishing._check_first_factor, "command.passwordless", "True", _OPEN),
     _row("keeps_its_methods", finish, "terms.methods", "set(answered.question.methods)", _OPEN),

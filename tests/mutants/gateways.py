@@ -16,7 +16,7 @@ from frontends.radius.large_state import LargeStateSealer
 from frontends.radius.server import Server
 from frontends.radius.user_address import user_address
 from frontends.sign_in import admission, gateways, tries
-from frontends.sign_in.dialog import Dialog
+from frontends.sign_in.dialog import SignInDialog
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tests.raft.remedies import replacing
@@ -98,14 +98,14 @@ GATEWAYS: tuple[Mutant, ...] = (
     _row(
         "take_any_method_word",
         OWN_RULES,
-        editing(Dialog.second_factor, "self.phones is PhoneOffer.ASK and", ""),
+        editing(SignInDialog.second_factor, "self.phones is PhoneOffer.ASK and", ""),
         "radius/test_gateways.py::test_a_word_starts_only_a_method_that_is_offered",
         "not offered",
     ),
     _row(
         "join_calls_at_clients_that_ask",
         ONE_CALL,
-        editing(attempt.Attempt._session, 'self.client.options.phones == "hold"', "True"),
+        editing(attempt.RadiusAttempt._session, 'self.client.options.phones == "hold"', "True"),
         "radius/test_phones.py::test_a_new_packet_never_joins_a_call_at_a_client_that_asks",
         "the second packet joined",
     ),

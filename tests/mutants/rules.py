@@ -16,7 +16,7 @@ from cluster.state.tokens import device_trust, passkeys
 from cluster.state.users import accounts, details, resolver
 from connectors.directory import rule_groups
 from frontends.plugins.service import Calls
-from frontends.radius.attempt import Attempt
+from frontends.radius.attempt import RadiusAttempt
 from frontends.radius.forwarding import Forwarding
 from frontends.sign_in.gateways import GatewayDialog
 from tests.mutants.credentials import both, editing
@@ -205,7 +205,7 @@ RULES = (
         ),
         "front_ends:another_spelling",
     ),
-    _row("any_calling_station", EXEMPTS, _always(Attempt.sign_in, "options.trust_address"), _TRUST),
+    _row("any_calling_station", EXEMPTS, _always(RadiusAttempt.sign_in, "options.trust_address"), _TRUST),
     _row("any_plugin_address", EXEMPTS, _always(Calls._answer, "client.options.trust_address"), _TRUST),
     _row("phished_passkey", PASSKEYS, _always(enforcement.counts_for, "token.approved"), _PASSKEYS),
     _row(

@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from frontends.sign_in import admission
-from frontends.sign_in.admission import Admission, Arrival, TurnedAway, within
+from frontends.sign_in.admission import Arrival, FrontEndAdmission, TurnedAway, within
 from watchword.names import bare_name
 
 ORDER, BEGAN = "the order is wrong", "work was begun for a caller who has left"
@@ -19,7 +19,7 @@ class Crowd:
     """Requests that stay until they are told to `leave`."""
 
     def __init__(self):
-        self.admission, self.inside, self.turned_away, self.tasks = Admission(), [], [], {}
+        self.admission, self.inside, self.turned_away, self.tasks = FrontEndAdmission(), [], [], {}
 
     async def come(self, *labels, application="vpn", until=inf, aside=False, **more):
         """A label is a name, and optionally a blank and a number."""

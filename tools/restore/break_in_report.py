@@ -69,7 +69,7 @@ class Client(Struct, frozen=True):
     roles: list[str]
 
 
-class SigningKey(Struct, frozen=True):
+class SigningKeyToRenew(Struct, frozen=True):
     """`application` is set for the key of a SAML application."""
 
     name: str
@@ -89,7 +89,7 @@ class Report(Struct, frozen=True):
     revoked_api_keys: list[str]
     staff: list[StaffMember]
     clients: list[Client]
-    signing_keys: list[SigningKey]
+    signing_keys: list[SigningKeyToRenew]
     secrets: list[Secret]
     unconfirmed: dict[str, str]
     destinations: list[str]
@@ -119,7 +119,7 @@ def report_of(state: State, cleaned_file: bytes, now_ms: int) -> Report:
             if (role := state.read(STAFF, key))
         ],
         clients=[*_clients(state, now_ms)],
-        signing_keys=[SigningKey(name, applications.get(name)) for name in signing_keys(state)],
+        signing_keys=[SigningKeyToRenew(name, applications.get(name)) for name in signing_keys(state)],
         secrets=[*_secrets(state)],
         unconfirmed=unconfirmed_in(cleaned_file),
         destinations=[*facts_of(b"", cleaned_file).added],
@@ -190,7 +190,7 @@ def _steps(report: Report) -> Iterator[tuple[str, list[str] | None]]:
         yield "Give your scripts new API keys with `watchword api-key add`.", None
 
 
-def _replacement_of(key: SigningKey) -> str:
+def _replacement_of(key: SigningKeyToRenew) -> str:
     if key.application is not None:
         return f"watchword application prepare-key {key.application}; then activate-key"
     note = "; see docs/entra.md" if key.name == SIGNING_KEYS["entra"] else ""

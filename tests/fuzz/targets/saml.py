@@ -17,7 +17,7 @@ def fuzz_one(data: bytes) -> None:
         except Unreadable:
             continue
         contexts.demands_of(contexts.acceptable(found.classes, found.comparison))
-        writing.failure(urls_of("", "vpn"), writing.Envelope("1", found.id, found.issuer, ACS, 0), "NoPassive")
+        writing.failure(urls_of("", "vpn"), writing.ResponseEnvelope("1", found.id, found.issuer, ACS, 0), "NoPassive")
 
 
 def seeds() -> dict[str, bytes]:

@@ -19,7 +19,7 @@ from frontends.radius.running import sign_in_of
 from frontends.radius.server import Server
 from frontends.radius.sign_in import AccessRequests
 from frontends.radius.sockets import listen
-from frontends.sign_in.accounts import Accounts
+from frontends.sign_in.accounts import AccountNames
 from frontends.sign_in.cluster import EnrollmentStatus
 from frontends.sign_in.gateways import Gateways
 from tests.support.radius.asking import SECRET
@@ -231,5 +231,5 @@ UNAVAILABLE = errors.NoQuorum("no majority answers")
 
 def access_requests(cluster, key, options, checks, lookup=None) -> AccessRequests:
     """A request handler. `checks` has substitutes for the password checks, by the value of the option `password`."""
-    accounts = Accounts(Domains(options.domains, options.domain_aliases), lookup)
+    accounts = AccountNames(Domains(options.domains, options.domain_aliases), lookup)
     return AccessRequests(Gateways(cluster, accounts, checks.get("ldap")), key, options, checks)

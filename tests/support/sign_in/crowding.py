@@ -5,11 +5,11 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from math import inf
 
-from frontends.sign_in.admission import Admission, Arrival
+from frontends.sign_in.admission import Arrival, FrontEndAdmission
 
 
 @asynccontextmanager
-async def occupied(admission: Admission, application: str) -> AsyncIterator[None]:
+async def occupied(admission: FrontEndAdmission, application: str) -> AsyncIterator[None]:
     """Take all places of an application while the block runs."""
 
     async def stay() -> None:
