@@ -103,7 +103,7 @@ HISTORIES = (
     HistoryMutant(
         restoring.archive_what_is_not_committed,
         "archive of what is committed",
-        "no machine applied|is not the applied one|another state",
+        "no machine applied|is not the applied one|another state|for another history",
         restored("archive"),
     ),
     HistoryMutant(
