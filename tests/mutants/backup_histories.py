@@ -38,6 +38,15 @@ _ROWS = (
     ),
     ("history_prunes_a_copy", OWN, BackupDirectory.prune, " and each.name not in writers", "", _SECOND, "theirs"),
     (
+        "history_takes_a_remount_for_a_copy",
+        OWN,
+        BackupDirectory._other_writers,
+        "if has_grown and ",
+        "if ",
+        "a_share_that_is_mounted_again_after_a_restore_shows_no_second_copy",
+        "second_copy",
+    ),
+    (
         "history_ignores_the_order_of_stamps",
         LIVE,
         Point.contradicts,

@@ -195,6 +195,26 @@ def test_a_second_copy_is_a_problem_and_neither_prunes_the_other(live):
     assert live.problems() == set(), "the copy has stopped"
 
 
+@pytest.mark.parametrize("starts_without_it", [False, True])
+def test_a_share_that_is_mounted_again_after_a_restore_shows_no_second_copy(live, starts_without_it):
+    site, files = restore(live.stage), live.stage.files
+    work(5, site)
+    share = contents(live.stage)
+    for name in share:
+        files.remove(f"{PATH}/{name}")
+    if starts_without_it:
+        site.node = Node(site.stage, 2, base_index=site.node.base_index)
+    site.node.leads = False
+    work(6, site)
+    for name, data in share.items():
+        files.overwrite(f"{PATH}/{name}", data)
+    work(6, site)
+    assert site.problems() == set()
+
+    work(12, live, site)
+    assert site.problems() == {SECOND_COPY}, "the old site has started again"
+
+
 def _is_of(name: str, site: Site) -> bool:
     own = site.stage.identity
     return name.startswith((own.name, f"watchword-{own.cluster_id[:8]}-{own.incarnation_counter}-"))
