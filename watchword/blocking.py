@@ -150,6 +150,7 @@ class BlockingClient:
     get_statuses = _blocking(Client.get_statuses)
     has_quorum = _blocking(Client.has_quorum)
     report_failed_servers = _blocking(Client.report_failed_servers)
+    assess = _blocking(Client.assess)
     begin = _blocking(Client.begin)
     get_enrollment = _blocking(Client.get_enrollment)
     await_ = _blocking(Client.await_)

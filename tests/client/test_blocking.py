@@ -1,7 +1,9 @@
 """The blocking client has the same answers and errors, in any thread."""
 
+import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 
@@ -40,6 +42,12 @@ def test_threads_share_one_client(fake_cluster: FakeCluster) -> None:
 def test_it_has_every_method_of_the_client() -> None:
     calls = {name for name, value in vars(Client).items() if callable(value) and not name.startswith("_")} - {"close"}
     assert {name for name in calls if hasattr(BlockingClient, name)} == calls
+
+
+def test_it_has_every_call_that_the_manual_makes() -> None:
+    calls = set(re.findall(r"client\.([a-z_]+)\(", (Path(__file__).parents[2] / "docs/client.md").read_text()))
+    assert {"assess", "verify"} <= calls
+    assert {name for name in calls if not hasattr(BlockingClient, name)} == set()
 
 
 def test_a_client_from_before_a_fork_is_refused(fake_cluster: FakeCluster) -> None:
