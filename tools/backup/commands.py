@@ -87,7 +87,7 @@ async def create(
     )
     if keys is None:
         session.output.note(
-            f"to test decryption too, run this on a machine with the key: watchword backup verify {document['file']}"
+            f"to test decryption too, name a file with the key: watchword backup verify {document['file']} --kek KEY"
         )
     return ExitCode.OK
 
