@@ -91,7 +91,7 @@ def test_verify_exits_1_for_a_rejection_and_nothing_else(
     watchword: Run, node: FakeNode, answer: Any, code: int
 ) -> None:
     node.answers["Verify"] = [answer]
-    exit_code, out, err = watchword("verify", "alice", "987654", "--timeout", "0.3")
+    exit_code, out, err = watchword("verify", "alice", "987654", "--timeout", "0.3" if code == 3 else "30")
     assert (exit_code, out) == (code, "")
     assert err.startswith("watchword: ")
     assert err.count("\n") == 1

@@ -1,5 +1,6 @@
 """A node that records its events, and clients of the library for any certificate."""
 
+import time
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from itertools import count
@@ -31,7 +32,7 @@ class RecordingNode(DirectNode):
     def __init__(self, **first: Any) -> None:
         key = IssuingKey(ISSUING.key_pem, ISSUING.chain_pem, ROOT.chain_pem)
         super().__init__(first_state(issuing_key=key, created_ms=NOW_MS, **first))
-        self.now_ms = NOW_MS
+        self.now_ms = time.time_ns() // 1_000_000  # front ends compare it with the real clock
         self.recorded: list[Event] = []
 
     async def propose(self, command: bytes, timeout_s: float, client: str = "") -> Result:
