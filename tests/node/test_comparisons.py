@@ -1,6 +1,8 @@
 """Nodes compare their records: real states and default intervals, with one log and a simulated clock."""
 
 import io
+from functools import partial
+from itertools import count
 from types import SimpleNamespace
 
 import msgspec
@@ -108,7 +110,9 @@ class Site(Driver):
 @pytest.fixture(autouse=True)
 def pauses(monkeypatch):
     made = []
-    monkeypatch.setattr(node_part, "time", SimpleNamespace(sleep=made.append))
+    monkeypatch.setattr(
+        node_part, "time", SimpleNamespace(sleep=made.append, thread_time=partial(next, count(0, 0.001)))
+    )
     return made
 
 
@@ -259,3 +263,4 @@ def test_hashing_pauses_for_the_event_loop(pauses):
     snapshot = driver.state.snapshot()
     node_part.hash_of(snapshot)
     assert len(pauses) >= snapshot.count // 100 >= 10, "too few pauses"
+    assert min(pauses) > 0.04, "the pauses don't follow the work, of which each step took 1 ms"

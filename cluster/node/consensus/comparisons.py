@@ -1,6 +1,7 @@
 """This node's part in comparing the members' records; `cluster.state.members.comparisons` has the rules.
 
-The event loop only takes a snapshot. A thread hashes it with pauses, as for a backup.
+The event loop only takes a snapshot. A thread hashes it, with longer pauses than a backup has: nobody waits for the
+result, and all nodes do this at the same time, so the cluster has no unaffected majority.
 """
 
 from __future__ import annotations
@@ -24,11 +25,19 @@ from datastore.datafile import paced, state_digest
 
 INTERVAL_S: Final = 1.0
 ASK_AGAIN_S: Final = 60.0  # a node whose clock is ahead asks too early, and each time costs a log entry
+PAUSE_FACTOR: Final = 50  # so the thread takes about 2% of a core
+PAUSE_S_MAX: Final = 0.1
 
 
 def hash_of(snapshot: Snapshot) -> bytes:
     """The hash of all records. It sleeps often, so call it in a worker thread."""
-    pause = partial(time.sleep, PAUSE_S)
+    resumed_s = time.thread_time()
+
+    def pause() -> None:
+        nonlocal resumed_s
+        time.sleep(min(PAUSE_S_MAX, max(PAUSE_S, PAUSE_FACTOR * (time.thread_time() - resumed_s))))
+        resumed_s = time.thread_time()
+
     return state_digest(comparisons.comparable(paced(snapshot.records(pause), pause)))
 
 
