@@ -21,7 +21,7 @@ TAKEN_MS: Final = 20_000
 TAKEN_MAX: Final = 16  # of one application, by one command
 RETRY_MS, RETRY_MS_MAX = 2_000, 300_000
 GIVEN_UP_MS: Final = 24 * 3_600_000
-ATTEMPTS_UNTIL_ALERT: Final = 4
+ATTEMPTS_UNTIL_ALERT: Final = 6  # over a minute, so that a gateway's short outage causes none
 # A client may still be completing a connection that was accepted earlier. So each disconnect is sent once more.
 REPEATED_MS: Final = 60_000
 SIGN_OUTS_MAX: Final = 100_000  # no sign-out joins a longer queue
