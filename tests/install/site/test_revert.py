@@ -18,6 +18,7 @@ from tests.install.terminal import typed
 
 STATE = ("var/lib/watchword", "var/lib/watchword-agent", "root/.watchword")
 PROBLEM = "[archive_ahead]"
+ALL_CLEAR = re.compile(r"(?is)resolved.*archive_ahead")
 
 
 def copy_state(site: Site, source: str, target: str) -> None:
@@ -72,7 +73,7 @@ def forgotten(company: Company) -> Iterator[None]:
         checked = machine.attempt("watchword status --check")
         assert (checked.returncode, "all nodes were reverted" in checked.stdout) == (1, True), checked
     assert "recovery point if the machines are lost: no copy is known to survive" in site.status()
-    assert not [each for each in company.alerts()[earlier:] if re.search(r"(?is)resolved.*archive_ahead", each)]
+    assert not any(map(ALL_CLEAR.search, company.alerts()[earlier:]))
     assert stored(site) == files, "the reverted cluster has changed the folder"
 
 
@@ -102,6 +103,8 @@ def test_a_failover_keeps_the_present_state_and_repeats_the_folders_revocations(
         machine.run(f"watchword rejoin {join_arguments(first)}")
     site.settle(3)
     wait_for(lambda: is_well(site), "backups without a problem", pause_s=2)
+    # Without it, the next revert would be the same problem for the administrator, and cause no email.
+    wait_for(lambda: any(map(ALL_CLEAR.search, company.alerts())), "the all-clear", 400, pause_s=1)
     states = {each["user_id"]: each["state"] for each in json.loads(first.run("watchword user list --json"))["users"]}
     assert (states[f"carol@{DOMAIN}"], states["since-the-revert"]) == ("disabled", "enabled")
     first.run("systemctl start watchword-drill")
