@@ -104,5 +104,6 @@ async def anna(firm):
 
 
 async def until_a_second_after(claims):
-    while time.time() < claims["auth_time"] + 1:  # noqa: ASYNC110 - it waits for the clock
+    """Wait until the sign-in is more than a second old. `auth_time` is rounded down."""
+    while time.time() < claims["auth_time"] + 2:  # noqa: ASYNC110 - it waits for the clock
         await asyncio.sleep(0.05)

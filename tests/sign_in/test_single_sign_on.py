@@ -234,7 +234,7 @@ async def test_a_passkey_alone_counts_only_where_it_may_replace_the_password(fir
 
 @pytest.mark.parametrize("query", [{"max_age": "1"}, {"prompt": "login"}])
 async def test_an_application_can_demand_the_whole_sign_in_which_gets_a_new_secret(anna, query):
-    await until_a_second_after({"auth_time": anna.first["auth_time"] + 1})  # that claim is rounded down
+    await until_a_second_after(anna.first)
     stolen = anna.tab.cookies[SESSION]
     assert await anna.opens("wiki", max_age="10000")
     claims = await anna.signs_in(**query)
