@@ -90,6 +90,14 @@ async def stored_memberships(
     return stored
 
 
+async def memberships_among(client: Client, source: str, names: Iterable[str]) -> dict[str, frozenset[str]]:
+    """The groups that the cluster has for at least these accounts."""
+    stored: dict[str, frozenset[str]] = {}
+    for part in sorted({*map(part_of, names)}):
+        stored |= await client.list_memberships(source, part=part)
+    return stored
+
+
 def known_of(user: administration_pb2.User) -> KnownUser:
     values = {each.name: getattr(user.person, each.name) for each in fields(UserDetails)}
     values["enabled"] = user.state == administration_pb2.USER_STATE_ENABLED

@@ -19,11 +19,10 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.state.core import features
-from cluster.state.rules.group_lists import part_of
 from cluster.state.rules.records import GROUP_CHARACTERS_MAX, MISSES_UNTIL_GONE
 from cluster.state.users.fields import FOREIGN, POSSIBLY
 from connectors.directory import group_entries
-from connectors.directory.cluster import all_known, known_among, stored_memberships
+from connectors.directory.cluster import all_known, known_among, memberships_among, stored_memberships
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
 from connectors.directory.groups import digest
@@ -155,9 +154,8 @@ async def _mark_of(client: Client, lease: HeldLease, read: _Read, report: Iterab
 async def _are_stored(client: Client, configuration: Configuration, lease: HeldLease, read: _Read) -> bool:
     """Whether the cluster has the present groups of all changed accounts."""
     present = await asyncio.to_thread(memberships_of, read.found, {}, configuration.options.attributes.user_name, {})
-    names, stored = read.changed.union(present), dict[str, frozenset[str]]()
-    for part in sorted({*map(part_of, names)}):
-        stored |= await client.list_memberships(lease.name, part=part)
+    names = read.changed.union(present)
+    stored = await memberships_among(client, lease.name, names)
     return all(present.get(name) == stored.get(name) for name in names)
 
 
