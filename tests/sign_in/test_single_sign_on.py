@@ -158,6 +158,7 @@ async def test_a_session_waits_outside_the_logon_hours(anna):
     for anna.person.account.has_no_hours in (True, False):
         anna.firm.directory.publish()
         assert await anna.is_admitted() != anna.person.account.has_no_hours, FORM
+        assert "can’t be used" not in anna.tab.text("//main"), f"{FORM} for the password: the last check has stopped it"
 
 
 async def test_a_passkey_alone_is_refused_outside_the_logon_hours(firm):
