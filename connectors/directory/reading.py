@@ -470,7 +470,11 @@ class Ldap(_Items):
         entries = [entry for entry, form in self._everyone[newer] if members.has(entry, form)]
         return GroupMembers(entries, _problems_of(members), listed=members.listed())
 
-    async def foreign_members(self, members: Sequence[str], newer: str = "") -> GroupMembers:  # noqa: ARG002 - as Reader
+    async def foreign_members(
+        self,
+        members: Sequence[str],  # noqa: ARG002 - the protocol Reader requires it
+        newer: str = "",  # noqa: ARG002 - the protocol Reader requires it
+    ) -> GroupMembers:
         """Only Active Directory domains have members in each other's groups."""
         return GroupMembers([])
 

@@ -142,7 +142,7 @@ async def follow_groups(
 
 
 async def _mark_of(client: Client, lease: HeldLease, read: _Read, report: Iterable[RuleGroup]) -> str:
-    """A digest of the groups' lists and of what the cluster has stored, and the directory's position."""
+    """Return "DIGEST/POSITION". The digest covers the groups' member lists and the memberships in the cluster."""
     if not read.position or any(map(_is_unread, read.found.values())):
         return ""
     lists = [(name, isinstance(each, GroupMembers) and each.listed) for name, each in read.found.items()]
