@@ -11,11 +11,11 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import tomli_w
 
-from agent.machine.ownership import other_owner
+from agent.machine.ownership import as_account, other_owner
 from agent.processes import short
 from cluster.node.configuration.options import SITE_BACKUPS, load_configuration
 from cluster.node.errors import NodeError
@@ -109,9 +109,9 @@ def problem_in(node: NodeStatus | None) -> str:
 
 async def write_to(folder: Path, owner: tuple[int, int] | None) -> str:
     """Why `owner` can't write there, or "". A child process tries it, since a mount may hang. Raises OSError."""
-    account: dict[str, Any] = {"user": owner[0], "group": owner[1], "extra_groups": _groups_of(*owner)} if owner else {}
+    account = as_account(owner, _groups_of(*owner) if owner else ())
     process = await asyncio.create_subprocess_exec(
-        sys.executable, "-IS", "-c", _WRITE, folder, stdin=DEVNULL, stderr=PIPE, env={}, **account
+        *account, sys.executable, "-IS", "-c", _WRITE, folder, stdin=DEVNULL, stderr=PIPE, env={}
     )
     try:
         _, said = await asyncio.wait_for(process.communicate(), WRITE_S)

@@ -14,11 +14,12 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, Final, Self
+from typing import Final, Self
 from urllib.parse import urlsplit
 
 from msgspec import Struct
 
+from agent.machine.ownership import as_account
 from agent.offsite.names import VERSION
 from connectors.outgoing import NO_PROXY, ServerFailed
 from frontends.site.offsite import OffsiteOptions
@@ -229,18 +230,15 @@ class Store:
     @contextmanager
     def _output(self, verb: str, *words: str, given: str = "", timeout_s: float = LONG_S) -> Iterator[Iterator[bytes]]:
         """Run rclone to its end, and yield the lines that it wrote."""
-        account: dict[str, Any] = {}
-        if self._owner and self._owner[0] != os.geteuid():
-            account = {"user": self._owner[0], "group": self._owner[1], "extra_groups": []}
+        account = as_account(self._owner) if self._owner and self._owner[0] != os.geteuid() else []
         with tempfile.TemporaryFile() as output:
             process = subprocess.Popen(  # noqa: S603 - the arguments are fixed words and checked paths
-                [self._program, verb, *_FLAGS, *words],
+                [*account, self._program, verb, *_FLAGS, *words],
                 stdin=subprocess.PIPE,
                 stdout=output,
                 stderr=subprocess.PIPE,
                 cwd=self._home,
                 env=self._environment,
-                **account,
             )
             self._running.add(process)
             with process:

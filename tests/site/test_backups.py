@@ -2,6 +2,8 @@
 
 import asyncio
 import os
+import subprocess
+import sys
 import threading
 from collections.abc import Callable
 from pathlib import Path
@@ -94,6 +96,21 @@ def test_the_file_replaces_a_link_and_belongs_to_the_folders_owner(tmp_path: Pat
     write_table(tmp_path / SITE_BACKUPS, {"directory": "/mnt"})
     assert (tmp_path / "other").read_text() == "kept"
     assert (tmp_path / SITE_BACKUPS).lstat().st_uid == tmp_path.stat().st_uid
+
+
+FORK_ABORTS = """import asyncio, ctypes, sys
+from agent.backups import write_to
+libc = ctypes.CDLL(None)
+libc.__register_atfork(None, None, libc.abort, None)
+print(asyncio.run(write_to(sys.argv[1], (65534, 65534))))
+"""
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="machine: only root can act as another user")
+def test_a_folder_is_tried_as_the_nodes_user_without_running_fork_handlers(tmp_path: Path) -> None:
+    """Those of gRPC abort only one child in 200."""
+    said = subprocess.check_output([sys.executable, "-c", FORK_ABORTS, tmp_path], text=True)
+    assert "Permission denied" in said, "the check has failed for another reason"
 
 
 def test_the_file_sets_nothing_but_backups(tmp_path: Path) -> None:
