@@ -423,16 +423,23 @@ class ActiveDirectory(_Items):
 
 
 class Ldap(_Items):
-    """Reads other LDAP directories. A mark is a digest of the groups, since deletions leave no trace, and a time."""
+    """Reads other LDAP directories. A mark is a digest of the members that each item's groups list, and a time."""
 
     def __init__(self, connection: Connection, options: Options, missing: frozenset[str]) -> None:
         super().__init__(connection, options, missing)
         self._existing: frozenset[str] | None = None
+        self._listed: dict[tuple[str, ...], Members] = {}
         self._everyone: dict[str, list[tuple[Entry, str]]] = {}  # by `newer`, each with its canonical name
 
     async def mark(self) -> str:
-        groups = digest(name.encode() for name in await self._groups()) if self._all_groups else ""
-        return f"{groups}:{ldap_time(time.time() - OVERLAP_S)}"
+        lists = [f"{item.name} {(await self._listed_by(item)).listed()}" for item in self.options.items if item.groups]
+        return f"{digest(map(str.encode, lists))}:{ldap_time(time.time() - OVERLAP_S)}"
+
+    async def _listed_by(self, item: ItemOptions) -> Members:
+        """The result of the first call is cached, so that a run selects by the same lists that its mark has."""
+        if (groups := tuple(each for each in item.groups if each not in self.missing)) not in self._listed:
+            self._listed[groups] = await members_of(self._connection, await self._groups(), groups)
+        return self._listed[groups]
 
     async def find_groups(self, filter_text: str, attributes: Sequence[str]) -> list[LdapEntry]:
         return await self._connection.search(await self.base(), Scope.SUBTREE, f"(&{GROUPS}{filter_text})", attributes)
@@ -448,7 +455,7 @@ class Ldap(_Items):
         if before != (await self.mark()).rpartition(":")[0]:
             return None
         newer = f"(modifyTimestamp>={since})"
-        if await self._any(await self.top(), f"(&{newer}(|(objectClass=organizationalUnit){GROUPS}))"):
+        if await self._any(await self.top(), f"(&{newer}(objectClass=organizationalUnit))"):
             return None
         return newer
 
@@ -492,7 +499,7 @@ class Ldap(_Items):
         base = await self._checked_base(item)
         found = await self._search(item, base, f"(&{item.filter or LDAP_USERS}{newer})")
         if item.groups and found:
-            members = await members_of(self._connection, await self._groups(), item.groups)
+            members = await self._listed_by(item)
             self._note(_problems_of(members))
             if members.hidden:
                 self.possible[item] = found

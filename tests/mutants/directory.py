@@ -72,6 +72,8 @@ MUTANTS = (
     *_of(UNKNOWN, f"{ENTRIES}a_deleted_group_that_selects_users_is_gone_and_they_stay",
          ("missing-selects-all", reading._Items._certain, "if rest.groups", "if True", "it was a guess"),
          ("missing-all-gone", run.Run.run, "if compared.people", "if True", "it was a guess")),
+    *_of(MEMBERSHIPS, "connectors/directory/test_directories.py::test_only_changes_are_read_from_ldap_unless_an_items"
+         "_group_changed", ("mark-without-lists", reading.Ldap.mark, "if item.groups", "if False", "group was missed")),
     *_of(UNKNOWN, f"{HIDDEN}rules_find_the_members_of_a_dynamic_group_that_lists_none",
          ("dynamic-members", groups._found_by, "for each in found", "for each in ()", "member was missed")),
     *_of(UNKNOWN, f"{HIDDEN}hidden_members_do_not_get_the_values_of_the_next_item",

@@ -258,7 +258,7 @@ async def test_a_moved_directory(cluster: Cluster, slapd: openldap.Slapd, tmp_pa
     assert done(await site.sync(configuration, full=True)) == {}
 
 
-async def test_only_changes_are_read_from_ldap_unless_a_group_changed(
+async def test_only_changes_are_read_from_ldap_unless_an_items_group_changed(
     cluster: Cluster, slapd: openldap.Slapd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(reading, "OVERLAP_S", 0)  # otherwise everything counts as changed for five minutes
@@ -282,10 +282,13 @@ async def test_only_changes_are_read_from_ldap_unless_a_group_changed(
     nothing = await site.sync(configuration)
     assert (nothing.full, nothing.people, done(nothing)) == (False, 0, {})
 
+    slapd.change(ldif(f"cn=choir,{GROUPS}", "groupOfNames", member=f"uid=emil,{PEOPLE}"))
+    assert not (await site.sync(configuration)).full, "another group has caused a full comparison"
+
     # The entries of people don't show their groups.
     slapd.change(modification(office, "member", *(f"uid={name},{PEOPLE}" for name in ("frida", "gerd"))))
     moved = await site.sync(configuration)
-    assert (moved.full, done(moved)) == (True, {"add": ["gerd"], "disable": ["emil"]})
+    assert (moved.full, done(moved)) == (True, {"add": ["gerd"], "disable": ["emil"]}), "a changed group was missed"
     assert (await site.users())["emil"].state == USER_STATE_DISABLED
 
 
