@@ -237,9 +237,10 @@ async def test_another_server_takes_over_and_failures_are_repeated_for_a_day(org
         messages.FinishedDisconnect(disconnect_id=first.disconnect_id, result=messages.DISCONNECT_RESULT_ENDED)
     )
     assert ((await gateways.receipts())["vpn"], gateways.events("disconnect_failed")) == ("RETRYING", [])
-    for _ in range(12):
+    for attempts in range(2, 14):
         org.node.now_ms += queue.RETRY_MS_MAX
         assert await gateways.answer("NO_ANSWER") == ["CORP\\Anna"], STAYED
+        assert bool(gateways.events("disconnect_failed")) == (attempts >= 6), "the alert is early or late"
     assert gateways.events("disconnect_failed") == [("disconnect_failed", "anna", "no_answer")]
     org.node.now_ms += DAY_MS
     assert (await gateways.take(), org.node.state.count(DISCONNECTS)) == ([], 0)
