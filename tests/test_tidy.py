@@ -193,14 +193,13 @@ def test_no_module_has_a_vague_name() -> None:
 
 
 def test_classes_on_the_sign_in_path_have_unique_names() -> None:
-    """`SignIn` is also the name of a released class of the client library."""
     path = ("frontends/sign_in/", "frontends/web/", "frontends/saml/", "frontends/oidc/")
     places = defaultdict(list)
     for file in (each for package in PACKAGES for each in (ROOT / package).rglob("*.py") if "v1" not in each.parts):
         for name in re.findall(r"^class ([A-Z]\w*)", file.read_text(), re.MULTILINE):
             places[name].append(str(file.relative_to(ROOT)))
     shared = {name: own for name, own in places.items() if own[1:] and any(each.startswith(path) for each in own)}
-    assert shared.keys() == {"SignIn"}, shared
+    assert shared == {}
 
 
 def test_generated_code_is_left_alone() -> None:

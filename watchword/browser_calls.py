@@ -11,7 +11,7 @@ from watchword.verification import describe_client, name_of, text
 
 
 @dataclass(frozen=True, slots=True)
-class SignIn:
+class SignInDescription:
     """Who signs in to what. The fields are the arguments of the same names in `Client.assess`."""
 
     user_id: str
@@ -19,6 +19,9 @@ class SignIn:
     application: str
     address: str = ""
     needs_factor: bool = False
+
+
+SignIn = SignInDescription  # the released name, which programs still import
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +39,7 @@ def _proof(method: str) -> authentication.Proof.ValueType:
 class BrowserCalls(Calls):
     """A part of `watchword.client.Client`. browsers.proto describes the arguments."""
 
-    async def remember_browser(self, sign_in: SignIn, secret: bytes, method: str, name: str = "") -> int:
+    async def remember_browser(self, sign_in: SignInDescription, secret: bytes, method: str, name: str = "") -> int:
         """Remember the browser in which the user has just given a second factor. Returns its expiry, or else 0."""
         request = browsers.RememberBrowserRequest(secret=secret, method=_proof(method), name=text("name", name))
         self._describe(request, sign_in)
@@ -44,7 +47,7 @@ class BrowserCalls(Calls):
             return (await self._call(lambda stubs: stubs.challenges.RememberBrowser, request)).until_ms
 
     async def use_browser(
-        self, sign_in: SignIn, secret: bytes, methods: Iterable[str], max_age_s: int | None = None
+        self, sign_in: SignInDescription, secret: bytes, methods: Iterable[str], max_age_s: int | None = None
     ) -> Remembered | None:
         """Sign the user in by a remembered browser. If this returns None, ask for the second factor."""
         proofs = map(_proof, methods)
@@ -56,7 +59,7 @@ class BrowserCalls(Calls):
             return None
         return Remembered(name_of(authentication.Proof, used.method, "PROOF_"), used.signed_in_ms)
 
-    async def recheck_sign_in(self, sign_in: SignIn, method: str, proved_ms: int = 0) -> int | None:
+    async def recheck_sign_in(self, sign_in: SignInDescription, method: str, proved_ms: int = 0) -> int | None:
         """Return the cluster's time if an accepted second factor still stands, or None if the user must start over."""
         request = browsers.RecheckSignInRequest(method=_proof(method), proved_ms=proved_ms)
         self._describe(request, sign_in)
@@ -64,7 +67,7 @@ class BrowserCalls(Calls):
             return (await self._call(lambda stubs: stubs.challenges.RecheckSignIn, request)).checked_ms or None
 
     async def finish_sign_in(
-        self, sign_in: SignIn, proved: browsers.FinishSignInRequest
+        self, sign_in: SignInDescription, proved: browsers.FinishSignInRequest
     ) -> browsers.FinishSignInResponse:
         """End a sign-in on a page. `proved` has the fields that `sign_in` lacks. Needs release 0.5.0."""
         request = browsers.FinishSignInRequest()
@@ -74,7 +77,7 @@ class BrowserCalls(Calls):
             return await self._call(lambda stubs: stubs.challenges.FinishSignIn, request)
 
     async def use_web_session(
-        self, sign_in: SignIn, asked: browsers.UseWebSessionRequest
+        self, sign_in: SignInDescription, asked: browsers.UseWebSessionRequest
     ) -> browsers.UseWebSessionResponse:
         """Internal: Ask what a session of single sign-on is worth. `asked` has the fields that `sign_in` lacks."""
         asked.request_id, asked.user_id = self._request_id(None), text("user_id", sign_in.user_id)
@@ -83,7 +86,7 @@ class BrowserCalls(Calls):
             return await self._call(lambda stubs: stubs.challenges.UseWebSession, asked)
 
     async def end_web_session(
-        self, sign_in: SignIn, secret: bytes, cause: browsers.EndCause.ValueType, index: str | None = None
+        self, sign_in: SignInDescription, secret: bytes, cause: browsers.EndCause.ValueType, index: str | None = None
     ) -> bool:
         """Internal: End a session of single sign-on. Returns False if it stays open, because it has another `index`."""
         request = browsers.EndWebSessionRequest(
@@ -98,7 +101,7 @@ class BrowserCalls(Calls):
             return not (await self._call(lambda stubs: stubs.challenges.EndWebSession, request)).is_open
 
     async def request_setup_link(
-        self, sign_in: SignIn, *, by_email: bool, request_id: str | None = None
+        self, sign_in: SignInDescription, *, by_email: bool, request_id: str | None = None
     ) -> browsers.RequestSetupLinkResponse:
         """Get a user who has never had a factor a link to the portal, as `Client.assess` has offered."""
         request = browsers.RequestSetupLinkRequest(by_email=by_email)
@@ -123,7 +126,7 @@ class BrowserCalls(Calls):
         | browsers.RecheckSignInRequest
         | browsers.FinishSignInRequest
         | browsers.RequestSetupLinkRequest,
-        sign_in: SignIn,
+        sign_in: SignInDescription,
         request_id: str | None = None,
     ) -> None:
         request.request_id = self._request_id(request_id)

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-from watchword.browser_calls import SignIn
+from watchword.browser_calls import SignInDescription
 from watchword.calls import Calls, newer_call
 from watchword.password_change import PasswordChange
 from watchword.v1 import first_factor_pb2 as messages
@@ -83,7 +83,7 @@ class FirstFactorCalls(Calls):
             return (await self._call(lambda stubs: stubs.authentication.ReleasePasswordTry, request)).permanent_id
 
     async def begin_password_change(
-        self, sign_in: SignIn, proof: ChangeProof, change_id: bytes, *, request_id: str
+        self, sign_in: SignInDescription, proof: ChangeProof, change_id: bytes, *, request_id: str
     ) -> PasswordChange:
         """Ask whether an expired password may be changed. Send the change only if this returns SEND."""
         request = BeginPasswordChangeRequest(
@@ -129,14 +129,14 @@ class FirstFactorCalls(Calls):
         with newer_call():
             await self._call(lambda stubs: stubs.authentication.RecordLogonNames, request)
 
-    async def begin_users_passkey(self, sign_in: SignIn) -> str:
+    async def begin_users_passkey(self, sign_in: SignInDescription) -> str:
         """Return the WebAuthn options for a user at a plug-in, or an empty string if no passkey works there."""
         request = BeginPasskeyRequest(user_id=text("user_id", sign_in.user_id))
         describe_client(request.client, sign_in.application, sign_in.address, sign_in.access)
         return (await self._call(lambda stubs: stubs.authentication.BeginPasskey, request)).options
 
     async def check_offline_key(
-        self, sign_in: SignIn, token_id: str, refill_token: bytes, *, offered: bool
+        self, sign_in: SignInDescription, token_id: str, refill_token: bytes, *, offered: bool
     ) -> CheckOfflineKeyResponse:
         """Internal: Ask whether a PC may keep a passkey's public key. `sign_in.user_id` is ignored."""
         request = CheckOfflineKeyRequest(
@@ -150,7 +150,7 @@ class FirstFactorCalls(Calls):
             return await self._call(lambda stubs: stubs.authentication.CheckOfflineKey, request)
 
     async def identify_by_passkey(
-        self, sign_in: SignIn, passkey: str, *, request_id: str | None = None
+        self, sign_in: SignInDescription, passkey: str, *, request_id: str | None = None
     ) -> messages.IdentifyByPasskeyResponse:
         """Verify a passkey, and return its user. `sign_in.user_id` is ignored."""
         request = IdentifyByPasskeyRequest(request_id=self._request_id(request_id), passkey=text("passkey", passkey))
@@ -159,7 +159,7 @@ class FirstFactorCalls(Calls):
             return await self._call(lambda stubs: stubs.authentication.IdentifyByPasskey, request)
 
     async def identify_by_code(
-        self, sign_in: SignIn, directory_id: str, passcode: str, *, request_id: str | None = None
+        self, sign_in: SignInDescription, directory_id: str, passcode: str, *, request_id: str | None = None
     ) -> CodeIdentity | None:
         """Verify a passcode before the password. Returns None unless it is correct."""
         request = IdentifyByCodeRequest(

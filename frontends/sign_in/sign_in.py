@@ -133,10 +133,10 @@ class SignIn:
         return AccessContext(self.application.key, self.address.trusted, self.proved is Proved.PASSWORD)
 
     @property
-    def described(self) -> browser_calls.SignIn:
+    def described(self) -> browser_calls.SignInDescription:
         """The sign-in as the client library takes it."""
         name, needs_factor = self.application.name, self.application.needs_factor
-        return browser_calls.SignIn(self.user, self.access, name, self.address.recorded, needs_factor)
+        return browser_calls.SignInDescription(self.user, self.access, name, self.address.recorded, needs_factor)
 
     def origin(self, purpose: Purpose) -> dict[str, Any]:
         """The arguments that every call to the cluster has."""

@@ -10,7 +10,7 @@ from tests.console.trail import rows_of, sheet_of, trail
 from tests.support.console.desk import Desk, desk, text_of
 from tests.support.rules.examples import rule
 from watchword.access import AccessContext
-from watchword.browser_calls import SignIn
+from watchword.browser_calls import SignInDescription
 
 __all__ = ["desk", "trail"]  # fixtures
 
@@ -89,7 +89,7 @@ async def test_testing_the_rules_shows_all_that_contribute(desk: Desk) -> None:
 
 
 async def test_the_report_of_exemptions_counts_the_uses_in_the_audit_trail(desk: Desk, trail: object) -> None:
-    org, wiki = desk.cluster, SignIn("anna", AccessContext("wiki", password_checked=True), "wiki")
+    org, wiki = desk.cluster, SignInDescription("anna", AccessContext("wiki", password_checked=True), "wiki")
     await org.apply(
         rule('applications = ["nas"]', 'networks = ["192.0.2.0/24"]', 'action = "skip"', name="Office")
         + rule('applications = ["wiki"]', 'remember = "7d"', "continue = true", name="Weekly")

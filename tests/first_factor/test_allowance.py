@@ -11,7 +11,7 @@ from tests.support.rules.directory import Connector
 from tests.support.rules.examples import WEEK, rule
 from tests.support.rules.organization import DAY_MS, PHONE
 from watchword.access import AccessContext
-from watchword.browser_calls import SignIn
+from watchword.browser_calls import SignInDescription
 from watchword.v1.people_pb2 import METHOD_PHONE_CALL, LockoutPolicy
 from watchword.v1.self_service_pb2 import Link
 from watchword.v1.settings_pb2 import Settings
@@ -113,7 +113,7 @@ async def test_a_sign_in_without_a_second_factor_makes_its_address_familiar(org,
     await org.assess("anna", "wiki", CAFE)
     if how == "remembered":
         assert not await reserve(org, CAFE), LET_IN
-        at_home, away = (SignIn("anna", AccessContext("wiki", each, True), "wiki") for each in (HOME, CAFE))
+        at_home, away = (SignInDescription("anna", AccessContext("wiki", each, True), "wiki") for each in (HOME, CAFE))
         await org.frontend.verify("anna", org.code("anna"), application="wiki", access=at_home.access)
         assert await org.frontend.remember_browser(at_home, bytes(32), "CODE")
         assert await org.frontend.use_browser(away, bytes(32), ["CODE"])

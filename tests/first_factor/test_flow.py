@@ -23,7 +23,7 @@ from tests.support.first_factor.wiki import CAFE, LET_IN, Wiki, is_in, is_prompt
 from tests.support.node.new_member import MEMBER
 from tests.support.radius.openldap import PASSWORD, SERVICE_PASSWORD, UMLAUTS
 from tests.support.rules.examples import WIKI, rule
-from watchword.browser_calls import SignIn
+from watchword.browser_calls import SignInDescription
 from watchword.client import Client
 from watchword.errors import Unavailable
 from watchword.v1.settings_pb2 import OATH_PIN_REQUIRED, Settings
@@ -196,10 +196,10 @@ async def test_a_passkey_earns_a_try_for_its_own_user(org, wiki):
 
 async def test_a_repeated_passkey_keeps_the_time_of_its_proof(org, wiki):
     signed = await wiki.signed(await passkey_of(org, "alice"))
-    first = await org.frontend.identify_by_passkey(SignIn("", WIKI, "Wiki"), signed, request_id="repeated")
+    first = await org.frontend.identify_by_passkey(SignInDescription("", WIKI, "Wiki"), signed, request_id="repeated")
     org.node.now_ms += 5_000
     await org.add("later")
-    again = await org.frontend.identify_by_passkey(SignIn("", WIKI, "Wiki"), signed, request_id="repeated")
+    again = await org.frontend.identify_by_passkey(SignInDescription("", WIKI, "Wiki"), signed, request_id="repeated")
     assert first.accepted
     assert again == first, "the proof would outlive a revocation"
 

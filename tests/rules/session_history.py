@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from tests.support.rules.organization import Organization
 from watchword.access import AccessContext
-from watchword.browser_calls import SignIn
+from watchword.browser_calls import SignInDescription
 from watchword.v1 import browsers_pb2 as browsers
 from watchword.v1.administration_pb2 import USER_STATE_ENABLED, User
 from watchword.v1.authentication_pb2 import PROOF_CODE
@@ -107,5 +107,5 @@ class SessionHistory:
         return not (await self._org.frontend.finish_sign_in(_sign_in(session.name, application), request)).cause
 
 
-def _sign_in(name: str, application: str) -> SignIn:
-    return SignIn(name, AccessContext(application, password_checked=True), application)
+def _sign_in(name: str, application: str) -> SignInDescription:
+    return SignInDescription(name, AccessContext(application, password_checked=True), application)

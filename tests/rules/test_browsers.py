@@ -16,10 +16,10 @@ from tests.support.rules.organization import DAY_MS, Organization
 from tests.support.state.restored import restore
 from watchword import errors
 from watchword.access import ALL_METHODS, AccessContext
-from watchword.browser_calls import Remembered, SignIn
+from watchword.browser_calls import Remembered, SignInDescription
 from watchword.v1 import administration_pb2 as administration
 
-ANNA = SignIn("anna", AccessContext("wiki", password_checked=True), "The Wiki")
+ANNA = SignInDescription("anna", AccessContext("wiki", password_checked=True), "The Wiki")
 ACCEPTED, REMEMBERED = "the browser was accepted", "the browser was remembered"
 
 
@@ -30,26 +30,26 @@ async def org(org: Organization) -> Organization:
     return org
 
 
-async def sign_in(org: Organization, who: SignIn = ANNA, passcode: str = "") -> bool:
+async def sign_in(org: Organization, who: SignInDescription = ANNA, passcode: str = "") -> bool:
     passcode = passcode or org.code(who.user_id)
     org.node.now_ms += 1
     return (await org.frontend.verify(who.user_id, passcode, application=who.application, access=who.access)).accepted
 
 
-async def remember(org: Organization, who: SignIn = ANNA, method: str = "CODE") -> bytes:
+async def remember(org: Organization, who: SignInDescription = ANNA, method: str = "CODE") -> bytes:
     """Returns the cookie's secret, or an empty value if the browser is not remembered."""
     secret = secrets.token_bytes(32)
     return secret if await org.frontend.remember_browser(who, secret, method, "Firefox (Linux)") else b""
 
 
-async def remembered(org: Organization, who: SignIn = ANNA) -> bytes:
+async def remembered(org: Organization, who: SignInDescription = ANNA) -> bytes:
     assert await sign_in(org, who)
     secret = await remember(org, who)
     assert secret
     return secret
 
 
-async def use(org: Organization, secret: bytes, who: SignIn = ANNA, **limits) -> Remembered | None:
+async def use(org: Organization, secret: bytes, who: SignInDescription = ANNA, **limits) -> Remembered | None:
     return await org.frontend.use_browser(who, secret, limits.get("methods", ALL_METHODS), limits.get("max_age_s"))
 
 

@@ -11,7 +11,7 @@ from cluster.state.rules.records import Action, Rule, Unenrolled
 from cluster.state.sign_in.records import ATTEMPTS
 from tests.support.rules.examples import BY_PHONE, WIKI, rule
 from tests.support.rules.organization import DAY_MS, Organization
-from watchword.browser_calls import SignIn
+from watchword.browser_calls import SignInDescription
 from watchword.errors import InvalidArgument
 from watchword.v1.settings_pb2 import Settings
 
@@ -127,7 +127,7 @@ async def test_only_the_rule_that_remembers_can_extend_that_to_entra_id(org: Org
 async def test_a_rule_for_passkeys_still_offers_no_setup_link(org: Organization) -> None:
     await org.apply(adding('methods = ["code", "bypass"]') + rule('methods = ["passkey", "bypass"]'))
     assert (await org.assess("new", "wiki")).kind == "NO_FACTOR"
-    assert not (await org.frontend.request_setup_link(SignIn("new", WIKI, "Wiki"), by_email=True)).granted
+    assert not (await org.frontend.request_setup_link(SignInDescription("new", WIKI, "Wiki"), by_email=True)).granted
 
 
 async def test_explain_shows_all_contributing_rules(org: Organization, capsys: pytest.CaptureFixture[str]) -> None:

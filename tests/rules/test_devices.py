@@ -19,7 +19,7 @@ from tests.support.rules.examples import WIKI, rule
 from tests.support.rules.organization import ORIGIN, PHONE, Organization
 from tests.support.rules.permitting import permit
 from watchword.access import AccessContext
-from watchword.browser_calls import SignIn
+from watchword.browser_calls import SignInDescription
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import self_service_pb2 as self_service
 from watchword.v1 import settings_pb2
@@ -79,7 +79,7 @@ async def test_a_password_alone_adds_no_passkey_for_a_rule_for_passkeys(org: Org
     await org.manage(oidc=["wiki", "mail"], portal=[])
     strict = rule('applications = ["wiki"]', 'methods = ["passkey"]')
     await org.apply(strict + rule('applications = ["mail"]', 'unenrolled = "enroll"', name="Two"))
-    who = SignIn("anna", AccessContext("mail", password_checked=True), "Mail")
+    who = SignInDescription("anna", AccessContext("mail", password_checked=True), "Mail")
     secret = (await (await org.service("oidc")).request_setup_link(who, by_email=False)).secret
     opened = await org.role("portal").open_session(link=self_service.Link(secret=secret, browser=bytes(16)))
     first, _ = await org.add_passkey(opened.session)

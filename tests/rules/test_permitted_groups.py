@@ -27,7 +27,7 @@ from tests.support.state.fixtures import reloaded
 from tools.site import changes
 from watchword import errors
 from watchword.access import AccessContext
-from watchword.browser_calls import SignIn
+from watchword.browser_calls import SignInDescription
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import browsers_pb2 as browsers
 from watchword.v1 import challenges_pb2 as challenges
@@ -119,7 +119,7 @@ async def test_the_end_of_a_sign_in_on_a_page_is_decided_again(org: Organization
     assert await org.verify("anna", "wiki") == "ACCEPTED"
     await org.operator.set_membership("anna", "editors", member=False)
     request = browsers.FinishSignInRequest(sign_in_id=bytes(8), method=authentication.PROOF_CODE)
-    finished = await org.frontend.finish_sign_in(SignIn("anna", WIKI, "wiki"), request)
+    finished = await org.frontend.finish_sign_in(SignInDescription("anna", WIKI, "wiki"), request)
     assert (finished.accepted, finished.cause) == (False, "not_permitted")
 
 

@@ -22,7 +22,7 @@ from tests.support.rules.organization import Organization
 from tests.support.sign_in.fixtures import without_delays
 from tests.support.web.entra import form_in
 from tests.support.web.in_process import BASE, OWN, web
-from watchword.browser_calls import SignIn
+from watchword.browser_calls import SignInDescription
 from watchword.v1 import settings_pb2
 
 __all__ = ["without_delays"]  # on a busy machine, the real hashes of a new PIN can outlast the call
@@ -162,5 +162,7 @@ async def test_a_restore_with_an_earlier_clock_keeps_no_user_out_and_no_warning_
     org.node.state, _ = reincarnate(org.node.state, successor, Options(accept_earlier_clock=True))
     org.node.now_ms = true_ms + 3_600_000
     assert (await org.frontend.verify("anna", org.code("anna"), application="Wiki", access=WIKI)).accepted
-    assert await org.frontend.recheck_sign_in(SignIn("anna", WIKI, "Wiki"), "CODE", 0), "the user is kept out"
+    assert await org.frontend.recheck_sign_in(SignInDescription("anna", WIKI, "Wiki"), "CODE", 0), (
+        "the user is kept out"
+    )
     assert not org.node.state.keys(ACKNOWLEDGMENTS)

@@ -7,13 +7,13 @@ from cluster.state.tokens.records import TOKENS, AddedBy
 from tests.support.rules.examples import rule
 from tests.support.rules.organization import Organization
 from watchword.access import AccessContext
-from watchword.browser_calls import SignIn
+from watchword.browser_calls import SignInDescription
 from watchword.client import Client
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import self_service_pb2 as self_service
 from watchword.v1 import settings_pb2
 
-GINA = SignIn("gina", AccessContext("wiki", password_checked=True), "The Wiki")
+GINA = SignInDescription("gina", AccessContext("wiki", password_checked=True), "The Wiki")
 ENROLL = rule('unenrolled = "enroll"')
 GRANTED = "a link was granted"
 

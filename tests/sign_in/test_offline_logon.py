@@ -17,7 +17,7 @@ from tests.support.sign_in.directory import DOMAIN
 from tests.support.sign_in.paths import provider_of
 from watchword import errors
 from watchword.access import AccessContext
-from watchword.browser_calls import SignIn
+from watchword.browser_calls import SignInDescription
 from watchword.client import Client
 from watchword.methods import CODE, PASSKEY
 from watchword.v1 import console_pb2 as console
@@ -173,7 +173,7 @@ async def test_a_copy_is_renewed_after_a_rename_and_a_lockout(laptop):
 async def test_a_key_is_given_only_for_its_own_logon_or_refill_token(firm, laptop):
     colleague = await Laptop().start(firm)
     own, other = (bytes.fromhex(each.provider.offline[each.token_id]["refilltoken"]) for each in (laptop, colleague))
-    recorded, here = laptop.events(), SignIn("", AccessContext("windows"), "")
+    recorded, here = laptop.events(), SignInDescription("", AccessContext("windows"), "")
     elsewhere = replace(here, access=AccessContext("adfs"))
     for sign_in, proof in ((here, b""), (here, other), (here, bytes(16) + own[16:]), (elsewhere, own)):
         answer = await firm.org.frontend.check_offline_key(sign_in, laptop.token_id, proof, offered=True)

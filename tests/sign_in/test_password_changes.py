@@ -16,7 +16,7 @@ from tests.support.sign_in.company import company
 from tests.support.sign_in.paths import PROBLEM, change_password, gateway_of, saml_page, sign_in, with_password
 from tests.support.sign_in.servers import APPLICATIONS
 from watchword.access import AccessContext
-from watchword.browser_calls import SignIn
+from watchword.browser_calls import SignInDescription
 from watchword.first_factor_calls import ChangeProof
 from watchword.methods import CODE
 from watchword.password_change import PasswordChange
@@ -133,7 +133,7 @@ async def test_a_gateways_exceptions_do_not_apply_and_its_prompts_allow_correcti
 
 async def test_only_a_second_factor_that_stands_earns_one_change_of_its_own_account(firm):
     async def begin(directory_id, client=firm.org.frontend, application="vpn", session=b""):
-        asking = SignIn(account.name, AccessContext(application, "", True), application)
+        asking = SignInDescription(account.name, AccessContext(application, "", True), application)
         proof, request_id = ChangeProof(directory_id, CODE, firm.org.node.now_ms, session), uuid4().hex
         state = await client.begin_password_change(asking, proof, uuid4().bytes, request_id=request_id)
         await client.finish_password_change(account.name, request_id, PasswordChange.ACCEPTED)

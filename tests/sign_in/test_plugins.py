@@ -16,7 +16,7 @@ from tests.support.sign_in.paths import provider_of, saml_page, sign_in
 from tests.support.sign_in.servers import ORIGINS
 from watchword import errors
 from watchword.access import AccessContext
-from watchword.browser_calls import SignIn
+from watchword.browser_calls import SignInDescription
 from watchword.client import Client
 from watchword.methods import APP, CODE, PASSKEY
 
@@ -193,9 +193,11 @@ async def test_passkeys_are_listed_only_after_the_password_and_where_they_work(f
     await provider.send("a typo")
     assert not provider.passkey_options
     assert not (await asked("plugin", attempt)).passkey_options
-    assert not await org.frontend.begin_users_passkey(SignIn(attempt.person.user, AccessContext("adfs"), ""))
+    assert not await org.frontend.begin_users_passkey(SignInDescription(attempt.person.user, AccessContext("adfs"), ""))
     with pytest.raises(errors.InvalidArgument):
-        await org.role("portal").begin_users_passkey(SignIn(attempt.person.user, AccessContext("adfs", "", True), ""))
+        await org.role("portal").begin_users_passkey(
+            SignInDescription(attempt.person.user, AccessContext("adfs", "", True), "")
+        )
     await org.apply('[[rules]]\nname = "codes"\napplications = ["adfs"]\nmethods = ["code"]')
     assert not (await asked("adfs", attempt)).passkey_options
     begun = await asked("windows", attempt)

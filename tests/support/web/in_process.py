@@ -23,7 +23,7 @@ from frontends.web_server.configuration import load_configuration
 from frontends.web_server.running import pages_of
 from watchword import errors
 from watchword.access import AccessContext, Requirement
-from watchword.browser_calls import Remembered, SignIn
+from watchword.browser_calls import Remembered, SignInDescription
 from watchword.challenge import Challenge
 from watchword.v1.browsers_pb2 import RequestSetupLinkResponse
 from watchword.v1.first_factor_pb2 import RefusedSignIn
@@ -82,29 +82,29 @@ class FakeCluster:
         self.assessed.append(access)
         return self.requirement if access.password_checked else Requirement()
 
-    async def remember_browser(self, sign_in: SignIn, secret: bytes, method: str, name: str = "") -> int:
+    async def remember_browser(self, sign_in: SignInDescription, secret: bytes, method: str, name: str = "") -> int:
         now_ms = int(time.time() * 1000)
         self.browsers[secret] = Remembered(method, now_ms - 3_600_000)
         return now_ms + self.requirement.remember_ms
 
     async def use_browser(
-        self, sign_in: SignIn, secret: bytes, methods: Iterable[str], max_age_s: int | None = None
+        self, sign_in: SignInDescription, secret: bytes, methods: Iterable[str], max_age_s: int | None = None
     ) -> Remembered | None:
         found = self.browsers.get(secret)
         return found if found and found.method in methods and (max_age_s is None or max_age_s > 3600) else None
 
-    async def recheck_sign_in(self, sign_in: SignIn, method: str, proved_ms: int = 0) -> int | None:
+    async def recheck_sign_in(self, sign_in: SignInDescription, method: str, proved_ms: int = 0) -> int | None:
         self._since(8)
         return int(time.time() * 1000)
 
     async def is_user_active(self, user_id: str, permanent_id: str, generation: int) -> None:
         self._since(9)
 
-    async def finish_sign_in(self, sign_in: SignIn, proved: object) -> None:
+    async def finish_sign_in(self, sign_in: SignInDescription, proved: object) -> None:
         self._since(9)
 
     async def request_setup_link(
-        self, sign_in: SignIn, *, by_email: bool, request_id: str | None = None
+        self, sign_in: SignInDescription, *, by_email: bool, request_id: str | None = None
     ) -> RequestSetupLinkResponse:
         granted = self.requirement.kind == ("EMAIL_LINK" if by_email else "ENROLL")
         return RequestSetupLinkResponse(granted=granted, secret="" if by_email else "link")
