@@ -35,11 +35,14 @@ def table_lines(columns: Sequence[str], rows: Sequence[Sequence[str]], width_max
 
 
 def _broken(cell: str, width: int) -> list[str]:
-    """The cell in lines: broken between two words if each part fits, such as `LAST ERROR`, and otherwise anywhere."""
-    first, _, second = cell.partition(" ")
-    if cell_len(cell) > width >= max(cell_len(first), cell_len(second)) and second:
-        return [first, second]
-    return chop_cells(cell, width)
+    """The cell in lines. It is broken between words, and a word only if it is wider than the column."""
+    lines: list[str] = []
+    for word in cell.split(" ") if cell_len(cell) > width else [cell]:
+        if lines and cell_len(f"{lines[-1]} {word}") <= width:
+            lines[-1] += f" {word}"
+        else:
+            lines += chop_cells(word, width)
+    return lines
 
 
 def fitting(

@@ -35,7 +35,8 @@ def test_one_long_cell_is_broken_before_the_time_of_every_row() -> None:
     ]
 
 
-def test_a_cell_is_broken_between_two_words_if_they_fit() -> None:
+def test_a_cell_is_broken_between_words_if_they_fit() -> None:
+    assert [*table_lines(("RUNS",), [("alerts backups mail radius",)], 12)][1:] == ["alerts", "backups mail", "radius"]
     assert list(table_lines(("USER", "LAST ERROR"), [("alice@example.org", "")], 27)) == [
         "USER               LAST",
         "                   ERROR",
