@@ -133,6 +133,8 @@ async def test_silence_is_a_rejection_in_time_and_the_next_sign_in_goes_to_anoth
             assert proven(packet, answer).code == REJECT, RANG_AGAIN
             assert [(await gateway.ask(packet, each.port)).code for each in (one, other)] == [REJECT] * 2
         assert (first.rings, second.rings) == (["anna"], []), RANG_AGAIN
+        # A packet that is sent when the time is up may not have arrived yet, but the log names each server's failure.
+        assert [f":{each.port}: " in one.log.getvalue() for each in (first, second)] == [True, False], RANG_AGAIN
         assert (problem_of(first), problem_of(second)) == ("", ""), "one silence is a problem"
         assert (await asked(one.port, "anna", PASSWORD)).code == ACCEPT, "the silent server was asked again"
         assert "forwarded_without_answer" in one.log.getvalue()
