@@ -4,6 +4,7 @@ import re
 from dataclasses import dataclass
 
 from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError
+from cluster.node.restore.histories import NO_CHOICE, Choice
 from cluster.node.restore.source import Recovered, from_archive
 from cluster.node.storage.replay import Until
 from cluster.raft import entries as envelopes
@@ -85,21 +86,26 @@ class Archives:
         """Whether a backup is due by now. After a failure of the mount, the next one waits longer than a history."""
         return self.vault.mount.was_always_well and self.vault.incarnation_archiving_s >= BRIDGED_S
 
-    def _recovered(self, holding: Holding) -> Recovered | None:
+    def _recovered(self, holding: Holding, choice: Choice = NO_CHOICE) -> Recovered | None:
         vault = self.vault
         try:
-            return from_archive(vault.mount, BACKUPS, vault.keys)
+            return from_archive(vault.mount, BACKUPS, vault.keys, choice=choice)
         except NewerDataError:
             if not vault.may_be_newer:
                 raise
             vault.world.counts["restores refused, newer"] += 1
         except (DirectoryError, DataRefusedError) as error:
+            # Old machines that have started again may have written after the restore. The operator must then choose.
+            if "ran side by side" in str(error) and vault.world.counts["woken up"] and choice is NO_CHOICE:
+                vault.world.counts["incarnations chosen"] += 1
+                listed = re.findall(r"((\d+)-\w+) \(", str(error))
+                return self._recovered(holding, Choice(max(listed, key=lambda each: int(each[1]))[0]))
             named = re.search(r"--index (\d+)", str(error))
             newer = vault.may_be_newer and "newer version" in str(error)
             if self._is_backup_due and not newer and not (named and self._open_gaps(holding)):
                 raise Violation(f"nothing can be restored from the archive: {error}") from error
             if named:  # restore up to the gap, as the error message advises
                 vault.world.counts["restored up to a gap"] += 1
-                return from_archive(vault.mount, BACKUPS, vault.keys, Until(index=int(named[1])))
+                return from_archive(vault.mount, BACKUPS, vault.keys, Until(index=int(named[1])), choice=choice)
             vault.world.counts["archives that lead nowhere"] += 1
         return None

@@ -32,6 +32,12 @@ def test_restored_users_use_no_code_twice(seed: int, source: str | None) -> None
     assert source is None or outcome.counts["codes replayed"] > 0
 
 
+def test_the_operator_chooses_if_old_machines_have_written_after_a_restore() -> None:
+    outcome = run_seed(941005320362)
+    assert outcome.failure is None, report(outcome)
+    assert outcome.counts["incarnations chosen"] > 0
+
+
 def test_what_can_be_read_on_a_lost_disk_is_seen(monkeypatch: pytest.MonkeyPatch) -> None:
     """Only lost machines get a file with plaintext, so the search must include their disks."""
     lose_all, path = ClusterLoss._lose_all, str(DIRECTORY / "core")
