@@ -1,6 +1,7 @@
 """What an application sends to the LDAP proxy. sansldap, as a second reader, must find no password in what passes."""
 
 from contextlib import suppress
+from dataclasses import replace
 
 import sansldap
 from sansldap import asn1
@@ -27,7 +28,7 @@ def handle(frame: bytes) -> None:
     assert frames.message_of(request.encode()) == request
     with suppress(Malformed):
         responses.filtered(frame, referrals=False)
-        responses.bind_result(request, frame)
+        responses.bind_result(replace(request, tag=Operation.BIND), frame)  # as the directory's response
     match requests.decide(request, is_private=True, is_bound=False):
         case Bind(name, password):
             assert bool(name) == bool(password)
