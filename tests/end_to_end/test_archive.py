@@ -139,7 +139,7 @@ async def test_a_full_disk_stops_no_sign_in(start: Start, small_disk: Path) -> N
     async with cluster.client(timeout_s=10.0) as client:
         token = await enrol(client, "anna")
         assert token
-        wait_for(lambda: bool(list(small_disk.glob("*.backup"))), "the first backup")
+        wait_for(lambda: "backup_written" in cluster.log(1), "the first backup, and the pruning that frees space")
         filler = small_disk / "filler"
         with filler.open("wb", buffering=0) as file, suppress(OSError):
             while True:
