@@ -124,7 +124,7 @@ def provoke(company: Company, trial: Trial) -> None:
     site.dc.run(f"samba-tool group addmembers '{domain.GROUP}' dave")
     site.machines[0].run("watchword directory sync")
     spare.run(f"watchword user add tester --mail tester@{DOMAIN}; watchword user enroll tester")
-    spare.run("watchword user role tester operator; watchword site check")
+    spare.run("watchword user local tester; watchword user role tester operator; watchword site check")
     for refused in ("alerts test", "backup create /mnt/backups", "machine code", "kit create", "failover --yes"):
         assert "trial" in spare.attempt(f"watchword {refused}").stderr, refused
 
@@ -144,7 +144,11 @@ def test_a_trial_runs_beside_the_live_site_and_leaves_no_trace(company: Company,
 
         spare.stop()
         spare.start()
-        wait_for(lambda: spare.attempt("watchword status --check").returncode == 0, "its node", pause_s=2)
+        try:
+            wait_for(lambda: spare.attempt("watchword status --check").returncode == 0, "its node", pause_s=2)
+        except AssertionError as error:
+            error.add_note(spare.attempt("watchword status 2>&1").stdout)
+            raise
         assert spare.run("watchword status").startswith("TRIAL since ")
         assert trial.signs_in_by_radius(company)
         trial.check_browser(company)
