@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from frontends.sign_in import tries
+from frontends.web import sign_in_cookies
 from frontends.web.pages import TEMPLATES
 from tests.support.chromium import chromium
 from tests.support.console.fake import FakeConsoleCluster
@@ -192,6 +193,9 @@ def test_every_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         flow = Flow.of(tmp_path, complete)
         action, fields = form_in(flow.authorize().text)
         flow.web.post(action, fields | {"user": "alice", "do": "code"})
+        session = (bytes(sign_in_cookies.SECRET_BYTES) + b"alice").hex().upper()
+        for headers in ({"cookie": f"{sign_in_cookies.SESSION}={session}"}, {}):
+            flow.web.client.get("/oidc/logout", headers=headers)
     services = {service: TEMPLATES / service / "pages" for service in ("portal", "web", "entra", "oidc")}
     there = {f"{service}/pages/{each.name}" for service, folder in services.items() for each in folder.iterdir()}
     assert seen.templates >= {each for each in there if Path(each).stem not in SHARED} - {"web/pages/sign-in.html"}

@@ -103,6 +103,10 @@ class FakeCluster:
     async def finish_sign_in(self, sign_in: SignInDescription, proved: object) -> None:
         self._since(9)
 
+    async def end_web_session(self, sign_in: SignInDescription, secret: bytes, cause: int, index: str | None) -> bool:
+        """No request has a session's index."""
+        return index is None
+
     async def request_setup_link(
         self, sign_in: SignInDescription, *, by_email: bool, request_id: str | None = None
     ) -> RequestSetupLinkResponse:
