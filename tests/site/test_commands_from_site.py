@@ -99,6 +99,22 @@ async def test_directory_commands_need_no_file(org, slapd, capsys):
     assert "one of: east" in capsys.readouterr().err
 
 
+async def test_sync_waits_for_a_running_synchronization(org, slapd, capsys, monkeypatch):
+    await changes.activate(org.operator, directory("directory", slapd.url), 0)
+    connector = org.role("connector")
+    epoch = (await connector.acquire_lease("directory", 60)).epoch
+    with monkeypatch.context() as patch:
+        patch.setattr("tools.users.directory.WAIT_S", 0)
+        assert await org.command("directory", "sync") == 1
+    assert "its run has ended" in capsys.readouterr().err
+    syncing = asyncio.create_task(org.command("directory", "sync"))
+    while "Waiting" not in capsys.readouterr().err:
+        assert not syncing.done(), "it has not waited"
+        await asyncio.sleep(0.05)
+    await connector.release_lease("directory", epoch)
+    assert await syncing == 0
+
+
 async def test_mail_and_entra_commands_need_no_file(org, relay, capsys, monkeypatch):  # noqa: F811
     async def no_checks(*_):  # they would connect to Microsoft
         return []

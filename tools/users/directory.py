@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from watchword.client import Client
 
 directory = group("directory", "Check and synchronize users from Active Directory or LDAP.")
+WAIT_S = 60  # for another run to end; a killed connector's lease has expired by then
 
 LeaseOption = Annotated[
     str, typer.Option("--lease", metavar="NAME", help="The lease name in the connector's configuration.")
@@ -114,20 +115,39 @@ async def sync(
     full: Annotated[bool, typer.Option("--full", help="Compare all users, not only recent changes.")] = False,
     same_people: SameUsersOption = False,
 ) -> ExitCode:
-    """Synchronize now, without waiting for the connector.
+    """Synchronize now, instead of at the connector's next run.
+
+    If a synchronization is running, the command first waits up to a minute for it to end.
 
     Exit codes: 1 if the synchronization needs approval.
 
     With --json: the same fields as `watchword directory plan`, except "unmatched"
     """
+    import asyncio
+
     from connectors.directory.run import synchronise
+    from connectors.lease import HELD
     from tools.progress import Progress
     from tools.users.directory_view import print_comparison
+    from watchword.errors import FailedPrecondition
 
     async with configured(session, config, name) as configuration, client_of(configuration) as client:
-        with Progress("changes") as progress:
-            compared = await synchronise(client, configuration, progress.part, full=full, by_names=same_people)
-    return print_comparison(session, compared, done=True)
+        waited_s = 0
+        while True:
+            try:
+                with Progress("changes") as progress:
+                    compared = await synchronise(client, configuration, progress.part, full=full, by_names=same_people)
+                return print_comparison(session, compared, done=True)
+            except FailedPrecondition as error:
+                if error.reason != HELD:
+                    raise
+                if waited_s >= WAIT_S:
+                    error.advice = "try again when `watchword directory status` shows that its run has ended"
+                    raise
+            if not waited_s and not session.output.as_json:
+                session.output.note("Waiting for the synchronization that is running.")
+            await asyncio.sleep(1)
+            waited_s += 1
 
 
 @command(directory, "why", short_names="never")
