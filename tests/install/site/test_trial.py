@@ -124,7 +124,7 @@ def provoke(company: Company, trial: Trial) -> None:
     site.dc.run(f"samba-tool group addmembers '{domain.GROUP}' dave")
     site.machines[0].run("watchword directory sync")
     spare.run(f"watchword user add tester --mail tester@{DOMAIN}; watchword user enroll tester")
-    spare.run("watchword user local tester; watchword user role tester operator; watchword site check")
+    spare.run("watchword user role tester operator; watchword user role tester none; watchword site check")
     for refused in ("alerts test", "backup create /mnt/backups", "machine code", "kit create", "failover --yes"):
         assert "trial" in spare.attempt(f"watchword {refused}").stderr, refused
 
