@@ -46,11 +46,14 @@ BY_LOGON_NAME = {"windows"}
 CHANGES_PASSWORDS = {"radius-ask", "saml", "oidc", "oidc-app", "oidc-session", "portal"}
 # Windows has it changed after the logon.
 ACCEPTS_EXPIRED = {"windows"}
+# The computer stores a security key for logons without a network.
+STORES_OFFLINE_KEYS = {"windows"}
 # Roles decide who opens it, so that a group can't lock the operators out.
 WITHOUT_PERMITTED_GROUPS = {"console"}
 
 FAILURES_MAX, DENIALS_MAX = 5, 3  # the defaults of `lockout_failures` and `reach_denials`
 OUTCOMES_SINCE = 9  # the command version that records outcomes
+OFFLINE_KEYS_SINCE = 10
 
 
 class Row(NamedTuple):
@@ -154,6 +157,8 @@ def _accepted(row: Row) -> list[str]:
     events += ["challenge_ended ACCEPTED" if row.method in {CALL, APP} else "verify ACCEPTED"]
     events += ["challenge_ended CANCELLED"] * (row.method == TEXT)
     events += ["passkey_linked"] * (row.method == PASSKEY and _links(row) and row.wrong != "password")
+    is_stored = row.method == PASSKEY and row.path in STORES_OFFLINE_KEYS and row.version >= OFFLINE_KEYS_SINCE
+    events += ["offline_key_stored"] * is_stored
     events += ["sign_in_accepted ACCEPTED"] * (row.path in SIGNED and row.version >= OUTCOMES_SINCE)
     events += ["account_bound"] * (row.path in BINDS_ACCOUNTS)
     return events + ([SESSIONS[row.path]] if row.path in SESSIONS else [])
