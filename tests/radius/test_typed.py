@@ -52,7 +52,8 @@ def test_password_and_code_in_one_field(place: CodePlace, typed: str, password: 
 def test_any_password_before_a_comma_and_a_code(password: bytes, number: int) -> None:
     code = b"%08d" % number
     assert split(password + b"," + code, "end", 8) == Fields(password, code)
-    assert split(password + code, "end", 8).code == code
+    # Digits after the password's own comma can't be told from a PIN, so such a password needs the comma above.
+    assert split(password.replace(b",", b"") + code, "end", 8).code == code
 
 
 def test_the_two_answers_of_openvpns_static_challenge() -> None:
