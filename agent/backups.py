@@ -15,7 +15,8 @@ from typing import Final
 
 import tomli_w
 
-from agent.machine.ownership import as_account, other_owner
+from agent.machine.accounts import as_account
+from agent.machine.ownership import other_owner
 from agent.processes import short
 from cluster.node.configuration.options import SITE_BACKUPS, load_configuration
 from cluster.node.errors import NodeError

@@ -35,7 +35,7 @@ def table_lines(columns: Sequence[str], rows: Sequence[Sequence[str]], width_max
 
 
 def _broken(cell: str, width: int) -> list[str]:
-    """The cell in lines. It is broken between words, and a word only if it is wider than the column."""
+    """Wrap a cell at spaces. A word is split only if it is wider than the column."""
     lines: list[str] = []
     for word in cell.split(" ") if cell_len(cell) > width else [cell]:
         if lines and cell_len(f"{lines[-1]} {word}") <= width:

@@ -1,4 +1,4 @@
-"""Gives files that root creates to the owner of their parent directory, and runs commands as that account.
+"""Gives files that root creates to the owner of their parent directory, such as the service account.
 
 The service could not read files owned by root.
 """
@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
@@ -46,14 +46,3 @@ def handing_over(directory: Path) -> Iterator[None]:
         yield
     finally:
         hand_over(directory.resolve(), directory)  # systemd makes links to the directories of some services
-
-
-def as_account(owner: tuple[int, int] | None, groups: Sequence[int] = ()) -> list[str]:
-    """The words before a command that make it run as this user and group, with these further groups.
-
-    `subprocess` could do that itself, but only by forking. gRPC's fork handlers abort such a child now and then.
-    """
-    if owner is None:
-        return []
-    further = f"--groups={','.join(map(str, groups))}" if groups else "--clear-groups"
-    return ["setpriv", f"--reuid={owner[0]}", f"--regid={owner[1]}", further, "--inh-caps=-all", "--"]

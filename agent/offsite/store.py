@@ -19,7 +19,7 @@ from urllib.parse import urlsplit
 
 from msgspec import Struct
 
-from agent.machine.ownership import as_account
+from agent.machine.accounts import as_account
 from agent.offsite.names import VERSION
 from connectors.outgoing import NO_PROXY, ServerFailed
 from frontends.site.offsite import OffsiteOptions

@@ -91,7 +91,7 @@ async def stored_memberships(
 
 
 async def memberships_among(client: Client, source: str, names: Iterable[str]) -> dict[str, frozenset[str]]:
-    """The groups that the cluster has for at least these accounts."""
+    """Return the stored groups of these accounts. The result may include other accounts."""
     stored: dict[str, frozenset[str]] = {}
     for part in sorted({*map(part_of, names)}):
         stored |= await client.list_memberships(source, part=part)

@@ -423,7 +423,7 @@ class ActiveDirectory(_Items):
 
 
 class Ldap(_Items):
-    """Reads other LDAP directories. A mark is a digest of the members that each item's groups list, and a time."""
+    """Reads other LDAP directories. A mark consists of a digest of the items' member lists and a timestamp."""
 
     def __init__(self, connection: Connection, options: Options, missing: frozenset[str]) -> None:
         super().__init__(connection, options, missing)
@@ -436,7 +436,7 @@ class Ldap(_Items):
         return f"{digest(map(str.encode, lists))}:{ldap_time(time.time() - OVERLAP_S)}"
 
     async def _listed_by(self, item: ItemOptions) -> Members:
-        """The result of the first call is cached, so that a run selects by the same lists that its mark has."""
+        """Return the members of an item's groups. They are cached, so that the mark and the selection agree."""
         if (groups := tuple(each for each in item.groups if each not in self.missing)) not in self._listed:
             self._listed[groups] = await members_of(self._connection, await self._groups(), groups)
         return self._listed[groups]
