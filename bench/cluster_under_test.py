@@ -169,7 +169,7 @@ class ClusterUnderTest:
                 process.kill()
                 process.wait()
                 raise
-            assert code == 0, f"{name} ended with exit code {code}; see its log in {self.directory}"
+            assert code == 0, f"{name} ended with exit code {code}: {(self.directory / f'{name}.stderr').read_text()}"
 
     # Logs and calls
 

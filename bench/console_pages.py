@@ -82,14 +82,15 @@ QUERIES: Final = {
     "/application/groups": ("name=gateway-7",),
     **dict.fromkeys(("/application", "/application/edit", "/application/confirm"), ("name=gateway-7",)),
 }
-SIGNING_IN: Final = ("/password",)  # these redirect an operator who has signed in
+# The first redirects an operator who has signed in. The others show files, which don't grow with the site.
+LEFT_OUT: Final = ("/password", "/manual/{name:path}", "/application/certificate")
 
 
 def urls() -> Iterator[str]:
     unused: Any = None
     routes = (route for part in PARTS for route in part(Console(unused, unused, unused)).routes())
     for path in (route.path.removeprefix("/console") for route in routes if "GET" in (route.methods or ())):
-        if path not in SIGNING_IN:
+        if path not in LEFT_OUT:
             yield from (f"/console{path.format(asked='delete')}?{query}" for query in QUERIES.get(path, (USER,)))
 
 
