@@ -250,10 +250,16 @@ class RuleCalls(Calls):
         request = rules.ListMembershipsRequest(lease=text("lease", lease), only_digests=True)
         return [*(await self._call(lambda stubs: stubs.rules.ListMemberships, request)).digests]
 
-    async def list_memberships(self, lease: str, *, part: int | None = None) -> dict[str, frozenset[str]]:
-        """The groups of each account, as they were stored under this lease. With `part`, at least those of that one."""
-        found: dict[str, frozenset[str]] = {}
-        request, shared = rules.ListMembershipsRequest(lease=text("lease", lease), part=part), cache(frozenset[str])
+    async def list_memberships(
+        self, lease: str, *, part: int | None = None, user_ids: Iterable[str] = ()
+    ) -> dict[str, frozenset[str]]:
+        """The groups of each account, as they were stored under this lease.
+
+        With `part` or `user_ids`, only of those accounts. A node before release 0.6.0 lists all.
+        """
+        found, shared = dict[str, frozenset[str]](), cache(frozenset[str])
+        names = [text("user_ids", each) for each in user_ids]
+        request = rules.ListMembershipsRequest(lease=text("lease", lease), part=part, user_ids=names)
         while True:
             page = await self._call(lambda stubs: stubs.rules.ListMemberships, request)
             found |= {each.user_id: shared(tuple(each.groups)) for each in page.accounts}

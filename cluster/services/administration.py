@@ -50,7 +50,6 @@ from watchword.v1 import administration_pb2 as messages
 Context: TypeAlias = aio.ServicerContext[Any, Any]
 
 FULL_NAMES_MAX = 10
-USERS_ASKED_MAX: Final = 100  # by name or by their ID in a source
 PARTS_A_PAGE: Final = 40  # each takes a few milliseconds
 _ENABLED: Final = {
     messages.USER_STATE_UNSPECIFIED: None,
@@ -202,8 +201,8 @@ def user_filter(request: messages.ListUsersRequest) -> UserFilter:
     """Build the filter for a ListUsers request. Raises CallError (INVALID_ARGUMENT)."""
     if request.state not in _ENABLED:
         raise invalid("state", "must be USER_STATE_ENABLED, USER_STATE_DISABLED or unspecified")
-    if len(request.user_ids) + len(request.source_ids) > USERS_ASKED_MAX:
-        raise invalid("user_ids", f"must have at most {USERS_ASKED_MAX} values, together with source_ids")
+    if len(request.user_ids) + len(request.source_ids) > limits.USERS_ASKED_MAX:
+        raise invalid("user_ids", f"must have at most {limits.USERS_ASKED_MAX} values, together with source_ids")
     return UserFilter(
         prefix=fields.name_part("prefix", request.prefix),
         enabled=_ENABLED[request.state],

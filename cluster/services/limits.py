@@ -29,6 +29,7 @@ METADATA_BYTES_MAX: Final = 8 * 1024
 # Fields. The state has limits of its own for what it stores.
 REQUEST_ID_CHARACTERS_MAX: Final = records.REQUEST_ID_CHARACTERS_MAX
 USER_ID_BYTES_MAX: Final = names.USER_ID_BYTES_MAX
+USERS_ASKED_MAX: Final = 100  # in one request, by name or by their ID in a source
 PASSCODE_BYTES_MAX: Final = passcode.PASSCODE_CHARACTERS_MAX
 TOKEN_ID_CHARACTERS_MAX: Final = 64
 APPLICATION_BYTES_MAX: Final = sign_in_records.APPLICATION_BYTES_MAX

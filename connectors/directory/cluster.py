@@ -56,8 +56,7 @@ async def known_among(
     client: Client, source: str, ids: Iterable[str], names: Iterable[str]
 ) -> AsyncIterator[list[KnownUser]]:
     """As `all_known`, with at least the users who have one of these IDs or names. A user may come more than once."""
-    # The cluster would refuse a longer value, and no user has one.
-    asked = [sorted(each for each in own if 0 < len(each.encode()) <= NAME_BYTES_MAX) for own in (ids, names)]
+    asked = [_askable(ids), _askable(names)]
     for start in range(0, most := max(map(len, asked)), ASKED):
         began_s = time.monotonic()
         own_ids, own_names = (each[start : start + ASKED] for each in asked)
@@ -69,6 +68,11 @@ async def known_among(
         yield [*map(known_of, page.users)]
         if start + ASKED < most:
             await give_way(time.monotonic() - began_s)
+
+
+def _askable(values: Iterable[str]) -> list[str]:
+    """The cluster would refuse a longer value, and no user has one."""
+    return sorted(each for each in values if 0 < len(each.encode()) <= NAME_BYTES_MAX)
 
 
 async def stored_memberships(
@@ -92,9 +96,13 @@ async def stored_memberships(
 
 async def memberships_among(client: Client, source: str, names: Iterable[str]) -> dict[str, frozenset[str]]:
     """Return the stored groups of these accounts. The result may include other accounts."""
-    stored: dict[str, frozenset[str]] = {}
-    for part in sorted({*map(part_of, names)}):
-        stored |= await client.list_memberships(source, part=part)
+    stored, asked = dict[str, frozenset[str]](), _askable(names)
+    for start in range(0, len(asked), ASKED):
+        own = asked[start : start + ASKED]
+        found = await client.list_memberships(source, user_ids=own)
+        if found.keys() - own:  # a node of an earlier release has listed all
+            return found
+        stored |= found
     return stored
 
 

@@ -62,6 +62,7 @@ MUTANTS = (
          ("members-stored", rule_groups._mark_of, "*groups, stored)", "*groups)", MISSED)),
     *_of(MEMBERSHIPS, f"{CHANGES}a_changed_account_is_the_only_member_that_is_read_unless_its_groups_change",
          ("members-no-mark", run.Run.run, "else memory.groups_mark", 'else ""', "members were read"),
+         ("members-by-name", cluster.memberships_among, ", user_ids=own", "", "other accounts were listed"),
          ("members-left", rule_groups._are_stored, "read.changed.union(present)", "set(present)", MISSED)),
     *_of("one group's failure costs no other", f"{NESTING}a_group_that_times_out_keeps_its_members_and_others_change",
          ("one-group-fails-all", rule_groups._read, "if not stopped or", "if True or", "was not updated")),

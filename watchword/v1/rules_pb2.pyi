@@ -910,6 +910,7 @@ class ListMembershipsRequest(_message.Message):
     AFTER_FIELD_NUMBER: _builtins.int
     ONLY_DIGESTS_FIELD_NUMBER: _builtins.int
     PART_FIELD_NUMBER: _builtins.int
+    USER_IDS_FIELD_NUMBER: _builtins.int
     lease: _builtins.str
     after: _builtins.str
     """The `next_after` of the previous page."""
@@ -917,6 +918,12 @@ class ListMembershipsRequest(_message.Message):
     """Answer only with `digests`. A node before release 0.6.0 answers with the first page instead."""
     part: _builtins.int
     """Only the accounts of this part, from 0 to 255. A node before release 0.6.0 lists all."""
+    @_builtins.property
+    def user_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """If given, only the accounts with these normalized names, in any part. At most 100. A node before release 0.6.0
+        lists all.
+        """
+
     def __init__(
         self,
         *,
@@ -924,10 +931,11 @@ class ListMembershipsRequest(_message.Message):
         after: _builtins.str = ...,
         only_digests: _builtins.bool = ...,
         part: _builtins.int | None = ...,
+        user_ids: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_part", b"_part", "part", b"part"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_part", b"_part", "after", b"after", "lease", b"lease", "only_digests", b"only_digests", "part", b"part"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_part", b"_part", "after", b"after", "lease", b"lease", "only_digests", b"only_digests", "part", b"part", "user_ids", b"user_ids"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__part: _TypeAlias = _typing.Literal["part"]  # noqa: Y015
     _WhichOneofArgType__part: _TypeAlias = _typing.Literal["_part", b"_part"]  # noqa: Y015

@@ -1,6 +1,6 @@
 """The Rules service: operators read, replace and explain the access rules, and connectors store directory groups."""
 
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from hashlib import sha256
 from itertools import islice
 from typing import Any, Final, TypeAlias
@@ -227,10 +227,12 @@ class RulesService(group_calls.GroupCalls):
         answer, size = messages.ListMembershipsResponse(), 0
         if request.only_digests:
             return messages.ListMembershipsResponse(digests=await self._parts.digests(state, lease))
-        keys: Iterable[bytes] = state.keys_from(MEMBERSHIPS, _after(request.after))
-        if request.HasField("part"):
-            part = fields.within("part", request.part, 0, LIST_PARTS - 1)
-            keys = await self._parts.keys_from(state, part, _after(request.after))
+        first = _after(request.after)
+        keys: Iterable[bytes] = state.keys_from(MEMBERSHIPS, first)
+        if request.user_ids:
+            keys = sorted(each for each in _asked(request.user_ids) if each >= first)
+        elif request.HasField("part"):
+            keys = await self._parts.keys_from(state, fields.within("part", request.part, 0, LIST_PARTS - 1), first)
         for number, key in enumerate(keys, 1):
             stored = state.read(MEMBERSHIPS, key)
             if groups := dict(stored or ()).get(lease):
@@ -338,6 +340,12 @@ def _group(group: GroupReport, lease: str) -> messages.RuleGroup:
         problem=group.problem,
         directory=lease,
     )
+
+
+def _asked(names: Collection[str]) -> set[bytes]:
+    if len(names) > limits.USERS_ASKED_MAX:
+        raise invalid("user_ids", f"must have at most {limits.USERS_ASKED_MAX} values")
+    return {fields.bounded("user_ids", each, limits.USER_ID_BYTES_MAX).encode() for each in names}
 
 
 def _after(name: str) -> bytes:

@@ -6,10 +6,12 @@ from collections import Counter
 from contextlib import asynccontextmanager, closing
 from functools import partial
 from random import Random
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from cluster.services import administration
+from cluster.services.rules import rules
 from cluster.state.core import copy_on_write
 from cluster.state.users import reads
 from connectors.directory import cluster, comparing, reading
@@ -27,6 +29,8 @@ from tests.support.directory.hidden import Connector
 from tests.support.rules import directory
 from tests.support.rules.examples import rule
 from tests.support.rules.organization import organization
+from watchword.client import Client
+from watchword.errors import InvalidArgument
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP
 from watchword.v1.identities_pb2 import USER_SELECTION_UNMATCHED
 
@@ -228,10 +232,18 @@ async def test_a_changed_account_is_the_only_member_that_is_read_unless_its_grou
     async with synchronized(tmp_path, accounts := Accounts(9)) as connector:
         seen, entry_of = set(), reading.Ldap._entry_of
         monkeypatch.setattr(reading.Ldap, "_entry_of", lambda *each: seen.add(each[1].text("uid")) or entry_of(*each))
+        asked, list_memberships = [], Client.list_memberships
+
+        async def recorded(*arguments, **options):
+            asked.append(options)
+            return await list_memberships(*arguments, **options)
+
+        monkeypatch.setattr(Client, "list_memberships", recorded)
         accounts.change("id-8", mail="new@example.org")
         accounts.publish()
         assert len((await connector.sync(full=False)).changes) == 1
         assert seen == {"user7"}, "unchanged members were read"
+        assert asked == [{"user_ids": ["user7"]}], "the groups of other accounts were listed"
         accounts.change("id-8", gidNumber="3")
         accounts.publish()
         await connector.sync(full=False)
@@ -245,6 +257,27 @@ async def test_a_node_that_ignores_the_lists_hides_no_departure(tmp_path, monkey
         accounts.change("id-9", ou="former")
         accounts.publish()
         assert (await connector.sync(full=False)).departures == ("id-9",), "a departure was missed"
+
+
+async def test_a_node_lists_the_groups_of_the_named_accounts_only(tmp_path, monkeypatch):
+    monkeypatch.setattr(cluster, "ASKED", 2)
+    monkeypatch.setattr(rules, "PAGE_BYTES", 1)
+    async with organization(tmp_path) as org:
+        connector, client = await directory.Connector.of(org), org.role("connector")
+        await connector.store_groups({f"user{number}": [f"group{number}"] for number in range(9)}, ())
+        found = await cluster.memberships_among(client, "directory", ["user7", "user1", "user4", "none", "", "x" * 257])
+        assert found == {f"user{number}": {f"group{number}"} for number in (1, 4, 7)}, DIFFERS
+        assert await cluster.memberships_among(client, "directory", [""]) == {}
+        with pytest.raises(InvalidArgument, match="at most 100"):
+            await client.list_memberships("directory", user_ids=map(str, range(101)))
+
+
+async def test_the_list_of_all_groups_from_an_earlier_node_is_asked_for_once(monkeypatch):
+    monkeypatch.setattr(cluster, "ASKED", 2)
+    stored = {f"user{number}": frozenset({"vpn"}) for number in range(9)}
+    client = Mock(list_memberships=AsyncMock(return_value=stored))
+    assert await cluster.memberships_among(client, "directory", [*stored][:6]) == stored
+    assert client.list_memberships.await_count == 1
 
 
 async def test_a_nodes_answers_follow_the_changes(tmp_path, monkeypatch):
