@@ -19,6 +19,7 @@ FILES = {
     "people.csv": "user,phone,mail\nfred,+442079460125,fred@example.org\ngina,,gina@example.org\n",
     "stock.csv": f"serial,secret,type,interval\nSTOCK1,{SECRET},totp,60\n",
     "rules.toml": (
+        '[[rules]]\nname = "Always ask"\napplications = ["intranet"]\nremember = "never"\ncontinue = true\n\n'
         '[[rules]]\nname = "Contractors"\ngroups = ["local:Contractors", "directory:Contractors"]\naction = "deny"\n'
     ),
 }
@@ -86,6 +87,8 @@ def fill(directory: Path) -> None:
     run("user import people.csv --yes")
     run("user block blocked --reason test --for 3650d")
     run("user delete former --yes")
+    run("application add intranet --oidc https://intranet.example.org/callback --passwordless --single-sign-on")
+    run("application add kiosk --program --password-checked --permitted-group local:vpn")
     run("rules apply rules.toml --yes")
     run("application add limited --radius 192.0.2.10 --permitted-group local:vpn")
     run("api-key add script --role auditor")

@@ -18,7 +18,7 @@ from tests.support.end_to_end.fake_time import faketime
 from tests.support.end_to_end.running import COMMAND, WAIT_S, Process
 
 HERE = Path(__file__).parent
-COMMAND_VERSIONS = {"0.1.0": 5, "0.2.0": 6, "0.3.0": 7, "0.4.0": 8, "0.5.0": 9}  # by release, oldest first
+COMMAND_VERSIONS = {"0.1.0": 5, "0.2.0": 6, "0.3.0": 7, "0.4.0": 8, "0.5.0": 9, "0.6.0": 10}  # oldest first
 PREVIOUS = [release for release, known in COMMAND_VERSIONS.items() if known < VERSION][-1]  # upgrades begin here
 PIN = "735219"
 TOTP_SECRET = "JBSWY3DPEHPK3PXPJBSWY3DPEHPK3PXP"
@@ -35,6 +35,8 @@ PRINTED = {
     "site": "site show",
     "secrets": "secret list",
     "api-keys": "api-key list",
+    "intranet": "application show intranet",
+    "kiosk": "application show kiosk",
 }
 PORT = 17900  # the stored cluster's first port; `running.free_ports` gives it to no other test
 
@@ -118,9 +120,9 @@ class StoredCluster:
         assert code in {0, 1}, err
         return json.loads(out)
 
-    def verify(self, user: str, passcode: str) -> str:
+    def verify(self, user: str, passcode: str, *options: str) -> str:
         patient = [*COMMAND, str(HERE / "patient.py")]
-        decision: str = self.answer("verify", user, passcode, "--timeout", "30s", program=patient)["decision"]
+        decision: str = self.answer("verify", user, passcode, "--timeout", "30s", *options, program=patient)["decision"]
         return decision
 
     def until_serving(self) -> None:

@@ -87,6 +87,12 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
     assert stored.verify("anna", PIN + stored.stored("recovery")["codes"][0]) == "ACCEPT"
     assert stored.verify("dora", PIN + code(1)) == "ACCEPT"
 
+    if COMMAND_VERSIONS[version] >= 10:  # the program's certificate still stands for its application
+        kiosk = ("--profile", str(stored.directory / "kiosk" / "client.toml"))
+        assert stored.verify("anna", PIN + code(5), *kiosk) == "ACCEPT"
+        assert stored.verify("dora", PIN + code(2), *kiosk) == "REJECT"  # she is not in its permitted group
+        assert stored.verify("dora", PIN + code(3)) == "ACCEPT"
+
     # Nobody else has a PIN.
     stored.answer("settings", "set", "oath_pin", "off")
     assert stored.verify("erin", stored.stored("bypass")["passcode"]) == "ACCEPT"
