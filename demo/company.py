@@ -23,7 +23,7 @@ from cluster.node.certificates.listening import listen
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import SITE_BACKUPS
 from cluster.node.signals import handling_signals
-from cluster.state.site.upgrades import FIRST_WITH_AGENTS
+from cluster.state.site.upgrades import BEFORE_0_6, FIRST_WITH_AGENTS
 from demo.directory import entries, site
 from demo.directory.server import LdapServer
 from demo.files import COMPANY, OTHER_PORTS, DevelopmentDirectory
@@ -80,7 +80,7 @@ class DevelopmentCompany(DevelopmentProgram):
         present = await client.get_site()
         oldest, _ = await unfinished_upgrade(client)
         tables = self.completed(reading.parsed(present.file), takes_alerts=oldest != FIRST_WITH_AGENTS)
-        for each in SAMPLES if self.is_demo and oldest is None else ():
+        for each in SAMPLES if self.is_demo and oldest not in BEFORE_0_6 else ():
             logout = f"http://{self.place.layout.demo}{each.logout}"
             own = tables["applications"][each.key]
             own.update({"single_sign_on": True, "backchannel_logout_uri": logout} | own)

@@ -245,7 +245,7 @@ def _kind_in(by_kind: dict[str, list[str] | None], only_for: dict[str, tuple[str
 async def _completed(client: "Client", kind: str, options: dict[str, Any], output: Output) -> dict[str, Any]:
     """The options with the defaults of new applications, and without those that must wait for an upgrade."""
     from cluster.state.site.kept_options import NEW_TOKEN_LIFETIME_S
-    from cluster.state.site.upgrades import BEFORE_0_5
+    from cluster.state.site.upgrades import BEFORE_0_5, BEFORE_0_6
     from tools.site import changes
 
     options = dict(options)
@@ -257,7 +257,7 @@ async def _completed(client: "Client", kind: str, options: dict[str, Any], outpu
     later = [(options, "", str(each)) for each in ("token_lifetime_s", "acs_indexes") if each in options]
     later += [(attributes, "attributes.", each) for each in ("given_name", "family_name") if each in attributes]
     latest = [(options, "", "slo_url")] if "slo_url" in options else []
-    if (later or latest) and (oldest := (await changes.unfinished_upgrade(client))[0]):
+    if (later or latest) and (oldest := (await changes.unfinished_upgrade(client))[0]) in BEFORE_0_6:
         for table, prefix, option in (later if oldest in BEFORE_0_5 else []) + latest:
             line = f"{prefix}{option} = {json.dumps(table.pop(option))}"
             output.note(f"warning: when all machines are upgraded, add this with `watchword site edit`: {line}")

@@ -99,3 +99,6 @@ ORPHANED_MEMBERSHIPS: Final = 10  # a deletion makes the directory groups of the
 PROGRAMS: Final = 10  # an application can be a program with credentials of its own
 FORMER_TIES: Final = 10  # a returning user is still restricted by former groups, rules, overrides and a lockout
 SITE_OPTIONS_AFTER_0_5: Final = 10  # the site file may have options that release 0.5.0 doesn't know
+
+# Version 11, release 0.7.0
+SITE_OPTIONS_AFTER_0_6: Final = 11  # the site file may have options that release 0.6.0 doesn't know

@@ -17,8 +17,10 @@ EARLIER_RELEASES: Final = {
     FIRST_WITH_AGENTS: features.NEW_SITE_OPTIONS,
     "0.4": features.SITE_OPTIONS_AFTER_0_4,
     "0.5": features.SITE_OPTIONS_AFTER_0_5,
+    "0.6": features.SITE_OPTIONS_AFTER_0_6,
 }
 BEFORE_0_5: Final = frozenset({FIRST_WITH_AGENTS, "0.4"})
+BEFORE_0_6: Final = BEFORE_0_5 | {"0.5"}
 
 
 def outdated(releases: Mapping[str, str], earlier: str) -> list[str]:
@@ -50,4 +52,4 @@ def takes_options_of_0_5(reads: Reads) -> bool:
 
 def takes_options_of_0_6(reads: Reads) -> bool:
     """Likewise for release 0.6.0."""
-    return oldest_in_use(reads) not in {*BEFORE_0_5, "0.5"}
+    return oldest_in_use(reads) not in BEFORE_0_6

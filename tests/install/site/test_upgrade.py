@@ -14,7 +14,7 @@ from watchword.version import __version__
 
 # As a parameter of `lab`, each release gets machines of its own.
 pytestmark = pytest.mark.parametrize(
-    ("lab", "release"), [(each, each) for each in ("0.5.0", "0.4.0")], indirect=["lab"], scope="module"
+    ("lab", "release"), [(each, each) for each in ("0.6.0", "0.5.0", "0.4.0")], indirect=["lab"], scope="module"
 )
 
 
