@@ -16,6 +16,7 @@ from cluster.raft.messages import (
     CLOCK_WANTED,
     Append,
     AppendReply,
+    Body,
     Frame,
     Group,
     HandOver,
@@ -58,15 +59,11 @@ class Dispatcher:
     proposals: EntryBuilder
     log_event: Callable[..., None]
     refused_at: dict[str, float] = field(default_factory=dict)
-    met: set[str] = field(default_factory=set)
     older_copies: set[str] = field(default_factory=set)  # the peers whose latest frame was refused for that reason
 
     def admit(self, member_id: str, frame: Frame) -> bool:
         listed = member_id in self.membership.others
-        # A leader may belong to a configuration that this member has not received yet (dissertation, section 4.1). So
-        # may a peer that reports an older copy of this member's files.
-        leads = member_id in self.met and isinstance(frame.body, Append | Heartbeat | SnapshotChunk | Refused)
-        if not listed and not leads:
+        if not listed and not self._may_have_joined(frame.body):
             raise FrameRefused("not a member")
         history = self.histories.setdefault(member_id, PeerHistory())
         if frame.member != member_id:
@@ -85,6 +82,16 @@ class Dispatcher:
         if frame.digest is not None and listed:
             self.digests.heard(member_id, *frame.digest)
         return True
+
+    def _may_have_joined(self, body: Body) -> bool:
+        """Whether an unlisted sender may belong to a configuration that this member has not received yet.
+
+        Such a node can lead, or need this member's vote (dissertation, section 4.1). Its log has the committed entry in
+        which it joined, so a candidate with an older log than ours is a removed node.
+        """
+        if isinstance(body, PreVoteRequest | VoteRequest):
+            return body == CLOCK_WANTED or self.elections.is_up_to_date(body)
+        return isinstance(body, Append | Heartbeat | SnapshotChunk | HandOverRefused | Refused)
 
     def _refuse(self, member_id: str, session: bytes) -> None:
         self.older_copies.add(member_id)

@@ -112,12 +112,12 @@ class Elections:
                 self._wire.post(peer, CLOCK_WANTED)
 
     # -- frames ------------------------------------------------------------------------------------------------------
+    def is_up_to_date(self, request: PreVoteRequest | VoteRequest) -> bool:
+        """Whether a candidate's log is at least as new as this member's."""
+        return up_to_date(request.last_term, request.last_index, self._journal.last_term, self._journal.last_index)
+
     def on_pre_vote_request(self, peer: str, request: PreVoteRequest) -> None:
-        granted = (
-            request.next_term > self.core.term
-            and not self.leader_is_live()
-            and up_to_date(request.last_term, request.last_index, self._journal.last_term, self._journal.last_index)
-        )
+        granted = request.next_term > self.core.term and not self.leader_is_live() and self.is_up_to_date(request)
         self._wire.post(peer, PreVote(request.next_term, granted))
 
     def on_pre_vote(self, peer: str, term: int, answer: PreVote) -> None:

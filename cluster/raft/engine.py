@@ -211,7 +211,7 @@ class Engine:
         self._proposals.refused = callback
 
     def receive(self, member_id: str, data: bytes) -> None:
-        """Handle a frame from the peer whose certificate names `member_id`.
+        """Handle a frame from the peer whose certificate names `member_id`, and which is not known to be removed.
 
         Raises FrameRefused for bytes that no correct peer sends: close that connection, and go on.
         """
@@ -228,10 +228,6 @@ class Engine:
         self._connected.add(member_id)
         self._core.set_connected(member_id, member_id in self._membership.others)
         self._replication.set_connected(member_id, True)
-
-    def met(self, member_id: str) -> None:
-        """Accept a leader's frames from a node of this cluster that this member's configuration does not list yet."""
-        self._dispatcher.met.add(member_id)
 
     def disconnected(self, member_id: str) -> None:
         self._core.enter()

@@ -38,6 +38,7 @@ class Introduction:
     """What a node says about itself. The ids are those of its certificate and its data file.
 
     Peers that do not know the node's address yet take it from `host` and `port`. `session` is random for each process.
+    `intended` is the member that a dialing node wants to reach. Releases before 0.7.0 name none.
     """
 
     cluster_id: str
@@ -48,11 +49,12 @@ class Introduction:
     port: int = 0
     session: str = ""
     version: int = PROTOCOL_VERSION
+    intended: str = ""
 
 
 def encode_introduction(own: Introduction) -> bytes:
     who = [own.version, own.cluster_id, own.incarnation_counter, own.incarnation_id, own.member_id]
-    packed: bytes = msgpack.packb([*who, own.host, own.port, own.session])
+    packed: bytes = msgpack.packb([*who, own.host, own.port, own.session, own.intended])
     return packed
 
 
@@ -88,9 +90,10 @@ def decode_introduction(frame: bytes) -> Introduction:
             str(host),
             int(port),
             str(session),
-            *_,  # fields that a later release may add
+            *more,  # a later release may add further fields
         ] if 0 <= port <= PORT_MAX:
-            return Introduction(cluster_id, counter, incarnation_id, member_id, host, port, session, version)
+            intended = more[0] if more and isinstance(more[0], str) else ""
+            return Introduction(cluster_id, counter, incarnation_id, member_id, host, port, session, version, intended)
         case _:
             raise RefusedError("the first frame is not an introduction")
 

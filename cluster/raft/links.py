@@ -46,6 +46,9 @@ class LinkSettings:
     # `refused_lately_s`.
     refusing_s: float = 3.0
     refused_lately_s: float = 30.0
+    # A node that is catching up dials members that were replaced since. So it logs that another member answers at a
+    # peer's address only if that lasts this long.
+    another_answers_s: float = 30.0
     silence_max_s: float = 6.0
     same_log_line_s: float = 60.0
     # The limit on nodes that have a certificate of this cluster but are not yet listed in this node's state.
@@ -96,7 +99,6 @@ class Links:
         was_removed: Callable[[str], bool] = lambda _: False,
         told_of_removal: Callable[[str], None] = lambda _: None,
         told_of_another: Callable[[], None] = lambda: None,
-        met: Callable[[str], None] = lambda _: None,
     ) -> None:
         """Takes callbacks, which run in the event loop.
 
@@ -104,7 +106,6 @@ class Links:
         `was_removed(member)` tells whether this cluster has removed a member.
         `told_of_removal(peer)`: a peer reports that this node was removed.
         `told_of_another()`: this process is the copy of a running node.
-        `met(member)`: a node of this cluster that was not among the peers has connected, and is a peer from now on.
         """
         self.own = own
         self.identify = identify
@@ -115,7 +116,6 @@ class Links:
         self.told_of_removal = told_of_removal
         self.told_of_failover: Callable[[Notice], None] = lambda _: None  # the node sets this
         self._told_of_another = told_of_another
-        self._met = met
         self._copy_detection = CopyDetection(own.member_id, settings.told_s, settings.told_again_s)
         self._strangers: dict[str, PeerAddress] = {}
         self._listed: dict[str, PeerAddress] = {}
@@ -159,13 +159,15 @@ class Links:
     def set_peers(self, peers: Mapping[str, PeerAddress]) -> None:
         """Set the addresses of the other members, by member id, and end the connections to all others.
 
-        A node that connected before this node's state listed it stays connected until it is listed or removed.
+        A node that has connected stays a peer until it is removed, even if this node's state doesn't list it. A new
+        node's first snapshot may be from before its leader joined.
         """
         assert self.own.member_id not in peers, "a node is not its own peer"
         self._listed = dict(peers)
         self._strangers = {
             member_id: address
-            for member_id, address in self._strangers.items()
+            for member_id, address in self._peers.items()
+            if member_id in self._strangers or member_id in self._incoming
             if member_id not in peers and not self.was_removed(member_id)
         }
         self._connect_to({**self._strangers, **peers})
@@ -259,8 +261,8 @@ class Links:
     def admits(self, introduction: Introduction) -> bool:
         """Whether the node that introduces itself is a peer, or becomes one now.
 
-        A node that was offline while others joined does not list them yet, and one of them may be the leader that
-        will send it the entries in which they joined.
+        A node that was offline while others joined does not list them yet, and one of them may need its vote,
+        or be the leader that will send it the entries in which they joined.
         """
         member_id = introduction.member_id
         if member_id in self._peers:
@@ -271,7 +273,6 @@ class Links:
         self.log.info("peer_met", peer=member_id)
         self._strangers[member_id] = PeerAddress(introduction.host, introduction.port)
         self._connect_to({**self._strangers, **self._listed})
-        self._met(member_id)
         return True
 
     def is_elsewhere(self, introduction: Introduction, host: str) -> bool:
@@ -391,7 +392,7 @@ class Links:
     async def _dial(self, member_id: str) -> None:
         """Keep one connection to a peer open, until the task is cancelled."""
         loop = asyncio.get_running_loop()
-        delay = 0.0
+        delay, began = 0.0, loop.time()
         while True:
             connection = Dialled(self, member_id)
             longest, flaps = self.settings.retry_soon_s, False
@@ -414,7 +415,8 @@ class Links:
                 connection.end()
             if connection.refusal is not None:
                 longest = self.settings.retry_late_s
-                self.warn("peer_refused", member_id, reason=connection.refusal)
+                if not connection.another_answered or loop.time() - began >= self.settings.another_answers_s:
+                    self.warn("peer_refused", member_id, reason=connection.refusal)
             delay = min(max(delay * 2, 0.04), longest)
             self._wake[member_id].clear()
             with contextlib.suppress(TimeoutError):

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import ssl
+from dataclasses import replace
 from typing import Protocol, cast
 
 from cluster.raft.fence_notice import Notice, decode_notice, may_announce
@@ -145,13 +146,14 @@ class Dialled(PeerConnection):
     def __init__(self, owner: Owner, expected: str) -> None:
         super().__init__(owner)
         self._expected = expected
+        self.another_answered = False
         self._waiting: list[bytes] = []
         self._waiting_bytes = 0
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
         if self._transport is not None and not self._ended:
-            self._transport.write(encode_frame(encode_introduction(self._owner.own)))
+            self._transport.write(encode_frame(encode_introduction(replace(self._owner.own, intended=self._expected))))
 
     def connection_lost(self, exc: Exception | None) -> None:
         if self.member_id is None and self.refusal is None and not self._ended:
@@ -181,6 +183,7 @@ class Dialled(PeerConnection):
     def _introduction_received(self, frame: bytes) -> None:
         other = self._check(frame)
         if other.member_id != self._expected:
+            self.another_answered = True
             raise RefusedError(
                 f"member {other.member_id} answers at its address; correct the address of one of the two"
             )
@@ -215,6 +218,10 @@ class Accepted(PeerConnection):
         other = self._check(frame)
         if self._owner.was_removed(other.member_id):
             raise RemovedError(f"member {other.member_id} was removed from this cluster")
+        if other.intended not in {"", self._owner.own.member_id}:
+            # The peer wants a member that had this address before. Opening this connection would end its good one.
+            self._decline("the connection is meant for another member", encode_introduction(self._owner.own))
+            return
         if self._owner.is_elsewhere(other, self.host):
             raise TwiceError(f"another process of member {other.member_id} is connected; never run a copy of a node")
         if not self._owner.admits(other):
@@ -239,9 +246,12 @@ class Accepted(PeerConnection):
         """Log the reason here, and send it to the peer, whose operator will look into its own log first."""
         reason = str(error)
         self._owner.warn("peer_refused", self.member_id or self.host, reason=reason)
+        self._decline(reason, encode_refusal(error))
+
+    def _decline(self, reason: str, answer: bytes) -> None:
         self.refusal = reason
         if self._transport is None or self.member_id is not None:
             self.end()
             return
-        self._transport.write(encode_frame(encode_refusal(error)))
+        self._transport.write(encode_frame(answer))
         asyncio.get_running_loop().call_later(REFUSAL_LINGERS_S, self.end)

@@ -10,11 +10,14 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Final, Protocol
 
 from cluster.raft.log import EngineLog
 from cluster.raft.messages import Body, Frame, encode
 from datastore.journal import Journal
+
+# While a sync hangs, each heartbeat adds an acknowledgment. The oldest frames are dropped, as a network may drop them.
+HELD_MAX: Final = 1024
 
 
 class Clock(Protocol):
@@ -71,7 +74,7 @@ class Wire:
         self._clock = clock
         self._outbound = outbound
         self._digest_for = digest_for
-        self._held: deque[_Held] = deque()
+        self._held: deque[_Held] = deque(maxlen=HELD_MAX)
 
     def post(self, member: str, body: Body, *, claims: bool = False) -> None:
         """Send a message. With `claims`, it asserts this member's log or vote, and waits for all writes to sync."""
@@ -85,7 +88,7 @@ class Wire:
     def release(self) -> None:
         """Send the frames that waited for the last sync, in their order."""
         synced = self._journal.synced
-        waiting: deque[_Held] = deque()
+        waiting: deque[_Held] = deque(maxlen=HELD_MAX)
         for held in self._held:
             if held.needs <= synced:
                 self._send(held)
@@ -95,7 +98,7 @@ class Wire:
 
     def forget(self, member: str) -> None:
         """Drop the frames that wait for a peer whose connection has ended."""
-        self._held = deque(held for held in self._held if held.member != member)
+        self._held = deque((held for held in self._held if held.member != member), maxlen=HELD_MAX)
 
     def _send(self, held: _Held) -> None:
         sender = self._sender

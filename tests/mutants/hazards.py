@@ -290,7 +290,7 @@ HAZARDS: tuple[Remedy, ...] = (
     ),
     Remedy(
         24,
-        elects.test_hazard_24_a_stranger_is_no_leader_and_no_connection,
+        elects.test_hazard_24_a_stranger_changes_no_term_and_is_no_connection,
         without.strangers_are_heard,
         "DID NOT RAISE FrameRefused",
     ),

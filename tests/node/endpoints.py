@@ -45,7 +45,6 @@ class Endpoint:
         self.session = ""
         self.removed: set[str] = set()
         self.elsewhere = 0
-        self.met: list[str] = []
         self.told: list[str] = []
         self.socket = listening_socket()
         self.address = PeerAddress("127.0.0.1", self.socket.getsockname()[1])
@@ -67,7 +66,6 @@ class Endpoint:
             was_removed=self.removed.__contains__,
             told_of_removal=self.told.append,
             told_of_another=self.told_of_another,
-            met=self.met.append,
         )
         self.links.listen(self.socket)
 

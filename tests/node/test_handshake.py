@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import struct
+from dataclasses import replace
 
 import msgpack
 import pytest
@@ -100,6 +101,12 @@ def test_any_msgpack_is_an_introduction_or_refused(value: object) -> None:
 def test_a_refusal_says_why(other: Introduction, certified: tuple[str, str] | None, words: str) -> None:
     with pytest.raises(RefusedError, match=words):
         check_introduction(OWN, other, certified)
+
+
+def test_the_intended_member_is_named_except_by_earlier_releases() -> None:
+    fields = msgpack.unpackb(encode_introduction(replace(OWN, intended=OTHER.member_id)))
+    assert decode_introduction(msgpack.packb(fields)).intended == OTHER.member_id
+    assert decode_introduction(msgpack.packb(fields[:-1])) == OWN
 
 
 def test_what_later_programs_add_is_left_aside() -> None:

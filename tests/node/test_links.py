@@ -260,6 +260,7 @@ async def test_a_removed_peer_is_disconnected(start: Callable[..., None]) -> Non
     one, two = pair()
     start(one, two)
     await until(lambda: len(one.states) == 1 and len(two.states) == 1)
+    one.removed.add(two.member_id)
     one.links.set_peers({})
     await until(lambda: ("disconnected", two.member_id) in one.states)
     two.links.send(one.member_id, b"still here?")
@@ -287,6 +288,7 @@ async def test_a_peer_whose_frames_are_refused_is_dialled_ever_later_and_named(s
         assert node.links.refusing() == {other[node].member_id: "another incarnation"}
         # At first at once, then at 0.25 s or later.
         assert len([state for state, _ in node.states if state == "connected"]) <= 16
+        node.removed.add(other[node].member_id)
         node.links.set_peers({})
         assert node.links.refusing() == {}
 

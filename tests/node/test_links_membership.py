@@ -50,7 +50,7 @@ async def test_a_node_that_is_not_known_yet_is_taken_in_and_answered(start: Call
     start(two)
     two.links.set_peers({one.member_id: one.address})
     await until(lambda: ("connected", one.member_id) in two.states and ("connected", two.member_id) in one.states)
-    assert one.met == [two.member_id]
+    assert [line["peer"] for line in one.logged("peer_met")] == [two.member_id]
     two.links.send(one.member_id, b"follow me")
     one.links.send(two.member_id, b"I do")
     await until(lambda: (two.member_id, b"follow me") in one.received and (one.member_id, b"I do") in two.received)
@@ -60,6 +60,29 @@ async def test_a_node_that_is_not_known_yet_is_taken_in_and_answered(start: Call
     one.removed.add(two.member_id)
     one.links.set_peers({})
     await until(lambda: not one.links.is_connected(two.member_id))
+
+
+async def test_a_replacement_at_the_same_address_keeps_its_connections(start: Callable[..., None]) -> None:
+    """Both nodes still list the former member, and so dial its successor."""
+    one, successor = Endpoint(MEMBERS[0], another_answers_s=0.5), Endpoint(MEMBERS[1])
+    start(one, successor)
+    await until(lambda: bool(one.states and successor.states))
+    one.links.set_peers({successor.member_id: successor.address, MEMBERS[2]: successor.address})
+    successor.links.set_peers({one.member_id: one.address, MEMBERS[2]: successor.address})
+    await until(lambda: any("answers at its address" in line["reason"] for line in one.logged("peer_refused")))
+    assert one.states == [("connected", successor.member_id)]
+    assert successor.states == [("connected", one.member_id)]
+    assert successor.logged("peer_refused") == []
+
+
+async def test_a_snapshot_from_before_the_leader_joined_ends_no_connection(start: Callable[..., None]) -> None:
+    new, leader = pair()
+    start(new, leader)
+    await until(lambda: bool(new.states and leader.states))
+    new.links.set_peers({})
+    assert new.links.is_connected(leader.member_id)
+    leader.links.send(new.member_id, b"the next entries")
+    await until(lambda: bool(new.received))
 
 
 async def test_strangers_are_bounded(start: Callable[..., None]) -> None:
@@ -73,7 +96,7 @@ async def test_strangers_are_bounded(start: Callable[..., None]) -> None:
     await until(
         lambda: any("not a member" in line["reason"] for other in others for line in other.logged("peer_refused"))
     )
-    assert len(one.met) == 1
+    assert len(one.logged("peer_met")) == 1
 
 
 async def test_a_copy_of_a_node_is_told_that_it_is_one(start: Callable[..., None]) -> None:

@@ -83,12 +83,12 @@ def test_hazard_15_a_stranger_has_no_vote() -> None:
     assert not stage["a"].is_leader
 
 
-def test_hazard_24_a_stranger_is_no_leader_and_no_connection() -> None:
+def test_hazard_24_a_stranger_changes_no_term_and_is_no_connection() -> None:
     stage = Stage("a", "abc")
     stage["a"].engine.connected(member("x"))
     assert stage["a"].core._SyncObj__connectedNodes == {*stage["a"].core.otherNodes}
     with pytest.raises(FrameRefused, match="not a member"):
-        stage.send("x", "a", Append(1, 0, 1, ()), 99)
+        stage.send("x", "a", Outdated(), 99)
     assert stage["a"].engine.status().term == 0
     assert stage["a"].engine.status().leader is None
 

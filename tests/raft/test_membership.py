@@ -13,7 +13,7 @@ from cluster.raft.engine import Configuration
 from cluster.raft.entries import configuration_in, pack_configuration, stamp_of, unpack
 from cluster.raft.errors import ChangeRefused, FrameRefused, RemovedFromCluster, RolledBack
 from cluster.raft.membership import Membership, objection
-from cluster.raft.messages import Append, Refused, Vote
+from cluster.raft.messages import CLOCK_WANTED, PreVote, PreVoteRequest, Refused, Vote, VoteRequest
 from tests.raft.stage import Stage, group, member
 
 THREE = Configuration(("a", "b", "c"))
@@ -245,9 +245,6 @@ def test_a_member_that_was_away_follows_a_leader_that_joined_meanwhile() -> None
     stage.run(1.0)
     assert stage["d"].is_leader
     with pytest.raises(FrameRefused, match="not a member"):
-        stage.send("d", away, Append(2, 1, 2, ()), 5)
-    stage[away].engine.met(member("d"))
-    with pytest.raises(FrameRefused, match="not a member"):
         stage.send("d", away, Vote(), 5)
     stage.cuts.remove(frozenset((away, "d")))
     stage.run(2.0)
@@ -256,12 +253,34 @@ def test_a_member_that_was_away_follows_a_leader_that_joined_meanwhile() -> None
     assert stage[away].engine.configuration == stage["d"].engine.configuration
 
 
+def test_a_member_gives_its_clock_and_its_vote_to_one_that_joined_meanwhile() -> None:
+    stage = Stage("a", "abc")
+    stage.run(1.0)
+    stage.send("d", "a", CLOCK_WANTED, 1)
+    stage.send("d", "a", PreVoteRequest(2, 9, 1), 1)
+    stage.send("d", "a", VoteRequest(9, 1, transfer=False), 2)
+    stage.sync()
+    assert stage.bodies("d") == [PreVote(0, False), PreVote(2, True), Vote()]
+
+
+def test_a_removed_member_that_campaigns_changes_no_term() -> None:
+    stage, leader = _led("abc")
+    engine, removed = stage[leader].engine, stage["c"].journal
+    stage.isolate("c")
+    engine.change_configuration(engine.configuration.without(member("c")))
+    stage.run(0.5)
+    term, log = engine.status().term, (removed.last_index, removed.last_term)
+    for name in "ab":
+        for request in (PreVoteRequest(99, *log), VoteRequest(*log, transfer=False), VoteRequest(*log, transfer=True)):
+            with pytest.raises(FrameRefused, match="not a member"):
+                stage.send("c", name, request, 99)
+        assert stage[name].engine.status().term == term
+    assert engine.leads
+
+
 def test_an_older_copy_is_told_so_by_a_member_that_joined_after_it_was_made() -> None:
     stage = Stage("a", "abc")
     refused = Refused(stage["a"].engine._dispatcher.sender.session)
-    with pytest.raises(FrameRefused, match="not a member"):
-        stage.send("d", "a", refused, 1)
-    stage["a"].engine.met(member("d"))
     stage.send("d", "a", Refused(b"another!"), 1)
     with pytest.raises(RolledBack, match="older copy"):
         stage.send("d", "a", refused, 1)

@@ -2,8 +2,10 @@
 
 import pytest
 
-from cluster.raft.messages import Append
-from tests.raft.stage import TICK, Stage, member
+from cluster.raft.entries import NO_OP
+from cluster.raft.messages import Append, AppendReply
+from cluster.raft.wire import HELD_MAX
+from tests.raft.stage import START_INDEX, TICK, Stage, member
 
 ENTRIES = [bytes([number]) * 32_000 for number in range(20)]
 
@@ -35,3 +37,13 @@ def test_a_joining_node_that_stalls_is_sent_the_log_once(frames_read: int) -> No
         stage.deliver()
     assert ENTRIES[-1] in joined.machine.payloads
     assert sent_bytes < 2.5 * sum(map(len, ENTRIES))
+
+
+def test_a_hanging_sync_holds_a_bounded_number_of_acknowledgments_and_the_newest() -> None:
+    stage = Stage("a", "abc")
+    last = START_INDEX + 2 * HELD_MAX
+    for index in range(START_INDEX, last):
+        stage.send("b", "a", Append(index, int(index > START_INDEX), 0, ((NO_OP, 1),)), 1)
+    stage.sync()
+    assert len(stage.sent(AppendReply)) == HELD_MAX
+    assert stage.last(AppendReply) == AppendReply(True, last)

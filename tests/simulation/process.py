@@ -28,7 +28,6 @@ from cluster.state.apply import State
 from cluster.state.core.errors import NewerCommand
 from cluster.state.core.results import Code, Result
 from cluster.state.members import reads as member_reads
-from cluster.state.members.records import MEMBERS
 from datastore.journal import Journal, JournalEntry
 from tests.simulation.node_backups import NodeBackups
 from tests.simulation.observed import ObservedState
@@ -164,13 +163,11 @@ class Process:
         self.engine.disconnected(self._member_ids[peer])
 
     def receive(self, peer: str, frame: bytes) -> None:
-        """Handles a frame as the node's links do: an unlisted peer is met, and a refused frame disconnects the peer."""
+        """Handles a frame as the node's links do: a removed peer is ignored, and a refused frame disconnects."""
         member_id, state = self._member_ids[peer], self.state.now
         foreign = self._is_foreign(peer)
         if member_reads.was_removed(state, member_id) and not foreign:
             return
-        if state.read(MEMBERS, member_id.encode()) is None:
-            self.engine.met(member_id)
         try:
             self.engine.receive(member_id, frame)
             if foreign:

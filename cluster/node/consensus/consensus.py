@@ -14,7 +14,7 @@ import asyncio
 import contextlib
 import socket
 import ssl
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from random import SystemRandom
 from typing import Protocol
@@ -41,7 +41,7 @@ from cluster.node.storage.opened_node import OpenedNode
 from cluster.raft.engine import Applied, Engine, Group, RaftSettings
 from cluster.raft.errors import AnotherProcess, FrameRefused, RemovedFromCluster
 from cluster.raft.handshake import Introduction
-from cluster.raft.links import Links, LinkSettings
+from cluster.raft.links import Links, LinkSettings, PeerAddress
 from cluster.state.apply import NewerCommand, State
 from cluster.state.core.results import Code, Result
 from cluster.state.members import reads as member_reads
@@ -123,22 +123,24 @@ class Consensus:
             log=log,
             may_publish=lambda index: observation.events.wait_durable(index, EVENTS_DURABLE_S),
         )
-        self.links = self._make_links(tls, random)
+        after = self.journal.between(opened.state.position.index, self.journal.last_index)
+        unapplied = addresses_in(after, opened.state.vocabulary)
+        self.links = self._make_links(tls, random, unapplied)
         self.engine = self._make_engine(random)
         self.own_proposals = NodeCommands(self.opened.member_id, self.proposer, lambda: self.state, clock.monotonic)
         self.file_keys = self._make_file_keys(random)
         self.versions = self._make_versions()
         self._comparisons = self._make_comparisons()
         own = self.opened.member_id, self.engine, self.links, self.own_proposals
-        after = self.journal.between(opened.state.position.index, self.journal.last_index)
-        unapplied = addresses_in(after, opened.state.vocabulary)
         self.members = Members(*own, state=lambda: self.state, clock=clock, log=log, unapplied=unapplied)
         self.engine.on_configuration_changed = self._configuration_changed
 
     def _pack(self, commands: Sequence[bytes]) -> bytes:
         return self.state.group(commands)
 
-    def _make_links(self, tls: tuple[ssl.SSLContext, ssl.SSLContext], random: SystemRandom) -> Links:
+    def _make_links(
+        self, tls: tuple[ssl.SSLContext, ssl.SSLContext], random: SystemRandom, unapplied: Mapping[str, PeerAddress]
+    ) -> Links:
         identity = self.opened.identity
         return Links(
             own=Introduction(
@@ -146,7 +148,7 @@ class Consensus:
                 identity.incarnation_counter,
                 identity.incarnation_id,
                 self.opened.member_id,
-                *own_address(self.state, self.opened.member_id, self.options.peer_address),
+                *own_address(self.state, self.opened.member_id, unapplied, self.options.peer_address),
                 session=random.randbytes(8).hex(),
             ),
             identify=node_of_certificate,
@@ -160,7 +162,6 @@ class Consensus:
             was_removed=lambda member_id: member_reads.was_removed(self.state, member_id),
             told_of_removal=lambda _peer: self.fail(RemovedFromCluster()),
             told_of_another=lambda: self.fail(AnotherProcess()),
-            met=lambda member_id: self._guarded(partial(self.engine.met, member_id)),
             settings=_link_settings(self.options),
         )
 

@@ -71,7 +71,6 @@ class Members:
         self._clock = clock
         self._log = log
         self._unapplied = unapplied
-        self._peers: dict[str, PeerAddress] = {}
         self._looked_at = -math.inf
         self._settling = False
         self._fulfilled: Transfer | None = None
@@ -107,9 +106,7 @@ class Members:
                 peers[member_id] = PeerAddress(*parse_address(member.peer_address))
             except ValueError:  # the services refuse such an address, and a record must not stop all nodes at once
                 self._links.warn("peer_address_malformed", member_id)
-        if peers != self._peers:
-            self._peers = peers
-            self._links.set_peers(peers)
+        self._links.set_peers(peers)  # also if they are the same, since an unlisted peer may have been removed
 
     def _unapplied_peers(self) -> dict[str, PeerAddress]:
         return {

@@ -7,7 +7,7 @@ read from the unapplied commands.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from cluster.raft import entries as envelopes
 from cluster.raft.links import PeerAddress
@@ -35,12 +35,14 @@ def addresses_in(entries: Iterable[JournalEntry], vocabulary: Vocabulary) -> dic
     return found
 
 
-def own_address(state: State, member_id: str, listening: str) -> PeerAddress:
-    """The address at which peers reach this node: that of its record, or else `listening`.
+def own_address(state: State, member_id: str, unapplied: Mapping[str, PeerAddress], listening: str) -> PeerAddress:
+    """The address at which peers reach this node: that of its record or of its unapplied join, or else `listening`.
 
     Behind NAT they differ.
     """
     own = member_reads.members(state).get(member_id)
+    if own is None and member_id in unapplied:
+        return unapplied[member_id]
     return PeerAddress(*parse_address(listening if own is None else own.peer_address))
 
 
