@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from watchword.methods import ALL
+from watchword.results import AlwaysTrue
 
 ALL_METHODS: Final = ALL
 
@@ -28,7 +29,7 @@ class AccessContext:
 
 
 @dataclass(frozen=True, slots=True)
-class Requirement:
+class Requirement(AlwaysTrue):
     """What a user must do to sign in, as `Client.assess` returns it. The default is to give any second factor.
 
     - `kind`: "SECOND_FACTOR" (ask for one of `methods`); "ACCEPT" (grant access); "DENY"; "LOCKED"; "NO_FACTOR" (the

@@ -129,6 +129,10 @@ class Unexpected(WatchwordError):
     reason = "UNEXPECTED"
 
 
+class TruthWarning(RuntimeWarning):
+    """A program has tested the result of a sign-in, which is always true, instead of its `accepted`."""
+
+
 def one_line(text: str) -> str:
     """The text without line breaks and control characters, which could change a terminal or forge lines of a log."""
     if not text.isprintable():

@@ -5,11 +5,12 @@ from typing import Any
 
 from watchword import errors
 from watchword.access import AccessContext
+from watchword.results import AlwaysTrue
 from watchword.v1 import authentication_pb2 as authentication
 
 
 @dataclass(frozen=True, slots=True)
-class Verification:
+class Verification(AlwaysTrue):
     """The cluster's decision on a sign-in.
 
     - `accepted`: grant access only if this is true.

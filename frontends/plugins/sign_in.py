@@ -237,7 +237,7 @@ class PluginRequests:
         others: Collection[str] = ()
         if dialog.sign_in.proved is Proved.PASSWORD:
             with suppress(errors.WatchwordError):  # a code may still work
-                others = BY_PHONE.intersection(challenge.others if challenge else await dialog.offers())
+                others = BY_PHONE.intersection(await dialog.offers() if challenge is None else challenge.others)
         prompt = prompts.for_code(others)
         if dialog.choice and dialog.choice.is_without_codes and (others or PASSKEY in dialog.choice.methods):
             prompt = prompts.for_choice(others) if others else prompts.passkey

@@ -131,7 +131,7 @@ class Prompter:
             case steps.Accept():
                 return await self._accept(attempt, dialog, progress, outcome)
             case steps.Reject():
-                return Rejected("decided", why=outcome.because) if outcome.answer else Rejected(outcome.because)
+                return Rejected(outcome.because) if outcome.answer is None else Rejected("decided", why=outcome.because)
             case steps.Tell():
                 return _told(OBSTACLES.get(step.obstacle, "no_factor"), self._prompts.for_obstacle(step))
             case steps.Ask():
