@@ -153,6 +153,8 @@ class PageExchange:
         if session is None and result.question.first and result.question.first.session:
             return expired(site)  # the option was turned off during the sign-in
         finished = await finishing.finish(site.sign_ins, address, result, terms, directories, site.now_s(), session)
+        if finished.sessions_refused:
+            site.log.warning("session_refused", client=result.question.application)
         if session is not None and session.new_secret and finished.session_index:
             cookies.keep_session(context.cookies, cookies.SessionCookie(result.question.user, session.new_secret))
         if again := first_factor.after_refusal(context, result.question, finished.cause):

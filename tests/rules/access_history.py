@@ -38,7 +38,7 @@ from frontends.site.reading import parsed
 from tests.rules.session_history import SessionHistory
 from tests.support.radius.in_process import written
 from tests.support.rules.consoles import console_of, operator_with_passkey
-from tests.support.rules.organization import Organization, organization
+from tests.support.rules.organization import ORIGIN, Organization, organization
 from tests.support.services.site import RecordingNode
 from tests.support.sign_in.directory import SERVICE_PASSWORD, Account, Directory, Group
 from tests.support.state.fixtures import reloaded
@@ -52,6 +52,7 @@ from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP, USER_STATE_ENABLED,
 
 OF_SITE = ("vpn", "wiki")
 APPLICATIONS = (*OF_SITE, "shop")  # the shop's front end is not in the site file, and takes passkeys
+WITH_SESSIONS = ("wiki", "shop")
 LOCAL = ("Contractors", "Admins")
 GROUPS = ("VPN", "directory:Wiki", "directory:Leavers", *(f"local:{each}" for each in LOCAL))
 LIMITS = ((), (), ("VPN",), ("directory:Wiki",), ("directory:Wiki", "local:Admins"), ("local:Admins",))
@@ -113,6 +114,7 @@ class AccessHistory:
     async def _start(self, folder: Any, port: int) -> None:
         self._folder, self._passkey = folder, await operator_with_passkey(self.org)
         await self._operator.set_local(OPERATOR)
+        await self.sessions.start()
         ldap = {"kind": "ldap", "servers": [f"ldap://127.0.0.1:{port}"], "allow_plain": True, "base": BASE}
         ldap |= {"bind_name": SERVICE_ACCOUNT}
         options = {"attributes": {"user_name": ["userPrincipalName"]}, "departures_max": 1000}
@@ -120,10 +122,11 @@ class AccessHistory:
         written(folder / "reader", SERVICE_PASSWORD)
         own = {"profile": str(self.org.profile("connector")), "directory": ldap | {"password": "file:reader"}}
         self._connector = load_configuration(written(folder / "directory.toml", tomli_w.dumps(own | options)))
-        site = {"directory": ldap | options | {"password": "secret:reader"}, "applications": {}}
-        for number, name in enumerate(OF_SITE):
-            site["applications"][name] = {"kind": "radius", "addresses": [f"192.0.2.{number + 1}"]}
-            site["applications"][name] |= {"secret": f"secret:{name}", "password": "ldap"}
+        vpn = {"kind": "radius", "addresses": ["192.0.2.1"], "secret": "secret:vpn", "password": "ldap"}
+        wiki = {"kind": "oidc", "redirect_uris": ["https://wiki.example.org/back"], "secret": "secret:wiki"}
+        wiki |= {"first_factor": "directory", "single_sign_on": True}
+        site = {"directory": ldap | options | {"password": "secret:reader"}, "web": {"address": ORIGIN}}
+        site |= {"applications": {"vpn": vpn, "wiki": wiki}}
         for name in ("reader", *OF_SITE):
             await self._operator.set_secret(name, b"s" * 32, 0)
         for name in ("VPN", "Wiki", "Leavers"):
@@ -158,7 +161,7 @@ class AccessHistory:
         del self._users[OPERATOR]
         self.decided = {name: await self._decisions(name) for name in self._users}
         by_code = {name: [e for e in APPLICATIONS if (e, CODE) in each] for name, each in self.decided.items()}
-        await self.sessions.check(self._users, by_code, [*APPLICATIONS])
+        await self.sessions.check(self._users, by_code, [*WITH_SESSIONS])
         books.grant(books.unsynchronized)
         for name, decided in self.decided.items():
             grants = {each for each in decided if each[1] != OUTSIDER}
@@ -191,10 +194,12 @@ class AccessHistory:
                 found.add((application, CODE))
         return found
 
-    async def _accepts_code(self, name: str, secret: bytes, application: str) -> bool:
+    def _code(self, secret: bytes) -> str:
         self.org.node.now_ms += 30_000
-        code = code_at(Otp(secret, Algorithm.SHA1, 6), self.org.node.now_ms // 30_000)
-        access = AccessContext(application, password_checked=True)
+        return code_at(Otp(secret, Algorithm.SHA1, 6), self.org.node.now_ms // 30_000)
+
+    async def _accepts_code(self, name: str, secret: bytes, application: str) -> bool:
+        code, access = self._code(secret), AccessContext(application, password_checked=True)
         return (await self.org.frontend.verify(name, code, application=application, access=access)).accepted
 
     def _promise(self, changes: list[dict[str, Any]]) -> None:
@@ -241,7 +246,7 @@ class AccessHistory:
         yield 1, self.set_user_enabled, users, [False, True]
         yield 3, self.set_local_group, users, LOCAL, [True, True, False]
         yield 1, self.join_namesake, users
-        yield 16, self.sign_in, [e for e in users if e not in {*self._tokenless, *self.sessions.names}], APPLICATIONS
+        yield 16, self.sign_in, [e for e in users if e not in {*self._tokenless, *self.sessions.names}], WITH_SESSIONS
         yield 1, self.sessions.sign_out, self.sessions.names
         yield 1, self.block_and_unblock, self.sessions.names
         yield 2, self.delete_user, users
@@ -372,8 +377,7 @@ class AccessHistory:
             self._books.overridden.add(self._person(name))
 
     async def sign_in(self, name: str, application: str) -> None:
-        if await self._accepts_code(name, await self._secret_of(name), application):
-            await self.sessions.open(self._users[name], application)
+        await self.sessions.open(self._users[name], application, self._code(await self._secret_of(name)))
 
     async def block_and_unblock(self, name: str) -> None:
         await self._operator.block_user(name, "a stolen laptop")

@@ -1,4 +1,4 @@
-"""Sessions of single sign-on that are kept through a history of `access_history`, as a front end opens and uses them.
+"""Sessions of single sign-on that are kept through a history of `access_history`, as sign-in pages open and use them.
 
 A session admits its user exactly where a new code would, until it ends. After that, it admits nobody, whatever is
 restored, reverted or repeated. What has ended is noted here; the cluster is asked only for its decisions.
@@ -10,10 +10,11 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
 from tests.support.rules.organization import Organization
+from tests.support.services.site import CSR, leaf_of
 from watchword.access import AccessContext
 from watchword.browser_calls import SignInDescription
 from watchword.v1 import browsers_pb2 as browsers
-from watchword.v1.administration_pb2 import USER_STATE_ENABLED, User
+from watchword.v1.administration_pb2 import ROLE_FRONTEND, ROLE_SESSIONS, USER_STATE_ENABLED, User
 from watchword.v1.authentication_pb2 import PROOF_CODE
 
 LIFETIME_S = 4 * 3600
@@ -40,15 +41,19 @@ class SessionHistory:
         self._standing: dict[str, KeptSession] = {}
         self._ended: list[KeptSession] = []
 
+    async def start(self) -> None:
+        added = await self._org.operator.add_client("pages", [ROLE_FRONTEND, ROLE_SESSIONS], CSR)
+        self._pages = self._org.client(leaf_of(added))
+
     @property
     def names(self) -> list[str]:
         return sorted(self._standing)
 
-    async def open(self, user: User, application: str) -> None:
-        """Call it when a code has just been accepted there."""
+    async def open(self, user: User, application: str, code: str) -> None:
         name, org = user.user_id, self._org
         if name in self._standing or not user.source.id:
             return
+        await self._pages.verify(name, code, application=application, access=_sign_in(name, application).access)
         until_ms = org.node.now_ms + LIFETIME_S * 1000
         session = KeptSession(name, await org.frontend.get_permanent_id(name), user.source.id, until_ms)
         opening = browsers.SingleSignOn(new_secret=session.secret, password_ms=1)
@@ -77,7 +82,7 @@ class SessionHistory:
                 self.end("expired", name)
         for session in self._ended:
             for name in (each for each, user in users.items() if user.source.id == session.account):
-                for application in [*by_code[name]][:1]:
+                for application in [each for each in tried if each in by_code[name]][:1]:
                     is_admitted = await self._use(session, name, application)
                     assert not is_admitted, f"{name} got in without a form: {session.ended}"
                     self._seen[f"session: {session.ended}"] += 1
@@ -104,8 +109,10 @@ class SessionHistory:
             account_check=browsers.ACCOUNT_CHECK_PASSED,
             single_sign_on=own,
         )
-        return not (await self._org.frontend.finish_sign_in(_sign_in(session.name, application), request)).cause
+        return not (await self._pages.finish_sign_in(_sign_in(session.name, application), request)).cause
 
 
 def _sign_in(name: str, application: str) -> SignInDescription:
-    return SignInDescription(name, AccessContext(application, password_checked=True), application)
+    return SignInDescription(
+        name, AccessContext(application, password_checked=True, page_methods=("CODE", "PASSKEY")), application
+    )

@@ -4,12 +4,12 @@ from collections import Counter
 
 import pytest
 
-from tests.support.state.intruder import intrude
+from tests.support.state.intruder import STOLEN, intrude
 from tests.support.state.kinds import Kind
 
 
 def test_an_intruder_gains_nothing_in_a_few_histories():
-    assert sum(map(intrude, range(25)), Counter())
+    assert sum(map(intrude, range(len(STOLEN) + 2)), Counter())
 
 
 @pytest.mark.long
@@ -17,6 +17,7 @@ def test_an_intruder_gains_nothing_beyond_one_proof():
     succeeded = sum(map(intrude, range(140)), Counter())
     reached = {Kind.OPEN_BY_CODE, Kind.OPEN_BY_CALL, Kind.ADD_OWN_APP, Kind.ADD_PASSKEY, Kind.ACTIVATE}
     reached |= {Kind.MAIL_CONFIRMATION, Kind.ISSUE_BYPASS, Kind.PUT_USER, Kind.OPEN_CONSOLE_BY_CODE}
+    reached |= {Kind.FINISH_WITH_SESSION}
     assert not reached - succeeded.keys(), "the histories are too shallow to show anything"
 
 

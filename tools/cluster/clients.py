@@ -42,6 +42,7 @@ class RoleName(StrEnum):
     CONSOLE = "console"
     API = "api"
     EXEMPTIONS = "exemptions"
+    SESSIONS = "sessions"
 
 
 def register(app: typer.Typer) -> None:

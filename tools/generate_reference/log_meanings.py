@@ -219,6 +219,8 @@ OF_WEB_PROGRAMS: Final = {
     "no_decision": "The cluster gave no answer in time, or refused the program's request.",
     "method_refused": "The cluster accepted a user by a method that the application does not allow. The page asks for"
     " another one.",
+    "session_refused": "A user got no single sign-on session: the certificate lacks the role `sessions`, or the site"
+    " file has this application without `single_sign_on`.",
     "no_directory": "No directory could check a password or an account for a page.",
     "page_failed": "A page could not be rendered; this is a bug.",
     "page_refused": "A request was rejected before it reached a page.",

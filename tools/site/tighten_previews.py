@@ -13,7 +13,7 @@ from tools.site.rules import with_unknown_addresses
 from watchword.client import Client
 from watchword.errors import FailedPrecondition
 from watchword.v1 import identities_pb2 as identities
-from watchword.v1.administration_pb2 import ROLE_CONSOLE, ROLE_EXEMPTIONS, ROLE_FRONTEND, ROLE_PORTAL
+from watchword.v1.administration_pb2 import ROLE_CONSOLE, ROLE_EXEMPTIONS, ROLE_FRONTEND, ROLE_PORTAL, ROLE_SESSIONS
 from watchword.v1.groups_pb2 import GroupSummary, ListGroupsRequest
 
 
@@ -75,6 +75,11 @@ async def _applications_with_acr(client: Client, _output: Output) -> list[Affect
 async def _clients_without_exemptions(client: Client, _output: Output) -> list[Affected]:
     text = "These clients lack the role exemptions. If one uses exempt_networks, replace its certificate first:"
     return _named(text, await _clients(client, ROLE_FRONTEND, without=ROLE_EXEMPTIONS))
+
+
+async def _clients_without_sessions(client: Client, _output: Output) -> list[Affected]:
+    text = "These clients lack the role sessions. If one serves pages with single_sign_on, replace its certificate:"
+    return _named(text, await _clients(client, ROLE_FRONTEND, without=ROLE_SESSIONS))
 
 
 async def _applications_without_password(client: Client, _output: Output) -> list[Affected]:
@@ -185,4 +190,5 @@ PREVIEWS: Final[Mapping[str, Callable[[Client, Output], Awaitable[list[Affected]
     "lenient_directory": _users_and_groups,
     "access_without_passkey": _operators_without_passkey,
     "follow_disabled_accounts": _users_with_disabled_account,
+    "frontends_open_sessions": _clients_without_sessions,
 }

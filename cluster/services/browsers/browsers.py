@@ -1,5 +1,6 @@
 """The calls of browsers.proto that front ends make."""
 
+import asyncio
 import re
 from collections.abc import Sequence
 from hashlib import sha256
@@ -14,8 +15,10 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.sign_in.authentication import access_of, client_info
+from cluster.services.site.session_cookie import with_sessions
 from cluster.services.users.identities import checked_groups, claims_message
 from cluster.state.browsers import finishing, forgetting, web_sessions
+from cluster.state.browsers.callers import SessionRight, session_right
 from cluster.state.browsers.commands import (
     AccountCheck,
     EndCause,
@@ -32,11 +35,16 @@ from cluster.state.browsers.commands import (
 from cluster.state.browsers.forgetting import remembered
 from cluster.state.browsers.records import METHODS, NAME_BYTES_MAX, SESSION_MS_MAX, SIGN_IN_ID_BYTES
 from cluster.state.core import expiring
+from cluster.state.core.names import client_prefix
+from cluster.state.core.records import AccessContext
 from cluster.state.core.results import Code, Reason
 from cluster.state.rules import enforcement
 from cluster.state.sessions import links
 from cluster.state.sessions.commands import RequestSetupLink
 from cluster.state.sessions.records import Proof
+from cluster.state.site import revisions
+from cluster.state.site.records import REVISIONS, Revision
+from cluster.state.site.writing import present_file
 from cluster.state.users.identities import PERMANENT_ID_BYTES, permanent_id
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import browsers_pb2 as messages
@@ -56,6 +64,25 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
     """A mixin of ChallengesService, which sets the attribute."""
 
     _gateway: StateGateway
+    _with_sessions: tuple[Revision | None, asyncio.Task[frozenset[str]]] | None = None
+
+    async def _may_have_sessions(self, command: FinishWithSession | UseWebSession, access: AccessContext) -> bool:
+        """Apply checks the caller's right again, but only a node can read the option in the site file."""
+        state, client = self._gateway.state, current_caller().identity
+        application = enforcement.place_of(command, access).key
+        service, short = (
+            enforcement.service_of(state, application),
+            client.removeprefix(client_prefix(state.identity.cluster_id)),
+        )
+        if session_right(state, short, state.roles_of(client), service) is SessionRight.NONE:
+            return False
+        if not service:
+            return True
+        number = revisions.head_of(state).revision
+        revision = state.read(REVISIONS, revisions.key_of(number))
+        if self._with_sessions is None or self._with_sessions[0] != revision:  # all sign-ins share one parse
+            self._with_sessions = revision, asyncio.create_task(with_sessions(present_file(state, number)))
+        return application in await asyncio.shield(self._with_sessions[1])
 
     async def RememberBrowser(
         self, request: messages.RememberBrowserRequest, context: Context
@@ -109,14 +136,18 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
     ) -> messages.FinishSignInResponse:
         """The claims are read after the command, since results are remembered. A later entry may have changed them."""
         command = _finish_command(request, self._gateway.state.identity.command_version)
-        result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
+        access, is_refused = access_of(request.client), False
+        if isinstance(command, FinishWithSession) and not await self._may_have_sessions(command, access):
+            command, is_refused = replace(command, session=b"", opens=b""), True
+        result = await self._gateway.change(command, request.request_id, context, access=access)
         state, cause = self._gateway.state, command.ANSWER.of(result)
         response = messages.FinishSignInResponse(accepted=result.reason is Reason.ACCEPTED, cause=cause)
+        response.sessions_refused = is_refused
         if not cause:
             response.generation = forgetting.generation(state, command.user_id)
         if isinstance(command, FinishWithSession) and not cause:
             if session := web_sessions.after_finish(state, command, state.position.stamp_ms):
-                application = enforcement.place_of(command, access_of(request.client)).key
+                application = enforcement.place_of(command, access).key
                 response.session_index = session.index_at(application)
                 response.signed_in_ms = session.signed_in_ms
             elif command.uses_session:
@@ -141,6 +172,8 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         hints = tuple(fields.bounded("hints", each, limits.USER_TEXT_BYTES_MAX) for each in request.hints)
         user_id, access = fields.user_id(request.user_id), access_of(request.client)
         command = UseWebSession(user_id, _digest(request.secret), hints, *client_info(request.client))
+        if not await self._may_have_sessions(command, access):
+            return messages.UseWebSessionResponse()
         result = self._gateway.trial(command, access=access)
         if result.code is not Code.OK or not result.value:
             result = await self._gateway.change(command, request.request_id, context, access=access)

@@ -42,6 +42,7 @@ ROLES: Final = {
     messages.ROLE_CONSOLE: Role.CONSOLE,
     messages.ROLE_EXEMPTIONS: Role.EXEMPTIONS,
     messages.ROLE_PROGRAM: Role.PROGRAM,
+    messages.ROLE_SESSIONS: Role.SESSIONS,
 }
 
 

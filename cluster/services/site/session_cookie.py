@@ -23,9 +23,10 @@ def _is_exposed(services: Collection[str]) -> bool:
     return _TRUSTED.isdisjoint(services) and not ROUTES.keys().isdisjoint(services)
 
 
-async def has_sessions(file: bytes) -> bool:
+async def with_sessions(file: bytes) -> frozenset[str]:
+    """The applications that have single sign-on."""
     applications = await asyncio.to_thread(applications_in, file)
-    return any(each.get("single_sign_on") is True for each in applications.values())
+    return frozenset(name for name, each in applications.items() if each.get("single_sign_on") is True)
 
 
 def check_machines(state: State) -> None:
@@ -41,5 +42,5 @@ def check_machines(state: State) -> None:
 async def check_services(state: State, services: Collection[str]) -> None:
     """Call it before a machine or a join code gets these services. Raises CallError."""
     revision = revisions.head_of(state).revision
-    if revision and _is_exposed(services) and await has_sessions(present_file(state, revision)):
+    if revision and _is_exposed(services) and await with_sessions(present_file(state, revision)):
         raise CallError(ErrorKind.SESSIONS_EXPOSED, "a machine with these services")

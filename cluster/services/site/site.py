@@ -402,7 +402,7 @@ async def _packed_facts(state: State, command: ActivateSite, *, is_bound: bool) 
         problem = "the site file adds an option that a machine with the previous release can't read"
         raise CallError(ErrorKind.CLUSTER_VERSION, problem, advice="finish the upgrade of all machines first")
     await asyncio.to_thread(node_names.check, after)
-    if await session_cookie.has_sessions(after):
+    if await session_cookie.with_sessions(after):
         session_cookie.check_machines(state)
     facts = await asyncio.to_thread(facts_of, before, after)
     if facts.console_url or facts.groups:

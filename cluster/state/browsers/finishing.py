@@ -8,9 +8,15 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.state.browsers import rechecking, remembering, web_sessions
+from cluster.state.browsers import callers, rechecking, remembering, web_sessions
 from cluster.state.browsers.commands import AccountCheck, FinishSignIn, FinishWithSession, FirstProof
-from cluster.state.browsers.records import FINISHED, FINISHED_KEPT, SIGN_IN_ID_BYTES, WebSession
+from cluster.state.browsers.records import (
+    FINISHED,
+    FINISHED_KEPT,
+    SIGN_IN_ID_BYTES,
+    WebSession,
+)
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ACCEPTANCES, REMEMBERED_BROWSER, Code, Event, Reason, Refused, Result
 from cluster.state.core.store import Transaction
@@ -91,7 +97,7 @@ def _has_second_factor(
         return False
     if command.passkey_id and not ((passkey := _passkey(reads, command)) and enforcement.counts_for(rule, passkey)):
         return False
-    return rechecking.is_on_record(reads, command, rule, created_ms, context.now_ms)
+    return rechecking.is_on_record(reads, command, rule, created_ms, context)
 
 
 def _is_by_session(command: FinishSignIn) -> bool:
@@ -103,7 +109,7 @@ def _session_of(reads: Reads, command: FinishSignIn, context: Context) -> WebSes
     """The session on which a factor of this sign-in rests, unless it has ended."""
     if not (isinstance(command, FinishWithSession) and command.uses_session):
         return None
-    session = web_sessions.find(reads, command.user_id, command.session, context.now_ms)
+    session = web_sessions.usable(reads, command, command.session, context)
     return session if session is not None and context.now_ms < session.signed_in_ms + command.lifetime_ms else None
 
 
@@ -176,15 +182,17 @@ def _record(
     transaction: Transaction, command: FinishSignIn, verdict: Verdict, application: str, context: Context
 ) -> tuple[Event, ...]:
     """A session's silent use is recorded once for each application, and displaces nothing in the user's history."""
-    key, factor = command.user_id.encode(), _accepted_factor(transaction, command)
+    key, factor = command.user_id.encode(), _accepted_factor(transaction, command, context)
     is_silent, token_id = command.first is FirstProof.SESSION and _is_by_session(command), _token_id(command, factor)
     finished = transaction.read(FINISHED, key) or ()
     if command.sign_in_id in finished:
         return ()
     if isinstance(command, FinishWithSession):
+        counts = factor and callers.counts_for_session(transaction, command.user_id, factor, application, context)
+        proved = factor if counts else None
         if (session := _session_of(transaction, command, context)) is None:
-            web_sessions.open_session(transaction, command, factor, application, context)
-        elif not web_sessions.note_use(transaction, command, session, factor, application, context) and is_silent:
+            web_sessions.open_session(transaction, command, proved, application, context)
+        elif not web_sessions.note_use(transaction, command, session, proved, application, context) and is_silent:
             return ()
         elif command.by_session:
             token_id = next(each.token_id for each in session.factors if each.proof is command.method)
@@ -195,12 +203,13 @@ def _record(
     event = context.change(tallies.FINISHED, first, command.user_id, token_id)
     event = replace(event, reason=Reason.ACCEPTED, application=command.application, address=command.address)
     events = enforcement.events_of(event, verdict._replace(reported=()))
-    if command.first is FirstProof.PASSWORD and _passkey(transaction, command) is not None:
+    is_proved = factor is not None or context.command_version < features.OWN_FACTORS
+    if command.first is FirstProof.PASSWORD and _passkey(transaction, command) is not None and is_proved:
         events += account_links.link(transaction, command.passkey_id, command.directory_id, context)
     return events
 
 
-def _accepted_factor(reads: Reads, command: FinishSignIn) -> Attempt | None:
+def _accepted_factor(reads: Reads, command: FinishSignIn, context: Context) -> Attempt | None:
     """The attempt with the second factor, if the user has given one in this sign-in, and it is still listed."""
     if command.remembered or command.method is Proof.NONE or _is_by_session(command):
         return None
@@ -208,9 +217,11 @@ def _accepted_factor(reads: Reads, command: FinishSignIn) -> Attempt | None:
         each
         for each in reversed(reads.read(ATTEMPTS, command.user_id.encode()) or ())
         if each.reason in ACCEPTANCES
-        and each.application == command.application
+        and callers.is_own(each, command, context)
         and rechecking.method_of(reads, each) is command.method
     )
+    if context.command_version >= features.OWN_FACTORS:
+        return next((each for each in fitting if command.passkey_id in {"", each.token_id}), None)
     factor = next(fitting, None)
     return factor and replace(factor, token_id=command.passkey_id or factor.token_id)
 

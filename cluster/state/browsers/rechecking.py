@@ -3,6 +3,7 @@
 A browser can hold back a page, or send an accepted form again. So a web server asks here before it issues a token.
 """
 
+from cluster.state.browsers import callers
 from cluster.state.browsers.commands import RecheckSignIn
 from cluster.state.browsers.records import RECHECK_WITHIN_MS, REVOKED
 from cluster.state.core.context import Context, Reads
@@ -29,14 +30,15 @@ def recheck_sign_in(transaction: Transaction, command: RecheckSignIn, context: C
         and user.enabled
         and not blocks.is_blocked(transaction, key, context.now_ms)
         and not enforcement.refusal(verdict.rule, command.method)
-        and is_on_record(transaction, command, verdict.rule, user.created_ms, context.now_ms)
+        and is_on_record(transaction, command, verdict.rule, user.created_ms, context)
     )
     return Result(Code.OK, Reason.ACCEPTED if stands else Reason.EXPIRED)
 
 
-def is_on_record(reads: Reads, command: RecheckSignIn, rule: Rule | None, created_ms: int, now_ms: int) -> bool:
-    """Whether the sign-in is among the user's recent attempts, and nothing was revoked after it."""
-    key, earliest_ms = command.user_id.encode(), now_ms - RECHECK_WITHIN_MS
+def is_on_record(reads: Reads, command: RecheckSignIn, rule: Rule | None, created_ms: int, context: Context) -> bool:
+    """Whether the caller's sign-in is among the user's recent attempts, and nothing was revoked after it."""
+    key, now_ms = command.user_id.encode(), context.now_ms
+    earliest_ms = now_ms - RECHECK_WITHIN_MS
     # After a restore with an earlier clock, these times may lie in the future.
     revoked_ms = max(each if each <= now_ms else 0 for each in (created_ms, reads.read(REVOKED, key) or 0))
     if 0 < command.proved_ms < revoked_ms:
@@ -46,7 +48,7 @@ def is_on_record(reads: Reads, command: RecheckSignIn, rule: Rule | None, create
         # A change of the PIN is a sign-in and a revocation at once, whichever method came before it.
         is_meant = method_of(reads, each) is command.method or each.at_ms == revoked_ms
         counts = each.reason in ACCEPTANCES and devices.counts(reads, rule, key, each.token_id)
-        if is_meant and counts and each.application == command.application:
+        if is_meant and counts and callers.is_own(each, command, context):
             return True
     # A stranger's attempts can push it off the list, which must not keep the user out.
     is_usable = command.method in requirements.usable_methods(reads, rule, key, now_ms)

@@ -74,6 +74,7 @@ class WebSession(Record, frozen=True):
     opened_ms: int
     until_ms: int
     applications: tuple[str, ...]  # as rules know them
+    is_trusted: bool = False  # see `callers.SessionRight`
 
     @property
     def id(self) -> str:
@@ -91,7 +92,7 @@ class WebSessions(Record, frozen=True):
     spent_ms: int = 0
 
 
-WEB_SESSIONS: Final = Table("web_sessions", WebSessions, of_user=DISCARDED, revoked=ENDED)
+WEB_SESSIONS: Final = Table("web_sessions", WebSessions, later_inner_fields=1, of_user=DISCARDED, revoked=ENDED)
 # By application: when a sign-in last got no session, because the directory shows no time of the password change.
 WITHOUT_SESSIONS: Final = Table("without_sessions", int)
 BROWSERS: Final = Table("browsers", Browsers, of_user=DISCARDED, revoked=ENDED)

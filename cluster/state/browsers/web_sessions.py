@@ -10,6 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.state.browsers import forgetting
+from cluster.state.browsers.callers import SessionRight, right_at
 from cluster.state.browsers.commands import EndWebSession, FinishWithSession, FirstProof, UseWebSession
 from cluster.state.browsers.records import (
     APPLICATIONS_MAX,
@@ -47,6 +48,16 @@ def find(reads: Reads, user_id: str, digest: bytes, now_ms: int) -> WebSession |
     return session if is_known and claims.is_active(reads, user_id, now_ms) else None
 
 
+def usable(
+    reads: Reads, command: FinishWithSession | UseWebSession, digest: bytes, context: Context
+) -> WebSession | None:
+    """Return the session if the caller may use it at the command's application."""
+    if (session := find(reads, command.user_id, digest, context.now_ms)) is None:
+        return None
+    needed = SessionRight.TRUSTED if session.is_trusted else SessionRight.UNTRUSTED
+    return session if right_at(reads, enforcement.place_of(command, context.access).key, context) is needed else None
+
+
 def methods_of(reads: Reads, user_id: str, session: WebSession, rule: Rule | None) -> list[Proof]:
     """The session's second factors that the rule accepts, the latest first."""
     return [
@@ -70,7 +81,7 @@ def is_first_factor(reads: Reads, session: WebSession, *, passwordless: bool) ->
 def use_session(transaction: Transaction, command: UseWebSession, context: Context) -> Result:
     """A cookie that doesn't count is no failure: the user signs in as usual."""
     rule = enforcement.verdict_for(transaction, command, command.user_id, context).rule
-    session = find(transaction, command.user_id, command.digest, context.now_ms)
+    session = usable(transaction, command, command.digest, context)
     if session is None or not _names(transaction, command.user_id).issuperset(map(str.casefold, command.hints)):
         return RESULT_OK
     method = next(iter(methods_of(transaction, command.user_id, session, rule)), Proof.NONE)
@@ -92,6 +103,8 @@ def open_session(
     own = transaction.read(WEB_SESSIONS, key) or WebSessions()
     if not (command.opens and is_full) or factor is None or factor.at_ms <= own.spent_ms:
         return
+    if (right := right_at(transaction, application, context)) is SessionRight.NONE:
+        return
     if not command.directory_id and not resolver.is_local(transaction, key):
         return
     if command.directory_id and not _shows_password_changes(transaction, command, application, context):
@@ -109,6 +122,7 @@ def open_session(
         context.now_ms,
         factor.at_ms + command.lifetime_ms,
         _with(earlier.applications if earlier else (), application),
+        right is SessionRight.TRUSTED,
     )
     _store(transaction, command.user_id, command.session, session, context)
 

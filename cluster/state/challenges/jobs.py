@@ -189,6 +189,8 @@ def ended(
     who = (before.client, before.application, before.address)
     latest = Attempt(context.now_ms, after.reason, after.token_id, *who, _note(after))
     attempts.remember(transaction, key, latest)
+    if before.on_page:
+        attempts.note_page(transaction, key, latest, before.place.key, context)
     if Effect.BLOCK not in effect:
         return []
     fraud_reports.note(transaction, before.user_id, before.application, before.address, context)

@@ -44,6 +44,10 @@ class Context(Record, frozen=True):
         """Whether an operator issued the command with a certificate, not in the console or with an API key."""
         return Role.OPERATOR in self.roles and self.person is None and not self.is_api_key
 
+    def service_of(self, application: str) -> str:
+        """The service of the site that has this application, or an empty string."""
+        return next((service for service, names in self.applications.items() if application in names), "")
+
     def event(self, kind: str, user_id: str, token_id: str = "") -> Event:
         """An event about a user."""
         return Event(kind, self.client, self.request_id, user_id, token_id)

@@ -102,3 +102,5 @@ SITE_OPTIONS_AFTER_0_5: Final = 10  # the site file may have options that releas
 
 # Version 11, release 0.7.0
 SITE_OPTIONS_AFTER_0_6: Final = 11  # the site file may have options that release 0.6.0 doesn't know
+OWN_FACTORS: Final = 11  # a client finishes only its own sign-ins, and only the sign-in pages have sessions
+OWN_SIGNED_IN: Final = 11  # a client displaces only its own records of the names that have signed in

@@ -98,6 +98,11 @@ def client_name(identity: str) -> str:
     return name.partition("/")[0] if kind == "client" else ""
 
 
+def services_of(client_short: str) -> list[str]:
+    """The services of the site that an identity in the log stands for; none for any other client."""
+    return client_short.removeprefix(SERVICE).split("+") if client_short.startswith(SERVICE) else []
+
+
 def parse_address(text: str) -> Address:
     """Read `HOST:PORT` or `[IPV6]:PORT`.
 

@@ -58,6 +58,7 @@ class Table(Generic[R]):
 
     __slots__ = (
         "_later_defaults",
+        "_later_inner_fields",
         "decode",
         "later_fields",
         "name",
@@ -76,6 +77,7 @@ class Table(Generic[R]):
         single: bool = False,
         unpacked: bool = False,
         later_fields: int = 0,
+        later_inner_fields: int = 0,
         of_user: AfterDeletion | None = None,
         revoked: AfterRevocation | None = None,
         in_order: bool = False,
@@ -85,6 +87,7 @@ class Table(Generic[R]):
 
         `single`: it has exactly one record, under the key SINGLE. `unpacked`: the state also keeps the records decoded.
         `later_fields`: how many fields at the end of the record the first release with this table does not have.
+        `later_inner_fields`: the same for the records that the record's first field lists.
         `of_user`: its keys are user ids, and a record is renamed and deleted with its user.
         `revoked`: what a revocation does to such a record. Each table `of_user` must say so.
         `in_order`: it may have a million records, and is read in the order of its keys.
@@ -105,17 +108,26 @@ class Table(Generic[R]):
         self.terms = terms
         self.unpacked = unpacked
         self.later_fields = later_fields
+        self._later_inner_fields = later_inner_fields
         self._later_defaults = getattr(record, "__struct_defaults__", ())[-later_fields:] if later_fields else ()
 
     def encode(self, record: R) -> bytes:
         """Pack a record. Later fields are left out while they have their defaults, so that older nodes can read it."""
-        later = self._later_defaults
-        if not later or not isinstance(record, msgspec.Struct):
+        inner = self._later_inner_fields
+        if not (self._later_defaults or inner) or not isinstance(record, msgspec.Struct):
             return _encoder.encode(record)
-        fields = astuple(record)
-        while later and fields[-len(later) :] != later:
-            later = later[1:]
-        return _encoder.encode(fields[: len(fields) - len(later)])
+        fields = _without(record, self._later_defaults)
+        if inner:
+            fields = ([_without(each, each.__struct_defaults__[-inner:]) for each in fields[0]], *fields[1:])
+        return _encoder.encode(fields)
+
+
+def _without(record: msgspec.Struct, defaults: tuple[Any, ...]) -> tuple[Any, ...]:
+    """A record's fields, without those at its end that have these defaults."""
+    fields = astuple(record)
+    while defaults and fields[-len(defaults) :] != defaults:
+        defaults = defaults[1:]
+    return fields[: len(fields) - len(defaults)]
 
 
 IDENTITY: Final = Table("identity", ClusterIdentity, single=True, unpacked=True)

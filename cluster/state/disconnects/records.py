@@ -10,7 +10,7 @@ NAME_BYTES_MAX: Final = 256
 PLACE_BYTES_MAX: Final = 16
 PLACES_MAX: Final = 5  # of one name; one more replaces the oldest
 NAMES_MAX: Final = 4  # of one user at one application; likewise
-SIGNED_IN_MAX: Final = 256  # of one user; likewise
+SIGNED_IN_MAX: Final = 256  # of one user; likewise. This and NAMES_MAX apply to each client
 FINISHED_MAX: Final = 256  # in one command
 
 
@@ -36,6 +36,7 @@ class SignedIn(Record, frozen=True):
     - `places`: the IP addresses of the gateways, or the indexes of the sessions of single sign-on.
     - `hold`: the key in HOLDS, while it is HELD.
     - `is_renamed`: the user was renamed since, so the name may pass to another user.
+    - `clients`: those that have recorded it. An empty name stands for the site's service, or for release 0.6.0.
     """
 
     application: str
@@ -45,6 +46,7 @@ class SignedIn(Record, frozen=True):
     changed_ms: int = 0
     hold: str = ""
     is_renamed: bool = False
+    clients: tuple[str, ...] = ("",)
 
 
 class UserSignedIn(Record, frozen=True):
@@ -109,7 +111,13 @@ def _terms_of_message(_key: bytes, packed: bytes) -> list[bytes]:
 
 
 SIGNED_IN: Final[Table[UserSignedIn]] = Table(
-    "signed_in", UserSignedIn, of_user=DISCARDED, revoked=KEPT, in_order=True, terms=_terms_of_user
+    "signed_in",
+    UserSignedIn,
+    later_inner_fields=1,
+    of_user=DISCARDED,
+    revoked=KEPT,
+    in_order=True,
+    terms=_terms_of_user,
 )
 DISCONNECTS: Final[Table[Disconnect]] = Table("disconnects", Disconnect, in_order=True, terms=_terms_of_message)
 HOLDS: Final = Table("disconnect_holds", DisconnectHold)

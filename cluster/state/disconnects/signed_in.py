@@ -4,8 +4,9 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
-from cluster.state.core.names import SERVICE
+from cluster.state.core.names import services_of
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
@@ -39,8 +40,7 @@ def has_left(reads: Reads, application: str, key: bytes, now_ms: int) -> bool:
 
 def is_callers(application: str, context: Context) -> bool:
     """A service of the site has only its own applications, and any other front end has none of the site's."""
-    if context.client_short.startswith(SERVICE):
-        services = context.client_short.removeprefix(SERVICE).split("+")
+    if services := services_of(context.client_short):
         return any(application in context.applications.get(each, ()) for each in services)
     return not any(application in each for each in context.applications.values())
 
@@ -71,20 +71,26 @@ def record_signed_in(transaction: Transaction, command: RecordSignedIn, context:
             own = of(transaction, former)
             _write(transaction, former, (e for e in own.signed_in if name_term(e.application, e.name) != term))
     if is_user:
-        _add(transaction, key, command)
+        _add(transaction, key, command, context)
     return admitted
 
 
-def _add(transaction: Transaction, key: bytes, command: RecordSignedIn) -> None:
-    own = of(transaction, key).signed_in
-    here = [each for each in own if each.application == command.application]
-    before = next((each for each in here if each.name == command.name), None)
-    places = before.places if before else ()
+def _add(transaction: Transaction, key: bytes, command: RecordSignedIn, context: Context) -> None:
+    """A client that exceeds a limit gives up its own oldest record, which stays if another client has it too."""
+    own, has_shares = of(transaction, key).signed_in, context.command_version >= features.OWN_SIGNED_IN
+    client = context.client_short if has_shares and not services_of(context.client_short) else ""
+    before = next((each for each in own if (each.application, each.name) == (command.application, command.name)), None)
+    places, clients = (before.places, tuple(sorted({*before.clients, client}))) if before else ((), (client,))
     if command.place and command.place not in places:
         places = (*places, command.place)[-PLACES_MAX:]
-    if (after := SignedIn(command.application, command.name, places)) != before:
-        replaced = before or (here[0] if len(here) >= NAMES_MAX else None)
-        _write(transaction, key, [*(each for each in own if each is not replaced), after][-SIGNED_IN_MAX:])
+    if (after := SignedIn(command.application, command.name, places, clients=clients)) == before:
+        return
+    others = [each for each in own if each is not before]
+    share = [e for e in others if not has_shares or (client in e.clients and is_callers(e.application, context))]
+    here = [each for each in share if each.application == command.application]
+    oldest = here[0] if len(here) >= NAMES_MAX else share[0] if len(share) >= SIGNED_IN_MAX else None
+    kept = (replace(e, clients=tuple(c for c in e.clients if c != client)) if e is oldest else e for e in others)
+    _write(transaction, key, (*(each for each in kept if each.clients), after))
 
 
 def _write(transaction: Transaction, key: bytes, signed_in: Iterable[SignedIn]) -> None:

@@ -42,6 +42,7 @@ ROLES_SINCE: Final = {
     Role.AGENT: features.AGENTS,
     Role.ALERTS: features.ALERTS,
     Role.PROGRAM: features.PROGRAMS,
+    Role.SESSIONS: features.OWN_FACTORS,
 }
 
 

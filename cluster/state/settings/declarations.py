@@ -800,6 +800,20 @@ class Settings(Record, frozen=True):
         risk=said("a user who was never synchronized can sign in although the directory account is disabled"),
         remedy="tighten",
     )
+    frontends_open_sessions: int = _declare(
+        1,
+        SWITCH,
+        Group.SECURITY,
+        Needs.CERTIFICATE,
+        said("Every front end may open sessions for applications outside the site file"),
+        meaning="Whether a `frontend` certificate without the role `sessions` has"
+        " [single sign-on](single-sign-on.md#pages-that-you-run-by-hand) at applications outside the site file.",
+        since=11,
+        initial=0,
+        affects="Sign-in pages that you run by hand need the role sessions for single sign-on.",
+        risk=said("every front end can open single sign-on sessions for applications outside the site file"),
+        remedy="tighten",
+    )
 
     @property
     def pin_rules(self) -> pins.Rules:

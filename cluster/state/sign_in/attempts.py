@@ -5,6 +5,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import astuple
 
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import ACCEPTANCES
@@ -16,6 +17,8 @@ from cluster.state.sign_in.records import (
     FAILED_CONFIRMATIONS,
     FAILURES,
     FAILURES_APART,
+    PAGE_FACTORS,
+    PAGE_FACTORS_KEPT,
     Attempt,
     Failures,
 )
@@ -32,6 +35,13 @@ def remember(transaction: Transaction, key: bytes, latest: Attempt) -> None:
     transaction.write_packed(ATTEMPTS, key, _encode([*earlier, latest]))
     if latest.reason in ACCEPTANCES:
         spraying.clear(transaction, key)
+
+
+def note_page(transaction: Transaction, key: bytes, latest: Attempt, application: str, context: Context) -> None:
+    """Record for which application a sign-in page has made this attempt, if it was accepted."""
+    if latest.reason in ACCEPTANCES and context.command_version >= features.OWN_FACTORS:
+        factors = (*(transaction.read(PAGE_FACTORS, key) or ()), (latest.at_ms, latest.token_id, application))
+        transaction.write(PAGE_FACTORS, key, factors[-PAGE_FACTORS_KEPT:])
 
 
 def counted_for(context: Context) -> Table[Failures]:

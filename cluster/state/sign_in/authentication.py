@@ -12,7 +12,7 @@ from cluster.state.challenges import challenge_ends
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import is_user_id
-from cluster.state.core.records import Record
+from cluster.state.core.records import PageAccess, Record
 from cluster.state.core.results import (
     ACCEPTANCES,
     BYPASS,
@@ -409,6 +409,8 @@ def _record(transaction: Transaction, key: bytes, command: Verify | WithPin, con
         found.note,
     )
     attempts.remember(transaction, key, latest)
+    if isinstance(context.access, PageAccess):
+        attempts.note_page(transaction, key, latest, enforcement.place_of(command, context.access).key, context)
 
 
 def _result(

@@ -10,6 +10,7 @@ from factors import pin as pins
 APPLICATION_BYTES_MAX: Final = 128
 ADDRESS_BYTES_MAX: Final = 64
 ATTEMPTS_KEPT: Final = 10
+PAGE_FACTORS_KEPT: Final = 4
 REFUSALS_KEPT: Final = 10
 LOGON_NAMES_KEPT: Final = 4  # of a user
 REPORTED_NAMES_MAX: Final = 64  # in one command
@@ -137,6 +138,9 @@ LOGON_NAMES: Final[Table[tuple[str, ...]]] = Table(
     "logon_names", tuple[str, ...], of_user=DISCARDED, revoked=KEPT, terms=_logon_names
 )
 ATTEMPTS: Final = Table("attempts", list[Attempt], of_user=DISCARDED, revoked=KEPT)  # oldest first
+# The time, the token id and the application's key of the latest factors that sign-in pages have had accepted. An
+# Attempt has only the application's display name, which several applications can share.
+PAGE_FACTORS: Final = Table("page_factors", tuple[tuple[int, str, str], ...], of_user=DISCARDED, revoked=KEPT)
 REFUSALS: Final = Table("refusals", UserRefusals, of_user=DISCARDED, revoked=KEPT)
 REFUSAL_EVENTS: Final = Table("refusal_events", tuple[int, int])  # by reason: an hour, and the events left in it
 WRONG_PASSWORDS: Final = Table("wrong_passwords", int, of_user=DISCARDED, revoked=KEPT)  # a minute; see `spraying`

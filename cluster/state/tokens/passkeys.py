@@ -19,6 +19,7 @@ from cluster.state.app.records import APP_DEVICES
 from cluster.state.core import expiring, features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import is_user_id
+from cluster.state.core.records import PageAccess
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
@@ -98,6 +99,9 @@ def verify_passkey(transaction: Transaction, command: VerifyPasskey, context: Co
             context.now_ms, reason, accepted_by, context.client_short, command.application, command.address, note
         )
         attempts.remember(transaction, user_id.encode(), latest)
+        if isinstance(context.access, PageAccess):
+            application = enforcement.place_of(command, context.access).key
+            attempts.note_page(transaction, user_id.encode(), latest, application, context)
     event = Event(
         "verify",
         context.client,

@@ -92,10 +92,16 @@ class Company:
         self.servers = Servers(self.org, self.folder / "changing", ldap, self._stack)
 
     async def _store_site(self) -> None:
-        """Of the site file, the node needs only the plug-ins' origins and the programs."""
+        """Of the site file, the node needs only the plug-ins' origins, the programs, and who has sessions."""
         plugins = {name: {"kind": "plugin", **own} for name, own in APPLICATIONS["plugins"].items()}
         programs = {name: {"kind": "program", **own} for name, own in PROGRAMS.items()}
-        self.site = plugins | programs if self.org.node.state.identity.command_version == VERSION else {}
+        shared = {
+            name: {"kind": kind, "single_sign_on": True}
+            for kind in ("oidc", "saml")
+            for name, own in APPLICATIONS[kind].items()
+            if own.get("single_sign_on")
+        }
+        self.site = plugins | programs | shared if self.org.node.state.identity.command_version == VERSION else {}
         services = {service: [*names] for service, names in APPLICATIONS.items()}
         await self.org.manage(tomli_w.dumps({"applications": self.site}), **services, directory=[])
 

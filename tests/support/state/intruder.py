@@ -3,9 +3,10 @@
 The intruder sends any command that the stolen certificate allows. Like anyone on the internet, the intruder can also
 use the honest portal, console and app server. Facts that a node works out itself, such as whether a PIN or a signature
 is right, are true to what the intruder holds. Meanwhile operators revoke and promote users, and users press # whenever
-their phone rings.
+their phone rings. `SessionIntrusion` has a further goal: a session of single sign-on.
 """
 
+import json
 import random
 from collections import Counter
 
@@ -14,12 +15,15 @@ from msgspec.msgpack import encode
 
 from cluster.state.app.commands import AnswerQuestion
 from cluster.state.app.records import ACTIVATIONS, APP_DEVICES, Answer
-from cluster.state.browsers.commands import EndCause
+from cluster.state.browsers import forgetting
+from cluster.state.browsers.commands import AccountCheck, EndCause, FinishWithSession, FirstProof
 from cluster.state.challenges.commands import ReportFacts
 from cluster.state.challenges.records import CHALLENGES, LEASE_OF, Expected
+from cluster.state.clients.commands import AddClient
 from cluster.state.clients.records import LEASES
 from cluster.state.core import expiring
-from cluster.state.core.records import Role
+from cluster.state.core.codec import pack
+from cluster.state.core.records import PageAccess, Role
 from cluster.state.core.results import Code, Decision
 from cluster.state.handlers import CURRENT
 from cluster.state.mail.commands import Outcome as MailOutcome
@@ -31,6 +35,7 @@ from cluster.state.sign_in.commands import (
     PasskeyFacts,
     PinSplit,
     TypedGenerated,
+    Verify,
     VerifyPasskey,
     WithPin,
 )
@@ -40,6 +45,7 @@ from cluster.state.staff.records import STAFF
 from cluster.state.tokens.commands import DeleteToken, DisableToken, EnableToken, PutToken, ReportLost
 from cluster.state.tokens.records import TOKENS, TokenType
 from cluster.state.users.commands import BlockUser, DisableUser, EnableUser, InitialPin, Presence, UnblockUser
+from cluster.state.users.identities import permanent_id
 from cluster.state.users.records import USER_DETAILS, USERS, Method
 from factors.challenge import Outcome
 from factors.otp import code_at
@@ -47,6 +53,7 @@ from factors.passcode import LETTERED
 from factors.recovery import draw, fingerprint
 from tests.support.state.accounts import CLIENTS, CONSOLE, DOMAIN, PORTAL, RELAY, Accounts, person
 from tests.support.state.kinds import Kind
+from tests.support.state.site import PREFIX, Site, needs_of
 
 # What each role vouches for or delivers is the intruder's one proof, for every user. The security reference
 # has this list.
@@ -91,8 +98,10 @@ class Intrusion(Accounts):
         self.random = random.Random(seed)
         super().__init__(self_code_alone=self.random.randrange(2), oath_pin=int(self.random.random() < 0.15))
         # An agent reaches users only through the roles of its services, which are among these. A program has a
-        # part of a front end's commands.
-        roles = [role for role in Role if role not in (Role.OPERATOR, Role.AGENT, Role.ALERTS, Role.PROGRAM)]
+        # part of a front end's commands, and the role `sessions` has no commands of its own.
+        roles = [
+            role for role in Role if role not in (Role.OPERATOR, Role.AGENT, Role.ALERTS, Role.PROGRAM, Role.SESSIONS)
+        ]
         roles += [role for role in roles if role not in OWN_PROOFS]  # these differ by the stolen proof
         self.role = roles[seed % len(roles)]
         self.proof = OWN_PROOFS.get(self.role) or self.random.choice(STOLEN_PROOFS)
@@ -396,13 +405,97 @@ class Intrusion(Accounts):
             assert self.state.read(USER_DETAILS, b"olga").mail == "olga@example.org", "another email address of staff"
 
 
+OF_SERVICES = {"radius": ["vpn"], "ldap": ["mail"], "plugins": ["adfs"], "entra": ["entra"], "portal": []}
+OF_SERVICES |= {"saml": ["wiki", "gate"], "oidc": ["chat"]}
+OUTSIDE_SITE = "shop"
+HONEST = {name: f"{PREFIX}service/{service}" for service, names in OF_SERVICES.items() for name in names}
+HONEST[OUTSIDE_SITE] = CLIENTS[Role.FRONTEND]
+BY_HAND = f"{PREFIX}client/pages"
+STOLEN = [*CLIENTS.values(), *(f"{PREFIX}service/{each}" for each in OF_SERVICES), BY_HAND]
+
+
+class SessionIntrusion(Site, Accounts):
+    """The intruder has the certificate of any role or service, even sees the users' cookies, and may have Anna's token.
+
+    Users sign in everywhere, and all applications have the same display name.
+    """
+
+    def __init__(self, seed):
+        self.random, self.role, self.victim = random.Random(seed), STOLEN[seed % len(STOLEN)], "anna"
+        self.proof, self.is_lenient = self.random.choice(("token", "cookie")), seed // len(STOLEN) % 2
+        super().__init__(frontends_open_sessions=self.is_lenient)
+        needs = json.loads(needs_of(**dict.fromkeys(OF_SERVICES, ()))) | {"application_keys": OF_SERVICES}
+        assert self.activate(needs=json.dumps(needs).encode()).code is Code.OK
+        self.ok(AddClient("pages", (Role.FRONTEND, Role.SESSIONS), bytes(32), 24 * 3600 * 1000, 2**60))
+        for name in NAMES:
+            self.from_directory(name)
+            self.add_hotp(name, name.encode().ljust(20))
+        self.accepted, self.succeeded = set(), Counter()
+        self.cookies = {name: [b""] for name in NAMES}
+        self.untrusted = set()
+
+    def step(self):
+        self.now_ms += 1000
+        name, application = self.random.choice(NAMES), self.random.choice([*HONEST])
+        if self.random.random() < 0.3:
+            self._verify(HONEST[application], name, application)
+            if application in {"wiki", "chat"}:
+                assert self._open(HONEST[application], name, application), "kept an honest user from a session"
+            return
+        if self.proof == "token" and name == self.victim and self.random.random() < 0.3:
+            self._verify(self.role, name, application)
+        is_trusted = application in {"wiki", "gate", "chat"} and self.role in {HONEST[application], BY_HAND}
+        is_trusted |= (self.role, application) == (BY_HAND, OUTSIDE_SITE)
+        is_tolerated = self.is_lenient and (self.role, application) == (HONEST[OUTSIDE_SITE], OUTSIDE_SITE)
+        cookie = self.random.choice(self.cookies[name][-3:])
+        if self._use(self.role, name, application, cookie):
+            assert is_tolerated if cookie in self.untrusted else is_trusted, f"used a session at {application}"
+        if cookie := self._open(self.role, name, application):
+            assert is_trusted or is_tolerated, f"opened a session at {application}"
+            own = {each[2] for each in self.accepted if each[:2] == (self.role, name)}
+            assert own if application == OUTSIDE_SITE else application in own, "a session from a borrowed factor"
+            self.untrusted |= set() if is_trusted else {cookie}
+            assert self._use(HONEST["wiki"], name, "wiki", cookie) == is_trusted, "a session that counts at the site"
+            self.succeeded[Kind.FINISH_WITH_SESSION] += 1
+
+    def _send(self, client, command, application):
+        access = PageAccess(application, "", True, (Proof.CODE,))
+        packed = pack(command, request_id=self.draw(8).hex(), client=client, version=command.SINCE, access=access)
+        ((result,),) = self.entry([packed])
+        assert result.code not in (Code.INTERNAL, Code.CORRUPT), f"caused {result.code.name}"
+        return result.decision is Decision.ACCEPT
+
+    def _verify(self, client, name, application):
+        if self._send(client, Verify(name, self.code(name), "", "Sign-in", ""), application):
+            self.accepted.add((client, name, application))
+
+    def _finish(self, client, name, application, **more):
+        more |= {"permanent_id": permanent_id(self.state, name).hex(), "directory_id": f"id-{name}", "password_ms": 1}
+        more |= {"sign_in_id": self.draw(8), "account_check": AccountCheck.PASSED, "lifetime_ms": 3600 * 1000}
+        return self._send(client, FinishWithSession(name, Proof.CODE, 0, "Sign-in", **more), application)
+
+    def _use(self, client, name, application, cookie):
+        """Use the session for both factors, or for only one of them."""
+        ways = ((FirstProof.SESSION, True), (FirstProof.SESSION, False), (FirstProof.PASSWORD, True))
+        return any(self._finish(client, name, application, session=cookie, first=a, by_session=b) for a, b in ways)
+
+    def _open(self, client, name, application):
+        self._finish(client, name, application, first=FirstProof.PASSWORD, opens=(cookie := self.random.randbytes(32)))
+        if all(each.digest != cookie for each in forgetting.web_sessions(self.state, name, self.now_ms)):
+            return b""
+        self.cookies[name].append(cookie)
+        return cookie
+
+
 def intrude(seed, steps=200):
-    """Run one history. Returns how often each kind of command succeeded."""
-    intrusion = Intrusion(seed)
-    for step in range(steps):
-        try:
-            intrusion.step()
-        except AssertionError as error:
-            who = f"role {intrusion.role}, proof {intrusion.proof!r} of {intrusion.victim}"
-            raise AssertionError(f"the intruder has {error} (seed {seed}, step {step}, {who})") from error
-    return intrusion.succeeded
+    """Run one history for each kind of goal. Returns how often each kind of command succeeded."""
+    succeeded = Counter()
+    for intrusion, count in ((Intrusion(seed), steps), (SessionIntrusion(seed), steps // 3)):
+        for step in range(count):
+            try:
+                intrusion.step()
+            except AssertionError as error:
+                who = f"role {intrusion.role}, proof {intrusion.proof!r} of {intrusion.victim}"
+                raise AssertionError(f"the intruder has {error} (seed {seed}, step {step}, {who})") from error
+        succeeded += intrusion.succeeded
+    return succeeded
