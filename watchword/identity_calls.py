@@ -1,6 +1,6 @@
 """The client's calls for permanent IDs and claims, and for accounts at an identity provider."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from watchword.calls import Calls, newer_call
@@ -86,11 +86,22 @@ class IdentityCalls(Calls):
             await self._call(lambda stubs: stubs.administration.SetLocal, request)
 
     async def report_accounts(
-        self, lease: str, epoch: int, accounts: Mapping[str, identities.AccountState.ValueType]
+        self,
+        lease: str,
+        epoch: int,
+        accounts: Mapping[str, identities.AccountState.ValueType],
+        found: Sequence[identities.NamedAccount] = (),
+        *,
+        same_people: bool = False,
     ) -> None:
         """Internal: Report the directory accounts of at most 100 unmatched users, by their names."""
         request = identities.ReportAccountsRequest(
-            request_id=self._request_id(None), lease=text("lease", lease), epoch=epoch, accounts=accounts
+            request_id=self._request_id(None),
+            lease=text("lease", lease),
+            epoch=epoch,
+            accounts=accounts,
+            found=found,
+            same_people=same_people,
         )
         with newer_call():
             await self._call(lambda stubs: stubs.administration.ReportAccounts, request)
@@ -129,11 +140,22 @@ class IdentityCalls(Calls):
 
     async def select_users(self, selection: identities.UserSelection.ValueType) -> list[str]:
         """The names of all users in a selection, in order. Needs release 0.5.0."""
-        request, found = identities.SelectUsersRequest(selection=selection), list[str]()
+        return [name for page in await self._selected(selection) for name in page.user_ids]
+
+    async def list_unmatched_leavers(self) -> dict[str, set[str]]:
+        """Internal: By name, the IDs of the accounts that have disabled each unmatched leaver. Needs release 0.7.0."""
+        pages = await self._selected(identities.USER_SELECTION_UNMATCHED_LEAVER)
+        found = {name: set[str]() for page in pages for name in page.user_ids}
+        for account in (each for page in pages for each in page.accounts):
+            found[account.user_id].add(account.id)
+        return found
+
+    async def _selected(self, selection: identities.UserSelection.ValueType) -> list[identities.SelectUsersResponse]:
+        request, found = identities.SelectUsersRequest(selection=selection), list[identities.SelectUsersResponse]()
         with newer_call():
             while True:
                 page = await self._call(lambda stubs: stubs.administration.SelectUsers, request)
-                found += page.user_ids
+                found.append(page)
                 if not page.next_after:
                     return found
                 request.after = page.next_after

@@ -499,6 +499,11 @@ class ErrorKind(Enum):
         "node",
     )
     ONLY_VOTER = _precondition("no other node can lead", "let another node join first", "node", "NOT_A_VOTER")
+    DISABLED_NAMESAKE = _precondition(
+        "a disabled user has this name, and may belong to another account",
+        "if it is the same person, run `watchword user enable`; otherwise `watchword user delete`",
+        "user",
+    )
     LOCAL_USER = _precondition(
         "a local user has this name",
         "if it is the same person, run `watchword user local --remove`; otherwise rename the account",

@@ -114,6 +114,25 @@ def plan(
     return in_order((*departures(), *arrivals_and_updates()))
 
 
+def with_successions(
+    changes: Sequence[Change], leavers: Mapping[str, AbstractSet[str]], *, by_names: bool = False
+) -> tuple[Change, ...]:
+    """Remove each unmatched leaver whose name another account takes, as `plan` does for synchronized users.
+
+    `leavers` has the IDs of their own accounts. Where none is known, the cluster refuses the name, and an operator
+    decides. A removal has the successor's ID, by which the cluster checks it.
+    """
+    removals, others = [], []
+    for each in changes:
+        is_new = each.action is Action.ADD
+        own = leavers.get(each.user_id) if is_new or each.former_user_id else None
+        is_moved = own is not None and each.id not in own and is_new and by_names
+        if own and each.id not in own and not is_moved:
+            removals.append(Change(Action.REMOVE, each.id, each.user_id, departs=True))
+        others.append(replace(each, former_id=min(own or {each.id})) if is_moved else each)
+    return (*removals, *others)
+
+
 def in_order(changes: Iterable[Change]) -> tuple[Change, ...]:
     """The order in which changes must be applied."""
     order = {action: place for place, action in enumerate(Action)}

@@ -21,7 +21,7 @@ from connectors.directory.connection import Connection, read_from_any
 from connectors.directory.disconnects import DisconnectAllowance
 from connectors.directory.group_names import publish_names
 from connectors.directory.lockout_policy import read_policy
-from connectors.directory.plan import Action, Change, plan, replaced_users
+from connectors.directory.plan import Action, Change, plan, replaced_users, with_successions
 from connectors.directory.reading import (
     Reader,
     Selection,
@@ -131,6 +131,8 @@ async def compare(
     async for page in ask(client, options.lease):
         await asyncio.to_thread(comparing.add, page)
     changes = await asyncio.to_thread(comparing.finish)
+    if version >= features.LEAVERS_BY_ID and any(each.action is Action.ADD or each.former_user_id for each in changes):
+        changes = with_successions(changes, await client.list_unmatched_leavers(), by_names=by_names)
     if examined is None and not comparing.people and not comparing.undecided and comparing.present:
         raise DirectoryRefused(
             "the items select no users in the directory, so nothing is changed",
@@ -238,7 +240,7 @@ class Run:
             if compared.changes:
                 await disconnects.settle()
             # Afterward, since most unmatched users of a first run have been adopted by then.
-            refused += await watch_accounts(self._client, self._configuration, self._lease)
+            refused += await watch_accounts(self._client, self._configuration, self._lease, by_names=by_names)
             await self._report_policy(compared)  # afterward, since it covers only the users who exist
             if compared.people:  # otherwise the account may have lost the right to read any group
                 await count_misses(self._client, self._lease, missing)

@@ -9,6 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from connectors.directory.account_marks import seconds_in
 from connectors.directory.configuration import USER_NAMES, Configuration
 from connectors.directory.connection import Connection, read_from_any
 from connectors.directory.domain_groups import filters_for
@@ -24,13 +25,17 @@ from watchword.names import normalised_name
 from watchword.v1 import identities_pb2 as identities
 from watchword.v1.people_pb2 import HeldLease
 
-BATCH: Final = 100  # the cluster's limit for one report
+BATCH: Final = 25  # so that even the longest names and IDs fit into one call
+ACCOUNTS_OF_NAME_MAX: Final = 4  # the cluster's limit
+_CREATED: Final = ("whenCreated", "createTimestamp")
 
 
-async def watch_accounts(client: Client, configuration: Configuration, lease: HeldLease) -> list[Problem]:
+async def watch_accounts(
+    client: Client, configuration: Configuration, lease: HeldLease, *, by_names: bool = False
+) -> list[Problem]:
     """Report the accounts of all unmatched users. If the directory can't be searched, that is only a problem."""
     try:
-        return await _watch(client, configuration, lease)
+        return await _watch(client, configuration, lease, by_names=by_names)
     except (DirectoryRefused, DirectoryUnavailable) as error:
         return [Problem("unmatched users", Trouble.UNWATCHED, error.message)]
     except FailedPrecondition as error:
@@ -39,15 +44,16 @@ async def watch_accounts(client: Client, configuration: Configuration, lease: He
         return []
 
 
-async def _watch(client: Client, configuration: Configuration, lease: HeldLease) -> list[Problem]:
+async def _watch(client: Client, configuration: Configuration, lease: HeldLease, *, by_names: bool) -> list[Problem]:
     if not (names := await client.select_users(identities.USER_SELECTION_UNMATCHED)):
         return []
     entries = await read_from_any(configuration.access, partial(_read, configuration.options, names))
-    found = states_of(names, entries, _name_attributes(configuration.options))
+    named = entries_by_name(names, entries, _name_attributes(configuration.options))
+    found = {name: state_of(own) for name, own in named.items()}
     for start in range(0, len(names), BATCH):
-        await client.report_accounts(
-            lease.name, lease.epoch, {name: found[name] for name in names[start : start + BATCH]}
-        )
+        states = {name: found[name] for name in names[start : start + BATCH]}
+        accounts = [each for name in states for each in _accounts(name, named[name])]
+        await client.report_accounts(lease.name, lease.epoch, states, accounts, same_people=by_names)
     return [
         Problem(name, Trouble.HIDDEN_STATE) for name in names if found[name] == identities.ACCOUNT_STATE_UNSPECIFIED
     ]
@@ -60,7 +66,8 @@ def _name_attributes(options: Options) -> tuple[str, ...]:
 
 async def _read(options: Options, names: Sequence[str], connection: Connection) -> list[Entry]:
     attributes = _name_attributes(options)
-    reader = reader_of(connection, replace(options, attributes=replace(options.attributes, user_name=attributes)))
+    asked = replace(options.attributes, user_name=(*attributes, *_CREATED))
+    reader = reader_of(connection, replace(options, attributes=asked))
     values = sorted({*names, *(name.rpartition("\\")[2].partition("@")[0] for name in names)} - {""})
     any_of = [f"(|{''.join(each)})" for each in zip(*(filters_for(name, values) for name in attributes), strict=True)]
     found: dict[str, Entry] = {}
@@ -70,18 +77,31 @@ async def _read(options: Options, names: Sequence[str], connection: Connection) 
     return [*found.values()]
 
 
-def states_of(
+def entries_by_name(
     names: Iterable[str], entries: Iterable[Entry], attributes: Sequence[str]
-) -> Mapping[str, identities.AccountState.ValueType]:
-    """What the entries say about each name. One enabled account is enough, since it may be the user's."""
-    states: dict[str, set[bool | None]] = {name: set() for name in names}
+) -> Mapping[str, list[Entry]]:
+    named: dict[str, list[Entry]] = {name: [] for name in names}
     for entry in entries:
-        for name in _names_of(entry, attributes) & states.keys():
-            states[name].add(entry.enabled)
-    return {name: _state(found) for name, found in states.items()}
+        for name in _names_of(entry, attributes) & named.keys():
+            named[name].append(entry)
+    return named
 
 
-def _state(enabled: set[bool | None]) -> identities.AccountState.ValueType:
+def _accounts(name: str, entries: Iterable[Entry]) -> list[identities.NamedAccount]:
+    """The oldest entries that have an ID."""
+    accounts = (
+        identities.NamedAccount(
+            user_id=name, id=each.id, state=state_of([each]), created_ms=1000 * (seconds_in(each.first(_CREATED)) or 0)
+        )
+        for each in entries
+        if each.id
+    )
+    return sorted(accounts, key=lambda each: (each.created_ms, each.id))[:ACCOUNTS_OF_NAME_MAX]
+
+
+def state_of(entries: Iterable[Entry]) -> identities.AccountState.ValueType:
+    """What the entries say about their name. One enabled account is enough, since it may be the user's."""
+    enabled = {each.enabled for each in entries}
     if True in enabled:
         return identities.ACCOUNT_STATE_ENABLED
     if None in enabled:

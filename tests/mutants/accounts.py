@@ -105,7 +105,13 @@ MUTANTS = (
         (
             "deleted_account_enables_leaver",
             editing(watched_accounts._with_finding, "{*watched.disabled_in}", "{*watched.disabled_in} - {lease}"),
-            "a_disabled_account_disables_the_user_until_it_is_enabled",
+            "without_the_setting_the_account_is_only_recorded",
+            LEAVER,
+        ),
+        (
+            "namesake_enables_leaver",
+            editing(watched_accounts.is_leaver, "return is_out and", "return False and"),
+            "a_namesake_neither_enables_nor_adopts_a_leaver",
             LEAVER,
         ),
         (

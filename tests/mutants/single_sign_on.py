@@ -1,7 +1,8 @@
 """Mutants for single sign-on and signing out."""
 
+from cluster.services.browsers.browsers import BrowserCalls
 from cluster.services.site import session_cookie
-from cluster.state.browsers import finishing, forgetting, web_sessions
+from cluster.state.browsers import callers, finishing, forgetting, web_sessions
 from frontends.oidc.service import OidcPages
 from frontends.oidc.sign_out import OidcSignOut
 from frontends.sign_in import web_sessions as calls
@@ -15,6 +16,15 @@ _TEST, _FORM = "sign_in/test_single_sign_on.py::test_", "got in without a form"
 
 # fmt: off
 MUTANTS = (
+    *_of(OWN, "state/test_intruder.py::test_an_intruder_gains_nothing_in_a_few_histories",
+         ("sso-any-service", callers.session_right, "service in _PAGES and service in own", "True", "a session at"),
+         ("sso-any-front-end", callers.session_right, "Role.SESSIONS in roles", "True", "a session at")),
+    *_of(OWN, "rules/test_session_rights.py::test_a_factor_counts_only_for_its_client_and_application",
+         ("sso-borrowed-factor", callers.is_own, "attempt.client == context.client_short", "True", "a borrowed factor"),
+         ("sso-other-application", callers.counts_for_session, "not context.service_of(application)", "True",
+          "without the right")),
+    *_of(OWN, "rules/test_session_rights.py::test_a_service_has_sessions_only_at_its_own_applications_with_the_option",
+         ("sso-without-option", BrowserCalls._may_have_sessions, "if not service:", "if True:", "without the right")),
     *_of(OWN, f"{_TEST}a_session_that_has_ended_admits_nobody_even_where_a_rule_exempts",
          ("sso-after-reset", calls.survives, " and account.password_ms <= session.password_ms", "", _FORM),
          ("sso-must-change", calls.survives, " and not account.must_change", "", _FORM),

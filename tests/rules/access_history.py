@@ -5,6 +5,7 @@
 3. After `site revert`, the permitted groups admit whom they admitted in that revision.
 4. `rejoin --yes` destroys no device that the old side could have restored.
 5. Sessions of single sign-on keep the promises in `session_history`.
+6. A leaver's token works again only if the same account or an operator enables the user, whoever gets the name.
 
 The judge is what front ends are told, never the review. To add an operation, write a method and list it in `choices`.
 """
@@ -67,6 +68,7 @@ EFFECTS = (
 )
 STEP_MS = 10 * 60_000
 OPERATOR = "olga"
+UNSELECTED = "guests"  # a department that no item selects
 ACCESS, EXEMPTION, CODE = "access", "exemption", "code"
 OUTSIDER = "outsider"  # refused by the permitted groups
 
@@ -81,6 +83,7 @@ class Books:
     unsynchronized: set[str] = field(default_factory=set)  # the directory has granted them something
     away: set[str] = field(default_factory=set)  # they were deleted, and no synchronization has seen them since
     overridden: set[str] = field(default_factory=set)
+    leavers: dict[bytes, str] = field(default_factory=dict)  # by a token's secret: the account that has disabled it
     outsiders: dict[int, dict[str, Grants]] = field(default_factory=dict)  # by revision of the site file
 
     def grant(self, persons: Iterable[str]) -> None:
@@ -118,7 +121,7 @@ class AccessHistory:
         ldap = {"kind": "ldap", "servers": [f"ldap://127.0.0.1:{port}"], "allow_plain": True, "base": BASE}
         ldap |= {"bind_name": SERVICE_ACCOUNT}
         options = {"attributes": {"user_name": ["userPrincipalName"]}, "departures_max": 1000}
-        options |= {"items": [{"name": "all", "base": BASE}]}
+        options |= {"items": [{"name": "all", "base": BASE, "filter": f"(&(objectClass=person)(!(ou={UNSELECTED})))"}]}
         written(folder / "reader", SERVICE_PASSWORD)
         own = {"profile": str(self.org.profile("connector")), "directory": ldap | {"password": "file:reader"}}
         self._connector = load_configuration(written(folder / "directory.toml", tomli_w.dumps(own | options)))
@@ -191,6 +194,7 @@ class AccessHistory:
             elif not required.disabled:
                 found |= {(application, ACCESS), *[(application, EXEMPTION)] * (required.kind == "ACCEPT")}
             if secret and await self._accepts_code(name, secret, application):
+                assert secret not in self._books.leavers, f"the token of the leaver {name} works again"
                 found.add((application, CODE))
         return found
 
@@ -236,6 +240,9 @@ class AccessHistory:
         revisions = sorted(self._books.outsiders)[-6:]
         yield 2 * (len(accounts) < 5), self.hire
         yield 2, self.set_account_enabled, accounts, [False, True]
+        yield 2 * (len(accounts) < 7), self.import_leaver
+        leavers = [each for each in accounts if each.id in self._books.leavers.values()]
+        yield 4, self.pass_on_name, leavers, ["", "", UNSELECTED], [True, True, False]
         yield 1, self.rename_account, accounts
         yield 3, self.toggle_member, self.directory.groups, accounts
         yield 2, self.replace_group, ["Wiki", "Leavers"]
@@ -271,9 +278,13 @@ class AccessHistory:
 
     # The directory
 
+    @property
+    def _all_books(self) -> list[Books]:
+        """Both sides of a failover learn what happens in the directory."""
+        return [self._books, *([self._before_failover[1]] if self._before_failover else [])]
+
     def _in_directory(self, *accounts: Account) -> None:
-        """Both sides of a failover learn of this."""
-        for books in (self._books, *([self._before_failover[1]] if self._before_failover else [])):
+        for books in self._all_books:
             books.unsynchronized |= {key for each in accounts for key in (each.id, each.name)}
 
     def _new_group(self, name: str, members: list[Account]) -> None:
@@ -291,6 +302,18 @@ class AccessHistory:
     async def set_account_enabled(self, account: Account, enabled: bool) -> None:
         account.enabled = enabled
         self._in_directory(*[account] * enabled)
+        for books in self._all_books if enabled else ():
+            books.leavers = {secret: each for secret, each in books.leavers.items() if each != account.id}
+
+    async def pass_on_name(self, account: Account, department: str, enabled: bool) -> None:
+        """The account is deleted, and another person gets one with its name."""
+        accounts = self.directory.accounts
+        new = Account(account.logon, enabled, f"{account.id[:24]}{len(self._steps):012}", department=department)
+        new.department *= accounts.index(account) > 0  # the items must select somebody
+        accounts[accounts.index(account)] = new
+        for group in self.directory.groups:
+            group.members[:] = [each for each in group.members if each is not account]
+        self._in_directory(new)
 
     async def rename_account(self, account: Account) -> None:
         """A rename grants nothing. But an unmatched user is then no longer taken for this account."""
@@ -324,6 +347,8 @@ class AccessHistory:
             if account and not account.enabled and account.id not in self._books.overridden:
                 self.seen["disabled account" if self._users[name].source.id else "unmatched and disabled"] += 1
                 assert decided <= _outside(decided), f"{name} has a disabled account, and is admitted"
+                if secret := await self._secret_of(name):
+                    self._books.leavers.setdefault(secret, account.id)
 
     async def _wanted(self) -> Any:
         return await self.org.role("connector").get_wanted_groups("directory")
@@ -361,6 +386,12 @@ class AccessHistory:
         await self._judge()
         await self.enroll(name)
 
+    async def import_leaver(self) -> Account:
+        account = await self.hire()
+        await self.import_user(account.name)
+        await self.set_account_enabled(account, False)
+        return account
+
     async def enroll(self, name: str) -> None:
         """Staff hand out a token and a passkey, which the user may then use wherever they have access."""
         if self._users[name].state == USER_STATE_ENABLED:
@@ -375,6 +406,7 @@ class AccessHistory:
         if enabled:
             self._books.grant([self._person(name)])
             self._books.overridden.add(self._person(name))
+            self._books.leavers.pop(await self._secret_of(name), None)
 
     async def sign_in(self, name: str, application: str) -> None:
         await self.sessions.open(self._users[name], application, self._code(await self._secret_of(name)))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.rules.access_history import ACCESS, EXEMPTION, it, seed
+from tests.rules.access_history import ACCESS, EXEMPTION, UNSELECTED, it, seed
 from tests.support.long import long_except
 
 __all__ = ["it", "seed"]  # the fixtures
@@ -18,15 +18,17 @@ async def test_a_random_history(it, steps):
         await it.step()
     assert it.seen["session: admitted"]
     assert it.seen["reported gain"]
-    assert steps < 200 or it.seen.keys() >= {"revert", "rejoin", "delete_user", "disabled account"}
+    assert steps < 200 or it.seen.keys() >= {"revert", "rejoin", "delete_user", "disabled account", "pass_on_name"}
 
 
-async def test_an_imported_leaver_stays_out(it):
-    account = await it.do(it.hire)
-    await it.do(it.import_user, account.name)
-    await it.do(it.set_account_enabled, account, False)
+@pytest.mark.parametrize("department", ["", UNSELECTED])
+async def test_an_imported_leaver_stays_out_even_if_the_name_passes_on(it, department):
+    account = await it.do(it.import_leaver)
     await it.do(it.synchronize)
     assert it.seen["unmatched and disabled"]
+    await it.do(it.pass_on_name, account, department, True)
+    await it.do(it.synchronize)
+    assert (("vpn", ACCESS) in it.decided[account.name]) == (not department)
 
 
 async def test_a_leaver_whose_new_name_is_taken_stays_out(it):

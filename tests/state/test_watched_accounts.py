@@ -11,16 +11,19 @@ from cluster.state.settings.commands import SetSettings
 from cluster.state.users import watched_accounts
 from cluster.state.users.commands import (
     AccountState,
+    BlockUser,
     DeleteUser,
     DisableUser,
     EnableUser,
+    FoundAccount,
     Presence,
     PutUser,
+    ReportAccountIds,
     ReportAccounts,
     RestoreUser,
     SetLocal,
 )
-from cluster.state.users.records import USER_DETAILS, USERS, WATCHED_ACCOUNTS
+from cluster.state.users.records import BLOCKS, USER_DETAILS, USERS, WATCHED_ACCOUNTS
 from tests.support.state.accounts import CLIENTS, HOUR_MS, Accounts
 
 UNKNOWN, MISSING, ENABLED, DISABLED = AccountState
@@ -39,10 +42,18 @@ class Site(Accounts):
         for lease in ("directory", "directory-b"):
             self.ok(ReportGroups(lease, self.network.epochs[lease], ()), client=CONNECTOR)
 
-    def report(self, found, lease="directory", name="anna"):
+    def report(self, found, lease="directory", name="anna", account=None, created_ms=0, same_people=False):
         """Returns whether the user is enabled afterward."""
-        self.ok(ReportAccounts(lease, self.network.epochs[lease], ((name, found),)), client=CONNECTOR)
+        account = f"id-{name}" if account is None else account
+        accounts = ((name, FoundAccount(account, found, created_ms)),) * (found is not MISSING and bool(account))
+        command = ReportAccountIds(lease, self.network.epochs[lease], ((name, found),), accounts, same_people)
+        self.ok(command, client=CONNECTOR)
         return self.is_enabled(name)
+
+    def put(self, account, presence=Presence.ANY):
+        """Returns the cause of a refusal."""
+        command = PutUser("anna", presence, (("enabled", "1"),), "directory", self.network.epochs["directory"], account)
+        return self.run(command, client=CONNECTOR).field
 
     def imported(self, presence=Presence.ANY, **values):
         command = PutUser("anna", presence, tuple(values.items()), "import", self.network.epochs["import"])
@@ -150,6 +161,54 @@ def test_without_the_setting_the_account_is_only_recorded(site):
     assert site.report(DISABLED)
     assert watched_accounts.is_ignored(site.state, b"anna")
     site.ok(SetSettings((("follow_disabled_accounts", 1),)))
-    assert not site.report(MISSING)
+    assert not site.report(MISSING), LEAVER
     site.ok(SetSettings((("follow_disabled_accounts", 0),)))
     assert site.report(DISABLED)
+
+
+@pytest.mark.parametrize("lease", ["directory", "directory-b"])
+def test_a_namesake_neither_enables_nor_adopts_a_leaver(site, lease):
+    site.report(DISABLED)
+    for found in (MISSING, DISABLED, ENABLED):  # many accounts are created disabled
+        assert not site.report(found, lease, account="new", created_ms=1), LEAVER
+    site.ok(ReportAccounts(lease, site.network.epochs[lease], (("anna", ENABLED),)), client=CONNECTOR)
+    assert (site.put("new"), site.is_enabled()) == ("disabled_namesake", False), LEAVER
+    assert (site.put("id-anna"), site.is_enabled()) == ("", True)
+
+
+def test_a_namesake_does_not_let_an_import_enable_a_leaver_whom_staff_have_disabled(site):
+    site.ok(DisableUser("anna"))
+    site.report(DISABLED)
+    site.report(ENABLED, account="new")
+    site.ok(PutUser("anna", values=(("enabled", "1"),)))
+    assert not site.is_enabled(), LEAVER
+
+
+def test_a_successor_inherits_nothing_and_does_not_enable_the_restored_leaver(site):
+    assert site.put("new", Presence.REMOVED) == "source"
+    site.report(DISABLED)
+    site.ok(BlockUser("anna", 0, "has left"))
+    assert site.put("id-anna", Presence.REMOVED) == "source"
+    assert (site.put("new", Presence.REMOVED), site.put("new")) == ("", "")
+    user = site.state.read(USERS, b"anna")
+    assert (user.enabled, user.token_ids, user.returned, site.state.count(BLOCKS)) == (True, (), False, 0)
+    assert site.run(RestoreUser("anna")).code is Code.FAILED_PRECONDITION, LEAVER
+
+
+@pytest.mark.parametrize(
+    ("found", "age_ms", "is_learned"),
+    [(DISABLED, 1, True), (DISABLED, -1, False), (DISABLED, None, False), (ENABLED, 1, False)],
+)
+def test_without_an_id_only_an_older_disabled_account_is_learned(site, found, age_ms, is_learned):
+    site.report(DISABLED, account="")
+    since_ms = watched_accounts.of(site.state, b"anna").since_ms
+    assert (site.put("id-anna"), site.put("new", Presence.REMOVED)) == ("disabled_namesake", "source")
+    assert not site.report(found, created_ms=0 if age_ms is None else since_ms - age_ms), LEAVER
+    assert site.report(ENABLED) == is_learned, LEAVER
+
+
+def test_a_migration_follows_a_disabled_account_to_its_new_id(site):
+    site.report(DISABLED)
+    assert not site.report(ENABLED, account="new", same_people=True), LEAVER
+    assert not site.report(DISABLED, account="new", same_people=True)
+    assert site.report(ENABLED, account="new")

@@ -3,22 +3,24 @@
 import msgspec
 
 from cluster.state.apply import State
+from cluster.state.browsers.commands import FinishWithSession, FirstProof
 from cluster.state.challenges.challenge_ends import NEEDED_MS
 from cluster.state.challenges.commands import BeginChallenge, CancelChallenge
 from cluster.state.challenges.records import CHALLENGES, EARLIER_CHALLENGES_MAX
 from cluster.state.clients.commands import AcquireLease
 from cluster.state.clients.leases import ALERTS
 from cluster.state.core.codec import pack
-from cluster.state.core.records import AccessContext, Role
+from cluster.state.core.records import AccessContext, PageAccess, Role
 from cluster.state.core.results import Reason
+from cluster.state.disconnects.commands import RecordSignedIn
 from cluster.state.rules.commands import Assess, BindGroups, PutMemberships, ReplaceRules
 from cluster.state.rules.records import MISSES_UNTIL_GONE, Action, BoundGroup, Rule, Unenrolled
 from cluster.state.rules.revisions import packed
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in import continuations, tallies
-from cluster.state.sign_in.commands import PutContinuation
-from cluster.state.sign_in.records import CONTINUATIONS
+from cluster.state.sign_in.commands import PutContinuation, Verify, VerifyPasskey
+from cluster.state.sign_in.records import ATTEMPTS_KEPT, CONTINUATIONS
 from cluster.state.site.commands import ActivateSite, AddMachine, ChangeApplication, SetMachine
 from cluster.state.site.records import (
     APPLICATION_INDEX,
@@ -32,15 +34,16 @@ from cluster.state.site.records import (
     Program,
 )
 from cluster.state.tokens.commands import DeleteToken
-from cluster.state.users.commands import DeleteUser, DisableUser, EnableUser
+from cluster.state.users.commands import AccountState, DeleteUser, DisableUser, EnableUser, ReportAccounts
 from cluster.state.users.fields import POSSIBLY
+from cluster.state.users.identities import permanent_id
 from frontends.site import editable, services
 from tests.state.api_keys import KEY, adding
 from tests.state.released_logs import Log
 from tests.support.state.accounts import CLIENTS, Accounts, person
 from tests.support.state.fixtures import FRONTEND
 from tests.support.state.phones import BACKUP, PHONE
-from tests.support.state.site import Site, needs_of
+from tests.support.state.site import PREFIX, Site, needs_of
 
 SITE_FILE = b"""[directory]
 servers = ["ldaps://dc1.corp.example"]
@@ -264,6 +267,49 @@ def a_user_is_enabled_ahead_of_the_directory(site):
     site.from_directory("carla", enabled="1")
 
 
+def finish(site, method=Proof.CODE, **more):
+    more |= {"permanent_id": permanent_id(site.state, "anna").hex(), "directory_id": "id-anna", "password_ms": 1}
+    more |= {"sign_in_id": site.draw(8), "first": FirstProof.PASSWORD, "opens": site.draw(32), "lifetime_ms": 60_000}
+    site.ok(FinishWithSession("anna", method, 0, "wiki", **more), client=FRONTEND)
+    return more["opens"]
+
+
+def a_front_end_opens_a_session_with_the_factor_of_another(site):
+    needs = {**msgspec.json.decode(needs_of(oidc=[])), "application_keys": {"oidc": ["wiki"]}}
+    site.activate(needs=msgspec.json.encode(needs))
+    site.from_directory("anna")
+    site.add_hotp("anna", bytes(20))
+    verify, access = Verify("anna", site.code("anna"), "", "wiki", ""), PageAccess("wiki", "", True, (Proof.CODE,))
+    site.entry([pack(verify, request_id="page", client=f"{PREFIX}service/oidc", access=access)])
+    return finish(site)
+
+
+def a_passkey_that_is_not_among_the_attempts_is_linked(site):
+    site.from_directory("anna")
+    site.add_hotp("anna", bytes(20))
+    session = site.by_code("anna")
+    first, second = (site.add_passkey(session).token_id for _ in range(2))
+    site.by_passkey(first)
+    site.now_ms += 3_600_000
+    site.ok(VerifyPasskey("anna", second, site.challenge_key(), "wiki"), client=FRONTEND, generated=site.signed(second))
+    finish(site, Proof.PASSKEY, passkey_id=first)
+    site.fail("anna", ATTEMPTS_KEPT)
+    finish(site, Proof.PASSKEY, passkey_id=second)
+
+
+def a_name_is_recorded_for_disconnects(site):
+    site.user("anna")
+    site.ok(RecordSignedIn("anna", "vpn", b"anna", b"gateway"), client=FRONTEND)
+
+
+def a_leavers_name_is_enabled_again(site):
+    site.ok(SetSettings((("follow_disabled_accounts", 1),)))
+    site.user("anna")
+    for found in (AccountState.DISABLED, AccountState.ENABLED):
+        report = ReportAccounts("directory", site.network.epochs["directory"], (("anna", found),))
+        site.ok(report, client=CLIENTS[Role.CONNECTOR])
+
+
 SCENARIOS = {  # by the version of the cluster in which they run
     7: (
         a_machine_without_services_takes_the_turn,
@@ -298,6 +344,12 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_member_of_a_local_group_is_deleted,
         a_member_of_a_directory_group_is_deleted,
         a_user_with_a_familiar_address_is_disabled,
+    ),
+    10: (
+        a_front_end_opens_a_session_with_the_factor_of_another,
+        a_passkey_that_is_not_among_the_attempts_is_linked,
+        a_name_is_recorded_for_disconnects,
+        a_leavers_name_is_enabled_again,
     ),
 }
 

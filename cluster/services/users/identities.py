@@ -5,6 +5,7 @@ from itertools import islice
 from typing import Any, Final, TypeAlias
 
 from grpc import aio
+from msgspec.structs import replace
 
 from cluster.services import limits
 from cluster.services.core import fields
@@ -21,9 +22,24 @@ from cluster.state.rules.known_groups import Membership, Purpose, membership
 from cluster.state.rules.sourced_groups import SourcedGroup, is_spelling
 from cluster.state.tokens.commands import LinkPasskey
 from cluster.state.users import claims, identities, watched_accounts
-from cluster.state.users.commands import AccountState, BindAccount, ReleaseAccount, ReportAccounts, SetLocal
+from cluster.state.users.commands import (
+    AccountState,
+    BindAccount,
+    FoundAccount,
+    ReleaseAccount,
+    ReportAccountIds,
+    ReportAccounts,
+    SetLocal,
+)
 from cluster.state.users.reads import get_details
-from cluster.state.users.records import ACCOUNT_CHARACTERS_MAX, ACCOUNTS_REPORTED_MAX, BINDINGS, BOUND_USERS, USERS
+from cluster.state.users.records import (
+    ACCOUNT_CHARACTERS_MAX,
+    ACCOUNTS_OF_NAME_MAX,
+    ACCOUNTS_REPORTED_MAX,
+    BINDINGS,
+    BOUND_USERS,
+    USERS,
+)
 from cluster.state.users.selections import SELECTIONS
 from watchword.v1 import administration_pb2_grpc, authentication_pb2_grpc
 from watchword.v1 import identities_pb2 as messages
@@ -134,15 +150,17 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
         if len(request.accounts) > ACCOUNTS_REPORTED_MAX or not set(request.accounts.values()) <= set(AccountState):
             raise invalid("accounts", f"must have at most {ACCOUNTS_REPORTED_MAX} entries, with values of AccountState")
         accounts = sorted((fields.user_id(name), AccountState(found)) for name, found in request.accounts.items())
+        with_ids = ReportAccountIds(lease, epoch, (), _found_accounts(request), request.same_people)
         state = await self._gateway.fresh(context)
         refuse_newer(state, ReportAccounts.SINCE)
+        report = with_ids if state.identity.command_version >= with_ids.SINCE else ReportAccounts(lease, epoch, ())
         changing = tuple(
             (name, found)
             for name, found in accounts
-            if watched_accounts.after_report(state, name, lease, found, state.position.stamp_ms) is not None
+            if watched_accounts.after_report(state, name, found, report, state.position.stamp_ms) is not None
         )
         if changing:
-            await self._gateway.change(ReportAccounts(lease, epoch, changing), request.request_id, context)
+            await self._gateway.change(replace(report, accounts=changing), request.request_id, context)
         return messages.ReportAccountsResponse()
 
     async def LinkPasskey(self, request: messages.LinkPasskeyRequest, context: Context) -> messages.LinkPasskeyResponse:
@@ -154,13 +172,21 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
             raise invalid("selection", "must be a value of UserSelection")
         after = fields.bounded("after", request.after, limits.USER_ID_BYTES_MAX).encode()
         state = await self._gateway.fresh(context)
-        if request.selection == messages.USER_SELECTION_UNMATCHED:  # each synchronization asks for these
+        of_leavers = request.selection == messages.USER_SELECTION_UNMATCHED_LEAVER
+        if of_leavers or request.selection == messages.USER_SELECTION_UNMATCHED:  # each synchronization asks for these
             candidates = await self._unbound.keys_from(state, after + b"\0")
         else:
             candidates = state.keys_from(USERS, after + b"\0")
         keys = list(islice(candidates, USERS_SCANNED_MAX))
+        selected = [key for key in keys if is_selected(state, key)]
         return messages.SelectUsersResponse(
-            user_ids=[key.decode() for key in keys if is_selected(state, key)],
+            user_ids=[key.decode() for key in selected],
+            accounts=(
+                messages.NamedAccount(user_id=key.decode(), id=each, state=messages.ACCOUNT_STATE_DISABLED)
+                for key in selected
+                if of_leavers
+                for each in watched_accounts.disabling_ids(state, key)
+            ),
             next_after=keys[-1].decode() if len(keys) == USERS_SCANNED_MAX else "",
         )
 
@@ -185,4 +211,15 @@ def claims_message(state: State, user_id: str, groups: Sequence[str]) -> message
         email=claims.email_of(state, user_id),
         groups=[each for each, member in found.items() if member is Membership.YES],
         unknown_groups=[each for each, member in found.items() if member is Membership.POSSIBLY],
+    )
+
+
+def _found_accounts(request: messages.ReportAccountsRequest) -> tuple[tuple[str, FoundAccount], ...]:
+    most = ACCOUNTS_REPORTED_MAX * ACCOUNTS_OF_NAME_MAX
+    if len(request.found) > most or not {each.state for each in request.found} <= set(AccountState):
+        raise invalid("found", f"must have at most {most} entries, with values of AccountState")
+    ids = (fields.visible_ascii("found.id", each.id, limits.SOURCE_ID_CHARACTERS_MAX) for each in request.found)
+    return tuple(
+        (fields.user_id(each.user_id), FoundAccount(account, AccountState(each.state), each.created_ms))
+        for each, account in zip(request.found, ids, strict=True)
     )

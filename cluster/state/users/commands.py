@@ -227,3 +227,21 @@ class ReportAccounts(UnderLease, frozen=True):
     ACCESS = allow(Role.CONNECTOR)
     COST = 100
     accounts: tuple[tuple[str, AccountState], ...]
+
+
+class FoundAccount(Record, frozen=True):
+    """One account with a user's name. `created_ms` is 0 if the directory doesn't show it."""
+
+    id: str
+    state: AccountState
+    created_ms: int = 0
+
+
+class ReportAccountIds(ReportAccounts, frozen=True):
+    """The same with each name's accounts. `same_people`: an operator says that accounts have got new IDs."""
+
+    KIND = 1220
+    SINCE = 11
+    ACCESS = ReportAccounts.ACCESS
+    found: tuple[tuple[str, FoundAccount], ...] = ()
+    same_people: bool = False

@@ -41,6 +41,7 @@ from cluster.state.users.records import (
     SOURCE_ID_CHARACTERS_MAX,
     USER_DETAILS,
     USERS,
+    WATCHED_ACCOUNTS,
     Method,
     User,
     UserDetails,
@@ -58,7 +59,7 @@ def put_user(transaction: Transaction, command: PutUser, context: Context) -> Re
     """Add, change or remove one user.
 
     FAILED_PRECONDITION: `lease_lost`; `source`, if another connector or none manages the user; `source_id`, if the user
-    belongs to a different entry of the source; `local_user`; `mails_max`.
+    belongs to a different entry of the source; `local_user`; `disabled_namesake`; `mails_max`.
     """
     key = command.user_id.encode()
     values = _values_of(command, key, context.command_version)
@@ -72,6 +73,8 @@ def put_user(transaction: Transaction, command: PutUser, context: Context) -> Re
     if command.lease and before.source_id not in ("", command.source_id):
         # A different entry with the same user id must not get the tokens. The existing user must be removed first.
         raise Refused(Code.FAILED_PRECONDITION, "source_id")
+    if command.presence is Presence.REMOVED and _is_successor(transaction, key, command.source_id):
+        before = _as_departed(transaction, command, before, context)
     if command.presence in (Presence.LEFT, Presence.REMOVED):
         return _gone(transaction, command, context, user, before)
     if command.former_user_id and (former := _former(transaction, command)) is not None:
@@ -86,6 +89,9 @@ def put_user(transaction: Transaction, command: PutUser, context: Context) -> Re
         raise Refused(Code.ALREADY_EXISTS, "user_id")
     events: list[Event] = []
     if command.lease and command.source_id and not resolver.bound_account(transaction, command.user_id):
+        is_same = isinstance(command, MoveUser) or command.source_id in watched_accounts.disabling_ids(transaction, key)
+        if watched_accounts.is_leaver(transaction, key) and not is_same:
+            raise Refused(Code.FAILED_PRECONDITION, "disabled_namesake")
         _adopt(transaction, key, context)
         events = watched_accounts.end(transaction, command.user_id, context)
         events += former_users.follow_return(transaction, command.user_id, command.source_id, context)
@@ -100,6 +106,24 @@ def _adopt(transaction: Transaction, key: bytes, context: Context) -> None:
         raise Refused(Code.FAILED_PRECONDITION, "local_user")
     if context.command_version >= features.LINKED_PASSKEYS:
         transaction.write(ADOPTED, key, True)
+
+
+def _is_successor(reads: Reads, key: bytes, account: str) -> bool:
+    """Whether this account with an unmatched leaver's name is known to be another one than the leaver's."""
+    own = watched_accounts.disabling_ids(reads, key)
+    return bool(own and account) and account not in own and watched_accounts.is_leaver(reads, key)
+
+
+def _as_departed(transaction: Transaction, command: PutUser, before: UserDetails, context: Context) -> UserDetails:
+    """Bind a leaver to the own account before the removal, so that nothing is kept under only the successor's name."""
+    key = command.user_id.encode()
+    details = _taken_over(transaction, existing_user(transaction, command.user_id), before, command)
+    account = watched_accounts.disabling_ids(transaction, key)[0]
+    details = replace(details, source=command.lease, source_id=account, left_ms=context.now_ms)
+    _adopt(transaction, key, context)
+    _write(transaction, key, details)
+    transaction.delete(WATCHED_ACCOUNTS, key)
+    return details
 
 
 @handles(MoveUser)

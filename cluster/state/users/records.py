@@ -19,6 +19,7 @@ PHONE_DELAY_MS: Final = 24 * 3600 * 1000
 BLOCK_SECONDS_MIN: Final = 60
 BLOCK_SECONDS_MAX: Final = 3650 * 24 * 3600
 ACCOUNT_CHARACTERS_MAX: Final = 128
+ACCOUNTS_OF_NAME_MAX: Final = 4  # in one directory; the IDs of further ones are not reported
 ACCOUNTS_REPORTED_MAX: Final = 100  # in one command
 DELETED_USERS_MAX: Final = 1_000_000  # further deletions are final
 
@@ -185,6 +186,7 @@ class WatchedAccounts(Record, frozen=True):
     disabled_in: tuple[str, ...] = ()
     since_ms: int = 0  # when `disabled_in` got its first entry
     hold: Hold = Hold.NONE
+    disabled_ids: tuple[tuple[str, str], ...] = ()  # the lease and the ID of each account in `disabled_in`, if known
 
 
 class Lost(StrEnum):
@@ -313,7 +315,9 @@ PERMANENT_IDS: Final = Table(
 )  # of users who were renamed, by user id: see `identities`
 LOCAL_USERS: Final = Table("local_users", bool, of_user=RESTORED, revoked=KEPT)  # see `standing`
 ADOPTED: Final = Table("adopted_users", bool, of_user=RESTORED, revoked=KEPT)  # existed before a directory had the user
-WATCHED_ACCOUNTS: Final = Table("watched_accounts", WatchedAccounts, of_user=RESTORED, revoked=KEPT, terms=_unheld)
+WATCHED_ACCOUNTS: Final = Table(
+    "watched_accounts", WatchedAccounts, later_fields=1, of_user=RESTORED, revoked=KEPT, terms=_unheld
+)
 BINDINGS: Final = Table("bindings", Binding, of_user=RESTORED, revoked=KEPT)
 BOUND_USERS: Final = Table("bound_users", str)  # the user ids of all bindings, by account
 

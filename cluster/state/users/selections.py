@@ -12,6 +12,7 @@ from cluster.state.sign_in.records import PINS
 from cluster.state.staff.records import STAFF
 from cluster.state.users import standing, watched_accounts
 from cluster.state.users.fields import FOREIGN, POSSIBLY
+from cluster.state.users.records import NOBODY, USER_DETAILS
 from cluster.state.users.resolver import bound_account
 
 
@@ -48,6 +49,10 @@ def _is_operator_without_passkey(reads: Reads, key: bytes) -> bool:
     return staff is not None and staff.role is Role.OPERATOR and not working_factors.has_passkey(reads, key)
 
 
+def _is_unmanaged_leaver(reads: Reads, key: bytes) -> bool:
+    return watched_accounts.is_leaver(reads, key) and not (reads.read(USER_DETAILS, key) or NOBODY).source
+
+
 SELECTIONS: Final[Mapping[str, Callable[[Reads, bytes], bool]]] = {
     "UNMATCHED": _is_unmatched,
     "UNMATCHED_PASSWORDLESS": _is_unmatched_passwordless,
@@ -58,4 +63,5 @@ SELECTIONS: Final[Mapping[str, Callable[[Reads, bytes], bool]]] = {
     "OPERATOR_WITHOUT_PASSKEY": _is_operator_without_passkey,
     "WITH_PASSKEY": working_factors.has_passkey,
     "WITH_DISABLED_ACCOUNT": watched_accounts.is_ignored,
+    "UNMATCHED_LEAVER": _is_unmanaged_leaver,
 }

@@ -1,23 +1,29 @@
 """Disables an unmatched user while the directory account with that name is disabled or has expired.
 
-A name is no proof of identity, so a report grants nothing: it only ever enables a user whom a report has disabled. An
-account that disappears keeps its last word if that was "disabled", because leavers are often deleted later.
+A name is no proof of identity, so a report grants nothing: it only ever enables a user whom the same account has
+disabled. An account that disappears keeps its last word if that was "disabled", because leavers are often deleted
+later. Their names may then pass to new accounts, so from the moment of disabling, accounts count only by their IDs.
 """
+
+from collections.abc import Sequence
 
 from msgspec.structs import replace
 
 from cluster.state.clients.leases import check_lease
-from cluster.state.core.context import Context, Reads
+from cluster.state.core import features
+from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.rules.records import DIRECTORY_REPORTS
 from cluster.state.settings.records import SETTINGS
 from cluster.state.users import resolver
-from cluster.state.users.commands import AccountState, ReportAccounts
+from cluster.state.users.commands import AccountState, FoundAccount, ReportAccountIds, ReportAccounts
 from cluster.state.users.records import (
+    ACCOUNTS_OF_NAME_MAX,
     ACCOUNTS_REPORTED_MAX,
     NOBODY,
+    SOURCE_ID_CHARACTERS_MAX,
     USER_DETAILS,
     USERS,
     WATCHED_ACCOUNTS,
@@ -55,14 +61,42 @@ def is_ignored(reads: Reads, key: bytes) -> bool:
     return user is not None and user.enabled and is_disabled(reads, of(reads, key))
 
 
-def after_report(reads: Reads, user_id: str, lease: str, found: AccountState, now_ms: int) -> WatchedAccounts | None:
+def is_leaver(reads: Reads, key: bytes) -> bool:
+    """Whether the user and the account are both disabled, so that no other account with the name counts."""
+    user, watched = reads.read(USERS, key), of(reads, key)
+    if watched.hold is Hold.DISABLED:  # a namesake in a directory that was removed and has returned changes nothing
+        watched = replace(watched, enabled_in=())
+    is_out = user is not None and not user.enabled and bars(reads, watched)
+    return is_out and command_version_of(reads) >= features.LEAVERS_BY_ID
+
+
+def disabling_ids(reads: Reads, key: bytes) -> list[str]:
+    """The accounts that may enable or adopt a leaver. Release 0.6.0 has recorded none."""
+    return [account for _, account in of(reads, key).disabled_ids]
+
+
+def after_report(
+    reads: Reads, user_id: str, found: AccountState, report: ReportAccounts, now_ms: int
+) -> WatchedAccounts | None:
     """The user's record after a report. None if the report changes nothing, as for all users who are not unmatched."""
-    key = user_id.encode()
+    key, lease = user_id.encode(), report.lease
     user = reads.read(USERS, key)
     if user is None or resolver.bound_account(reads, user_id) or resolver.is_local(reads, key):
         return None
-    before = of(reads, key)
-    after = _with_finding(before, lease, found, now_ms)
+    before, accounts, same_people = of(reads, key), [], False
+    if isinstance(report, ReportAccountIds):
+        accounts = [each for name, each in report.found if name == user_id][:ACCOUNTS_OF_NAME_MAX]
+        same_people = report.same_people and found is AccountState.DISABLED
+    is_back = any(each.state is AccountState.ENABLED and each.id in disabling_ids(reads, key) for each in accounts)
+    if is_back or same_people or not is_leaver(reads, key):
+        after = _with_finding(before, lease, found, now_ms)
+        if found in {AccountState.ENABLED, AccountState.DISABLED}:
+            after = _with_ids(after, lease, accounts)
+    elif lease in dict(before.disabled_ids):
+        after = replace(before, enabled_in=())
+    else:  # the ID was not recorded, and an account that is newer than the disabling can't have caused it
+        older = [each for each in accounts if 0 < each.created_ms < before.since_ms]
+        after = _with_ids(replace(before, enabled_in=()), lease, older)
     if not bars(reads, after):
         after = replace(after, hold=Hold.NONE)
     elif user.enabled and after.hold is not Hold.OVERRIDDEN:
@@ -80,18 +114,33 @@ def _with_finding(watched: WatchedAccounts, lease: str, found: AccountState, now
     elif found is AccountState.DISABLED:
         disabled_in.add(lease)
     since_ms = (watched.since_ms or now_ms) if disabled_in else 0
-    return WatchedAccounts(tuple(sorted(enabled_in)), tuple(sorted(disabled_in)), since_ms, watched.hold)
+    return replace(
+        watched, enabled_in=tuple(sorted(enabled_in)), disabled_in=tuple(sorted(disabled_in)), since_ms=since_ms
+    )
 
 
-@handles(ReportAccounts)
+def _with_ids(watched: WatchedAccounts, lease: str, accounts: Sequence[FoundAccount]) -> WatchedAccounts:
+    own = {
+        (lease, each.id) for each in accounts if each.state is AccountState.DISABLED and lease in watched.disabled_in
+    }
+    others = {each for each in watched.disabled_ids if each[0] != lease}
+    return replace(watched, disabled_ids=tuple(sorted(own | others)))
+
+
+@handles(ReportAccounts, ReportAccountIds)
 def report_accounts(transaction: Transaction, command: ReportAccounts, context: Context) -> Result:
     """FAILED_PRECONDITION: `lease_lost`."""
     check_lease(transaction, command.lease, command.epoch, context)
     if len(command.accounts) > ACCOUNTS_REPORTED_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "accounts")
+    ids = [each.id for _, each in command.found] if isinstance(command, ReportAccountIds) else []
+    if len(ids) > ACCOUNTS_REPORTED_MAX * ACCOUNTS_OF_NAME_MAX or not all(
+        0 < len(e) <= SOURCE_ID_CHARACTERS_MAX for e in ids
+    ):
+        raise Refused(Code.INVALID_ARGUMENT, "found")
     events: list[Event] = []
     for user_id, found in command.accounts:
-        if (after := after_report(transaction, user_id, command.lease, found, context.now_ms)) is not None:
+        if (after := after_report(transaction, user_id, found, command, context.now_ms)) is not None:
             events += _store(transaction, user_id, after, context)
     return Result(Code.OK, events=tuple(events))
 

@@ -6,8 +6,10 @@ from contextlib import asynccontextmanager, closing
 
 import pytest
 
-from connectors.directory.unmatched import states_of
+from cluster.state.staff.records import STAFF as STAFF_ROLES
+from connectors.directory.unmatched import entries_by_name, state_of
 from connectors.directory.users import Entry
+from connectors.lease import under_lease
 from tests.support.directory import examples, openldap, samba
 from tests.support.directory.examples import PEOPLE, STAFF
 from tests.support.directory.hidden import Connector, domain
@@ -92,6 +94,47 @@ async def test_leavers_neither_need_an_approval_nor_wait_for_one(tmp_path):
         assert await connector.enabled() == {"anna", "berta"}, LEAVER
 
 
+def passed_on(name, *, is_selected=True):
+    new = examples.entry(name) if is_selected else leaver(name).replace("TRUE", "FALSE")
+    return f"dn: uid={name},{FORMER}\nchangetype: delete\n\n{new}"
+
+
+async def test_a_selected_namesake_is_a_successor_within_departures_max(tmp_path):
+    async with with_leavers(tmp_path, ["lena", "otto", "paul"]) as (org, slapd, connector):
+        await org.operator.set_settings(Settings(follow_disabled_accounts=True))
+        await org.operator.set_user_role("lena", ROLE_OPERATOR)
+        await connector.sync()
+        slapd.change(passed_on("lena") + passed_on("otto", is_selected=False))
+        connector.departures_max = 0
+        waiting = (await connector.sync(full=False)).waiting
+        assert (waiting.departures, await connector.enabled()) == (1, {"anna", "guest"}), LEAVER
+        await org.operator.approve_connector("directory", waiting.run)
+        assert examples.done(await connector.sync(full=False)) == {"remove": ["lena"], "add": ["lena"]}
+        assert [await org.verify(each, "vpn") for each in ("lena", "otto")] == ["NO_TOKEN", "DISABLED"], LEAVER
+        assert org.node.state.count(STAFF_ROLES) == 0
+
+        slapd.change(passed_on("paul"))
+        await connector.sync(by_names=True)
+        assert await org.verify("paul", "vpn") == "ACCEPTED"
+
+
+async def test_an_account_is_learned_for_a_user_whom_the_last_release_has_disabled(tmp_path):
+    async with with_leavers(tmp_path, ["lena", "otto"]) as (org, slapd, connector):
+        await org.operator.set_settings(Settings(follow_disabled_accounts=True))
+        client, found = org.role("connector"), dict.fromkeys(("lena", "otto"), AccountState.ACCOUNT_STATE_DISABLED)
+        org.node.now_ms += 1000
+        await under_lease(client, "directory", lambda lease: client.report_accounts(lease.name, lease.epoch, found))
+        slapd.change(passed_on("otto"))
+        (problem,) = (each for each in (await connector.sync()).problems if each.who == "otto")
+        assert "a disabled user has this name" in problem.where
+        slapd.change(modification(f"uid=lena,{FORMER}", "nsAccountLock"))
+        await connector.sync()
+        assert [await org.verify(each, "vpn") for each in ("lena", "otto")] == ["ACCEPTED", "DISABLED"], LEAVER
+        await org.operator.enable_user("otto")
+        assert examples.done(await connector.sync()) == {"add": ["otto"]}
+        assert await org.verify("otto", "vpn") == "ACCEPTED"
+
+
 async def test_a_refused_search_is_a_problem_and_does_not_stop_the_run(tmp_path):
     async with with_leavers(tmp_path, ["lena", "otto", "paul"], most=2) as (org, _, connector):
         assert examples.done(await connector.sync()) == {"add": ["anna"]}
@@ -114,6 +157,13 @@ async def test_active_directory_finds_disabled_and_expired_accounts_under_each_s
         await connector.sync(full=False)
         assert "dora" not in await connector.enabled()
 
+        await org.add("example.test\\carl", token=False)  # as release 0.6.0 disables a user, without an ID
+        client, found = org.role("connector"), {"example.test\\carl": AccountState.ACCOUNT_STATE_DISABLED}
+        await under_lease(client, "directory", lambda lease: client.report_accounts(lease.name, lease.epoch, found))
+        await connector.sync()
+        leavers = await client.list_unmatched_leavers()
+        assert leavers["example.test\\carl"] == leavers["carl"] != set()
+
 
 @pytest.mark.parametrize(
     ("name", "accounts", "expected"),
@@ -132,4 +182,4 @@ async def test_active_directory_finds_disabled_and_expired_accounts_under_each_s
 def test_a_name_is_disabled_only_if_every_account_that_has_it_is(name, accounts, expected):
     values = {"uid": ("Anna",), "mail": ("private@example.org",)}
     entries = [Entry("id", values, enabled, "uid=Anna,dc=corp,dc=example") for enabled in accounts]
-    assert states_of([name], entries, ["uid"]) == {name: AccountState.Value(f"ACCOUNT_STATE_{expected}")}
+    assert state_of(entries_by_name([name], entries, ["uid"])[name]) == AccountState.Value(f"ACCOUNT_STATE_{expected}")

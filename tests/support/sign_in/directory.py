@@ -35,6 +35,7 @@ class Account:
     must_change: bool = False  # as the entry shows it
     has_no_hours: bool = False  # no logon hour is allowed, as the entry shows it
     changes: int = 0  # the requests to change it
+    department: str = ""
 
     def __repr__(self) -> str:
         return f"{self.logon}/{self.id[:8]}"
@@ -69,6 +70,7 @@ class Account:
             "cn": [self.logon],
             "userPrincipalName": [self.name],
             "mail": [self.mail],
+            "ou": [self.department] * bool(self.department),
             "pwdChangedTime": [self.password_changed] * bool(self.password_changed),
             "pwdReset": ["TRUE"] * (self.must_change or self.is_expired),
             "logonHours": ["\0" * 21] * self.has_no_hours,
