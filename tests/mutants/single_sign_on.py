@@ -38,7 +38,7 @@ MUTANTS = (
          ("sso-history-expired-password", calls.survives, " and not account.must_change", "", _FORM)),
     *_of(OWN, "sign_in/test_histories.py::test_each_end_of_a_session[CODE]",
          ("sso-history-reset", calls.survives, " and account.password_ms <= session.password_ms", "", _FORM)),
-    *_of(OWN, "rules/test_access_histories.py::test_a_random_history[0-25]",
+    *_of(OWN, "rules/test_access_histories.py::test_a_session_follows_the_rules_and_ends_with_a_failover_or_a_deletion",
          ("sso-history-rule", web_sessions.methods_of, "not enforcement.refusal(rule, each.proof) and ", "", _FORM)),
     *_of(OWN, f"{_TEST}only_a_full_sign_in_at_such_an_application_opens_a_session",
          ("sso-by-fallback", web_sessions.open_session, " and command.method in METHODS", "", _FORM),

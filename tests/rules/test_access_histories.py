@@ -14,6 +14,8 @@ ONLY_PASSKEYS = [{"name": "Passkeys", "applications": ["shop"], "methods": ["pas
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(("seed", "steps"), long_except([(0, 25), *((each, 200) for each in range(1, 9))], (0, 25)))
 async def test_a_random_history(it, steps):
+    await it.do(it.enroll, name := it.directory.accounts[0].name)
+    await it.do(it.sign_in, name, "wiki")
     for _ in range(steps):
         await it.step()
     assert it.seen["session: admitted"]

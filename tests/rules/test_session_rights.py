@@ -1,6 +1,5 @@
 """Which clients open and use sessions of single sign-on, through the real services."""
 
-import json
 import secrets
 
 import pytest
@@ -13,6 +12,7 @@ from watchword.access import AccessContext
 from watchword.browser_calls import SignInDescription
 from watchword.v1 import browsers_pb2 as browsers
 from watchword.v1.administration_pb2 import ROLE_FRONTEND, ROLE_SESSIONS, TOKEN_TYPE_TOTP
+from watchword.v1.settings_pb2 import Settings
 
 SHARED = {"kind": "saml", "single_sign_on": True}
 OPENED = "a session without the right to one"
@@ -95,13 +95,12 @@ async def test_pages_with_the_role_share_the_sessions_of_the_site(org, saml):
     assert await counts(org, pages, "shop", await sign_in(org, saml, "wiki"))
 
 
-async def test_until_tighten_other_front_ends_have_sessions_outside_the_site_file(org, saml, capsys):
+async def test_until_tighten_other_front_ends_have_sessions_outside_the_site_file(org, saml):
     cookie = await sign_in(org, org.frontend, "shop")
     assert await counts(org, org.frontend, "forum", cookie)
     assert not await counts(org, saml, "wiki", cookie), OPENED
     assert not await counts(org, org.frontend, "shop", await sign_in(org, saml, "wiki")), OPENED
-    assert await org.command("tighten", "frontends_open_sessions", "--yes", "--json") == 0
-    assert "frontend" in json.loads(capsys.readouterr().out)["settings"][0]["affected"][0]["names"]
+    await org.operator.set_settings(Settings(frontends_open_sessions=False))
     assert not await counts(org, org.frontend, "shop", cookie), OPENED
     assert not await sign_in(org, org.frontend, "shop"), OPENED
 

@@ -148,6 +148,8 @@ class _RoleEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Role.ValueType],
     """Serving the HTTP API, where each call has the roles of its key (ApiKeys)."""
     ROLE_PROGRAM: _Role.ValueType  # 21
     """Signing users in to one application, which the cluster takes from the credential. It can't be combined with others."""
+    ROLE_SESSIONS: _Role.ValueType  # 22
+    """Together with ROLE_FRONTEND: single sign-on, for sign-in pages that are configured by hand."""
 
 class Role(_Role, metaclass=_RoleEnumTypeWrapper):
     """What a client may do."""
@@ -179,6 +181,8 @@ ROLE_API: Role.ValueType  # 12
 """Serving the HTTP API, where each call has the roles of its key (ApiKeys)."""
 ROLE_PROGRAM: Role.ValueType  # 21
 """Signing users in to one application, which the cluster takes from the credential. It can't be combined with others."""
+ROLE_SESSIONS: Role.ValueType  # 22
+"""Together with ROLE_FRONTEND: single sign-on, for sign-in pages that are configured by hand."""
 Global___Role: _TypeAlias = Role  # noqa: Y015
 
 @_typing.final

@@ -288,7 +288,7 @@ class RecheckSignInRequest(_message.Message):
     needs_factor: _builtins.bool
     """As in AssessRequest."""
     method: _authentication_pb2.Proof.ValueType
-    """The method with which the user was accepted."""
+    """The method with which the user was accepted, through this client."""
     proved_ms: _builtins.int
     """The `checked_ms` of an earlier check, or 0 if the user has just been accepted. A revocation after this time ends the
     sign-in, even if the user has signed in again since.
@@ -640,6 +640,7 @@ class FinishSignInResponse(_message.Message):
     GENERATION_FIELD_NUMBER: _builtins.int
     SESSION_INDEX_FIELD_NUMBER: _builtins.int
     SIGNED_IN_MS_FIELD_NUMBER: _builtins.int
+    SESSIONS_REFUSED_FIELD_NUMBER: _builtins.int
     accepted: _builtins.bool
     """Issue the token or assertion only if this is true."""
     cause: _builtins.str
@@ -651,6 +652,8 @@ class FinishSignInResponse(_message.Message):
     session_index: _builtins.str
     """If the sign-in has used or opened a session: its index at this application, and the time of its sign-in."""
     signed_in_ms: _builtins.int
+    sessions_refused: _builtins.bool
+    """`single_sign_on` was ignored, because this client may have no sessions at this application."""
     @_builtins.property
     def claims(self) -> _identities_pb2.GetClaimsResponse:
         """If they were wanted. After "groups_unknown", it has only these groups."""
@@ -664,10 +667,11 @@ class FinishSignInResponse(_message.Message):
         generation: _builtins.int = ...,
         session_index: _builtins.str = ...,
         signed_in_ms: _builtins.int = ...,
+        sessions_refused: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["claims", b"claims"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted", b"accepted", "cause", b"cause", "claims", b"claims", "generation", b"generation", "session_index", b"session_index", "signed_in_ms", b"signed_in_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted", b"accepted", "cause", b"cause", "claims", b"claims", "generation", b"generation", "session_index", b"session_index", "sessions_refused", b"sessions_refused", "signed_in_ms", b"signed_in_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dwatchword/v1/identities.proto\x12\x0cwatchword.v1\"6\n\x12\x46indAccountRequest\x12\x0f\n\x07\x61\x63\x63ount\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\"5\n\x13\x46indAccountResponse\x12\x0f\n\x07user_id\x18\x01 \x01(\t\x12\r\n\x05\x62ound\x18\x02 \x01(\x08\"J\n\x12\x42indAccountRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x63\x63ount\x18\x02 \x01(\t\x12\x0f\n\x07user_id\x18\x03 \x01(\t\"\x15\n\x13\x42indAccountResponse\"(\n\x15GetPermanentIdRequest\x12\x0f\n\x07user_id\x18\x01 \x01(\t\".\n\x16GetPermanentIdResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\"3\n\x10GetClaimsRequest\x12\x0f\n\x07user_id\x18\x01 \x01(\t\x12\x0e\n\x06groups\x18\x02 \x03(\t\"\xaa\x01\n\x11GetClaimsResponse\x12\x11\n\tsigned_in\x18\x01 \x01(\x08\x12\x14\n\x0cpermanent_id\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\r\n\x05\x65mail\x18\x04 \x01(\t\x12\x0e\n\x06groups\x18\x05 \x03(\t\x12\x16\n\x0eunknown_groups\x18\x06 \x03(\t\x12\x12\n\ngiven_name\x18\x07 \x01(\t\x12\x13\n\x0b\x66\x61mily_name\x18\x08 \x01(\t\"P\n\x13IsUserActiveRequest\x12\x0f\n\x07user_id\x18\x01 \x01(\t\x12\x14\n\x0cpermanent_id\x18\x02 \x01(\t\x12\x12\n\ngeneration\x18\x03 \x01(\x03\"&\n\x14IsUserActiveResponse\x12\x0e\n\x06\x61\x63tive\x18\x01 \x01(\x08\"\x14\n\x12GetAcrRulesRequest\")\n\x13GetAcrRulesResponse\x12\x12\n\nany_method\x18\x01 \x01(\x08\"%\n\x12GetIdentityRequest\x12\x0f\n\x07user_id\x18\x01 \x01(\t\"N\n\x13GetIdentityResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x63\x63ount\x18\x02 \x01(\t\x12\x10\n\x08\x62ound_ms\x18\x03 \x01(\x03\"<\n\x15ReleaseAccountRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\"\x18\n\x16ReleaseAccountResponse\"E\n\x0fSetLocalRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\r\n\x05local\x18\x03 \x01(\x08\"\x12\n\x10SetLocalResponse\"\xdb\x01\n\x15ReportAccountsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05lease\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12\x43\n\x08\x61\x63\x63ounts\x18\x04 \x03(\x0b\x32\x31.watchword.v1.ReportAccountsRequest.AccountsEntry\x1aK\n\rAccountsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12)\n\x05value\x18\x02 \x01(\x0e\x32\x1a.watchword.v1.AccountState:\x02\x38\x01\"\x18\n\x16ReportAccountsResponse\"K\n\x17ListDeletedUsersRequest\x12\x10\n\x08since_ms\x18\x01 \x01(\x03\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\r\n\x05\x61\x66ter\x18\x03 \x01(\x0c\"\xbb\x01\n\x0b\x44\x65letedUser\x12\x0f\n\x07user_id\x18\x01 \x01(\t\x12\x14\n\x0c\x64isplay_name\x18\x02 \x01(\t\x12\x14\n\x0cpermanent_id\x18\x03 \x01(\t\x12\x12\n\ndeleted_ms\x18\x04 \x01(\x03\x12\x10\n\x08until_ms\x18\x05 \x01(\x03\x12\n\n\x02\x62y\x18\x06 \x01(\t\x12\x1a\n\x12\x62y_synchronization\x18\x07 \x01(\x08\x12\x0f\n\x07\x64\x65vices\x18\x08 \x01(\r\x12\x10\n\x08replaced\x18\t \x01(\x08\"X\n\x18ListDeletedUsersResponse\x12(\n\x05users\x18\x01 \x03(\x0b\x32\x19.watchword.v1.DeletedUser\x12\x12\n\nnext_after\x18\x02 \x01(\x0c\"O\n\x12RestoreUserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\x14\n\x0cpermanent_id\x18\x03 \x01(\t\"_\n\x13RestoreUserResponse\x12\x0f\n\x07\x65nabled\x18\x01 \x01(\x08\x12\x18\n\x10\x61waits_directory\x18\x02 \x01(\x08\x12\x0f\n\x07\x64\x65vices\x18\x03 \x01(\r\x12\x0c\n\x04lost\x18\x04 \x03(\t\":\n\x12LinkPasskeyRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x10\n\x08token_id\x18\x02 \x01(\t\"\x15\n\x13LinkPasskeyResponse\"S\n\x12SelectUsersRequest\x12.\n\tselection\x18\x01 \x01(\x0e\x32\x1b.watchword.v1.UserSelection\x12\r\n\x05\x61\x66ter\x18\x02 \x01(\t\";\n\x13SelectUsersResponse\x12\x10\n\x08user_ids\x18\x01 \x03(\t\x12\x12\n\nnext_after\x18\x02 \x01(\t*k\n\x08Standing\x12\x18\n\x14STANDING_UNSPECIFIED\x10\x00\x12\x19\n\x15STANDING_SYNCHRONIZED\x10\x01\x12\x12\n\x0eSTANDING_LOCAL\x10\x02\x12\x16\n\x12STANDING_UNMATCHED\x10\x03*\x7f\n\x0c\x41\x63\x63ountState\x12\x1d\n\x19\x41\x43\x43OUNT_STATE_UNSPECIFIED\x10\x00\x12\x19\n\x15\x41\x43\x43OUNT_STATE_MISSING\x10\x01\x12\x19\n\x15\x41\x43\x43OUNT_STATE_ENABLED\x10\x02\x12\x1a\n\x16\x41\x43\x43OUNT_STATE_DISABLED\x10\x03*\x8d\x03\n\rUserSelection\x12\x1e\n\x1aUSER_SELECTION_UNSPECIFIED\x10\x00\x12\x1c\n\x18USER_SELECTION_UNMATCHED\x10\x01\x12)\n%USER_SELECTION_UNMATCHED_PASSWORDLESS\x10\x02\x12#\n\x1fUSER_SELECTION_UNLINKED_PASSKEY\x10\x03\x12(\n$USER_SELECTION_SYNCHRONIZED_WITH_PIN\x10\x04\x12\'\n#USER_SELECTION_WITHOUT_SECOND_PROOF\x10\x05\x12#\n\x1fUSER_SELECTION_IN_FOREIGN_GROUP\x10\x06\x12+\n\'USER_SELECTION_OPERATOR_WITHOUT_PASSKEY\x10\x07\x12\x1f\n\x1bUSER_SELECTION_WITH_PASSKEY\x10\x08\x12(\n$USER_SELECTION_WITH_DISABLED_ACCOUNT\x10\tB\x1aZ\x18watchword/v1;watchwordv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dwatchword/v1/identities.proto\x12\x0cwatchword.v1\"6\n\x12\x46indAccountRequest\x12\x0f\n\x07\x61\x63\x63ount\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\"5\n\x13\x46indAccountResponse\x12\x0f\n\x07user_id\x18\x01 \x01(\t\x12\r\n\x05\x62ound\x18\x02 \x01(\x08\"J\n\x12\x42indAccountRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x63\x63ount\x18\x02 \x01(\t\x12\x0f\n\x07user_id\x18\x03 \x01(\t\"\x15\n\x13\x42indAccountResponse\"(\n\x15GetPermanentIdRequest\x12\x0f\n\x07user_id\x18\x01 \x01(\t\".\n\x16GetPermanentIdResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\"3\n\x10GetClaimsRequest\x12\x0f\n\x07user_id\x18\x01 \x01(\t\x12\x0e\n\x06groups\x18\x02 \x03(\t\"\xaa\x01\n\x11GetClaimsResponse\x12\x11\n\tsigned_in\x18\x01 \x01(\x08\x12\x14\n\x0cpermanent_id\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\r\n\x05\x65mail\x18\x04 \x01(\t\x12\x0e\n\x06groups\x18\x05 \x03(\t\x12\x16\n\x0eunknown_groups\x18\x06 \x03(\t\x12\x12\n\ngiven_name\x18\x07 \x01(\t\x12\x13\n\x0b\x66\x61mily_name\x18\x08 \x01(\t\"P\n\x13IsUserActiveRequest\x12\x0f\n\x07user_id\x18\x01 \x01(\t\x12\x14\n\x0cpermanent_id\x18\x02 \x01(\t\x12\x12\n\ngeneration\x18\x03 \x01(\x03\"&\n\x14IsUserActiveResponse\x12\x0e\n\x06\x61\x63tive\x18\x01 \x01(\x08\"\x14\n\x12GetAcrRulesRequest\")\n\x13GetAcrRulesResponse\x12\x12\n\nany_method\x18\x01 \x01(\x08\"%\n\x12GetIdentityRequest\x12\x0f\n\x07user_id\x18\x01 \x01(\t\"N\n\x13GetIdentityResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x63\x63ount\x18\x02 \x01(\t\x12\x10\n\x08\x62ound_ms\x18\x03 \x01(\x03\"<\n\x15ReleaseAccountRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\"\x18\n\x16ReleaseAccountResponse\"E\n\x0fSetLocalRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\r\n\x05local\x18\x03 \x01(\x08\"\x12\n\x10SetLocalResponse\"j\n\x0cNamedAccount\x12\x0f\n\x07user_id\x18\x01 \x01(\t\x12\n\n\x02id\x18\x02 \x01(\t\x12)\n\x05state\x18\x03 \x01(\x0e\x32\x1a.watchword.v1.AccountState\x12\x12\n\ncreated_ms\x18\x04 \x01(\x03\"\x9b\x02\n\x15ReportAccountsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05lease\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12\x43\n\x08\x61\x63\x63ounts\x18\x04 \x03(\x0b\x32\x31.watchword.v1.ReportAccountsRequest.AccountsEntry\x12)\n\x05\x66ound\x18\x05 \x03(\x0b\x32\x1a.watchword.v1.NamedAccount\x12\x13\n\x0bsame_people\x18\x06 \x01(\x08\x1aK\n\rAccountsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12)\n\x05value\x18\x02 \x01(\x0e\x32\x1a.watchword.v1.AccountState:\x02\x38\x01\"\x18\n\x16ReportAccountsResponse\"K\n\x17ListDeletedUsersRequest\x12\x10\n\x08since_ms\x18\x01 \x01(\x03\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\r\n\x05\x61\x66ter\x18\x03 \x01(\x0c\"\xbb\x01\n\x0b\x44\x65letedUser\x12\x0f\n\x07user_id\x18\x01 \x01(\t\x12\x14\n\x0c\x64isplay_name\x18\x02 \x01(\t\x12\x14\n\x0cpermanent_id\x18\x03 \x01(\t\x12\x12\n\ndeleted_ms\x18\x04 \x01(\x03\x12\x10\n\x08until_ms\x18\x05 \x01(\x03\x12\n\n\x02\x62y\x18\x06 \x01(\t\x12\x1a\n\x12\x62y_synchronization\x18\x07 \x01(\x08\x12\x0f\n\x07\x64\x65vices\x18\x08 \x01(\r\x12\x10\n\x08replaced\x18\t \x01(\x08\"X\n\x18ListDeletedUsersResponse\x12(\n\x05users\x18\x01 \x03(\x0b\x32\x19.watchword.v1.DeletedUser\x12\x12\n\nnext_after\x18\x02 \x01(\x0c\"O\n\x12RestoreUserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\x14\n\x0cpermanent_id\x18\x03 \x01(\t\"_\n\x13RestoreUserResponse\x12\x0f\n\x07\x65nabled\x18\x01 \x01(\x08\x12\x18\n\x10\x61waits_directory\x18\x02 \x01(\x08\x12\x0f\n\x07\x64\x65vices\x18\x03 \x01(\r\x12\x0c\n\x04lost\x18\x04 \x03(\t\":\n\x12LinkPasskeyRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x10\n\x08token_id\x18\x02 \x01(\t\"\x15\n\x13LinkPasskeyResponse\"S\n\x12SelectUsersRequest\x12.\n\tselection\x18\x01 \x01(\x0e\x32\x1b.watchword.v1.UserSelection\x12\r\n\x05\x61\x66ter\x18\x02 \x01(\t\"i\n\x13SelectUsersResponse\x12\x10\n\x08user_ids\x18\x01 \x03(\t\x12\x12\n\nnext_after\x18\x02 \x01(\t\x12,\n\x08\x61\x63\x63ounts\x18\x03 \x03(\x0b\x32\x1a.watchword.v1.NamedAccount*k\n\x08Standing\x12\x18\n\x14STANDING_UNSPECIFIED\x10\x00\x12\x19\n\x15STANDING_SYNCHRONIZED\x10\x01\x12\x12\n\x0eSTANDING_LOCAL\x10\x02\x12\x16\n\x12STANDING_UNMATCHED\x10\x03*\x7f\n\x0c\x41\x63\x63ountState\x12\x1d\n\x19\x41\x43\x43OUNT_STATE_UNSPECIFIED\x10\x00\x12\x19\n\x15\x41\x43\x43OUNT_STATE_MISSING\x10\x01\x12\x19\n\x15\x41\x43\x43OUNT_STATE_ENABLED\x10\x02\x12\x1a\n\x16\x41\x43\x43OUNT_STATE_DISABLED\x10\x03*\xb2\x03\n\rUserSelection\x12\x1e\n\x1aUSER_SELECTION_UNSPECIFIED\x10\x00\x12\x1c\n\x18USER_SELECTION_UNMATCHED\x10\x01\x12)\n%USER_SELECTION_UNMATCHED_PASSWORDLESS\x10\x02\x12#\n\x1fUSER_SELECTION_UNLINKED_PASSKEY\x10\x03\x12(\n$USER_SELECTION_SYNCHRONIZED_WITH_PIN\x10\x04\x12\'\n#USER_SELECTION_WITHOUT_SECOND_PROOF\x10\x05\x12#\n\x1fUSER_SELECTION_IN_FOREIGN_GROUP\x10\x06\x12+\n\'USER_SELECTION_OPERATOR_WITHOUT_PASSKEY\x10\x07\x12\x1f\n\x1bUSER_SELECTION_WITH_PASSKEY\x10\x08\x12(\n$USER_SELECTION_WITH_DISABLED_ACCOUNT\x10\t\x12#\n\x1fUSER_SELECTION_UNMATCHED_LEAVER\x10\nB\x1aZ\x18watchword/v1;watchwordv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,12 +34,12 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._serialized_options = b'Z\030watchword/v1;watchwordv1'
   _globals['_REPORTACCOUNTSREQUEST_ACCOUNTSENTRY']._loaded_options = None
   _globals['_REPORTACCOUNTSREQUEST_ACCOUNTSENTRY']._serialized_options = b'8\001'
-  _globals['_STANDING']._serialized_start=2070
-  _globals['_STANDING']._serialized_end=2177
-  _globals['_ACCOUNTSTATE']._serialized_start=2179
-  _globals['_ACCOUNTSTATE']._serialized_end=2306
-  _globals['_USERSELECTION']._serialized_start=2309
-  _globals['_USERSELECTION']._serialized_end=2706
+  _globals['_STANDING']._serialized_start=2288
+  _globals['_STANDING']._serialized_end=2395
+  _globals['_ACCOUNTSTATE']._serialized_start=2397
+  _globals['_ACCOUNTSTATE']._serialized_end=2524
+  _globals['_USERSELECTION']._serialized_start=2527
+  _globals['_USERSELECTION']._serialized_end=2961
   _globals['_FINDACCOUNTREQUEST']._serialized_start=47
   _globals['_FINDACCOUNTREQUEST']._serialized_end=101
   _globals['_FINDACCOUNTRESPONSE']._serialized_start=103
@@ -76,28 +76,30 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_SETLOCALREQUEST']._serialized_end=1036
   _globals['_SETLOCALRESPONSE']._serialized_start=1038
   _globals['_SETLOCALRESPONSE']._serialized_end=1056
-  _globals['_REPORTACCOUNTSREQUEST']._serialized_start=1059
-  _globals['_REPORTACCOUNTSREQUEST']._serialized_end=1278
-  _globals['_REPORTACCOUNTSREQUEST_ACCOUNTSENTRY']._serialized_start=1203
-  _globals['_REPORTACCOUNTSREQUEST_ACCOUNTSENTRY']._serialized_end=1278
-  _globals['_REPORTACCOUNTSRESPONSE']._serialized_start=1280
-  _globals['_REPORTACCOUNTSRESPONSE']._serialized_end=1304
-  _globals['_LISTDELETEDUSERSREQUEST']._serialized_start=1306
-  _globals['_LISTDELETEDUSERSREQUEST']._serialized_end=1381
-  _globals['_DELETEDUSER']._serialized_start=1384
-  _globals['_DELETEDUSER']._serialized_end=1571
-  _globals['_LISTDELETEDUSERSRESPONSE']._serialized_start=1573
-  _globals['_LISTDELETEDUSERSRESPONSE']._serialized_end=1661
-  _globals['_RESTOREUSERREQUEST']._serialized_start=1663
-  _globals['_RESTOREUSERREQUEST']._serialized_end=1742
-  _globals['_RESTOREUSERRESPONSE']._serialized_start=1744
-  _globals['_RESTOREUSERRESPONSE']._serialized_end=1839
-  _globals['_LINKPASSKEYREQUEST']._serialized_start=1841
-  _globals['_LINKPASSKEYREQUEST']._serialized_end=1899
-  _globals['_LINKPASSKEYRESPONSE']._serialized_start=1901
-  _globals['_LINKPASSKEYRESPONSE']._serialized_end=1922
-  _globals['_SELECTUSERSREQUEST']._serialized_start=1924
-  _globals['_SELECTUSERSREQUEST']._serialized_end=2007
-  _globals['_SELECTUSERSRESPONSE']._serialized_start=2009
-  _globals['_SELECTUSERSRESPONSE']._serialized_end=2068
+  _globals['_NAMEDACCOUNT']._serialized_start=1058
+  _globals['_NAMEDACCOUNT']._serialized_end=1164
+  _globals['_REPORTACCOUNTSREQUEST']._serialized_start=1167
+  _globals['_REPORTACCOUNTSREQUEST']._serialized_end=1450
+  _globals['_REPORTACCOUNTSREQUEST_ACCOUNTSENTRY']._serialized_start=1375
+  _globals['_REPORTACCOUNTSREQUEST_ACCOUNTSENTRY']._serialized_end=1450
+  _globals['_REPORTACCOUNTSRESPONSE']._serialized_start=1452
+  _globals['_REPORTACCOUNTSRESPONSE']._serialized_end=1476
+  _globals['_LISTDELETEDUSERSREQUEST']._serialized_start=1478
+  _globals['_LISTDELETEDUSERSREQUEST']._serialized_end=1553
+  _globals['_DELETEDUSER']._serialized_start=1556
+  _globals['_DELETEDUSER']._serialized_end=1743
+  _globals['_LISTDELETEDUSERSRESPONSE']._serialized_start=1745
+  _globals['_LISTDELETEDUSERSRESPONSE']._serialized_end=1833
+  _globals['_RESTOREUSERREQUEST']._serialized_start=1835
+  _globals['_RESTOREUSERREQUEST']._serialized_end=1914
+  _globals['_RESTOREUSERRESPONSE']._serialized_start=1916
+  _globals['_RESTOREUSERRESPONSE']._serialized_end=2011
+  _globals['_LINKPASSKEYREQUEST']._serialized_start=2013
+  _globals['_LINKPASSKEYREQUEST']._serialized_end=2071
+  _globals['_LINKPASSKEYRESPONSE']._serialized_start=2073
+  _globals['_LINKPASSKEYRESPONSE']._serialized_end=2094
+  _globals['_SELECTUSERSREQUEST']._serialized_start=2096
+  _globals['_SELECTUSERSREQUEST']._serialized_end=2179
+  _globals['_SELECTUSERSRESPONSE']._serialized_start=2181
+  _globals['_SELECTUSERSRESPONSE']._serialized_end=2286
 # @@protoc_insertion_point(module_scope)

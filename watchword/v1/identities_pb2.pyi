@@ -93,6 +93,8 @@ class _UserSelectionEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_UserSel
     USER_SELECTION_WITH_PASSKEY: _UserSelection.ValueType  # 8
     USER_SELECTION_WITH_DISABLED_ACCOUNT: _UserSelection.ValueType  # 9
     """Unmatched users who are enabled, although the account with their name is disabled or has expired."""
+    USER_SELECTION_UNMATCHED_LEAVER: _UserSelection.ValueType  # 10
+    """Users who are disabled together with their accounts, and whom no connector manages. Needs release 0.7.0."""
 
 class UserSelection(_UserSelection, metaclass=_UserSelectionEnumTypeWrapper): ...
 
@@ -112,6 +114,8 @@ USER_SELECTION_OPERATOR_WITHOUT_PASSKEY: UserSelection.ValueType  # 7
 USER_SELECTION_WITH_PASSKEY: UserSelection.ValueType  # 8
 USER_SELECTION_WITH_DISABLED_ACCOUNT: UserSelection.ValueType  # 9
 """Unmatched users who are enabled, although the account with their name is disabled or has expired."""
+USER_SELECTION_UNMATCHED_LEAVER: UserSelection.ValueType  # 10
+"""Users who are disabled together with their accounts, and whom no connector manages. Needs release 0.7.0."""
 Global___UserSelection: _TypeAlias = UserSelection  # noqa: Y015
 
 @_typing.final
@@ -526,6 +530,38 @@ class SetLocalResponse(_message.Message):
 Global___SetLocalResponse: _TypeAlias = SetLocalResponse  # noqa: Y015
 
 @_typing.final
+class NamedAccount(_message.Message):
+    """A directory account that has, or had, the name of an unmatched user."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    USER_ID_FIELD_NUMBER: _builtins.int
+    ID_FIELD_NUMBER: _builtins.int
+    STATE_FIELD_NUMBER: _builtins.int
+    CREATED_MS_FIELD_NUMBER: _builtins.int
+    user_id: _builtins.str
+    id: _builtins.str
+    """Its permanent ID in the directory."""
+    state: Global___AccountState.ValueType
+    created_ms: _builtins.int
+    """Unix time in milliseconds; 0 if it is unknown."""
+    def __init__(
+        self,
+        *,
+        user_id: _builtins.str = ...,
+        id: _builtins.str = ...,
+        state: Global___AccountState.ValueType = ...,
+        created_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["created_ms", b"created_ms", "id", b"id", "state", b"state", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___NamedAccount: _TypeAlias = NamedAccount  # noqa: Y015
+
+@_typing.final
 class ReportAccountsRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -553,13 +589,21 @@ class ReportAccountsRequest(_message.Message):
     LEASE_FIELD_NUMBER: _builtins.int
     EPOCH_FIELD_NUMBER: _builtins.int
     ACCOUNTS_FIELD_NUMBER: _builtins.int
+    FOUND_FIELD_NUMBER: _builtins.int
+    SAME_PEOPLE_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     lease: _builtins.str
     """The lease of the directory's connector."""
     epoch: _builtins.int
+    same_people: _builtins.bool
+    """The directory was migrated, so disabled accounts replace those that have disabled the users with their names."""
     @_builtins.property
     def accounts(self) -> _containers.ScalarMap[_builtins.str, Global___AccountState.ValueType]:
         """By the names of unmatched users; at most 100. Other names are ignored."""
+
+    @_builtins.property
+    def found(self) -> _containers.RepeatedCompositeFieldContainer[Global___NamedAccount]:
+        """The accounts themselves; at most 4 for each name. Only one that has disabled a user enables that user again."""
 
     def __init__(
         self,
@@ -568,10 +612,12 @@ class ReportAccountsRequest(_message.Message):
         lease: _builtins.str = ...,
         epoch: _builtins.int = ...,
         accounts: _abc.Mapping[_builtins.str, Global___AccountState.ValueType] | None = ...,
+        found: _abc.Iterable[Global___NamedAccount] | None = ...,
+        same_people: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["accounts", b"accounts", "epoch", b"epoch", "lease", b"lease", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accounts", b"accounts", "epoch", b"epoch", "found", b"found", "lease", b"lease", "request_id", b"request_id", "same_people", b"same_people"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -817,21 +863,27 @@ class SelectUsersResponse(_message.Message):
 
     USER_IDS_FIELD_NUMBER: _builtins.int
     NEXT_AFTER_FIELD_NUMBER: _builtins.int
+    ACCOUNTS_FIELD_NUMBER: _builtins.int
     next_after: _builtins.str
     """Empty on the last page."""
     @_builtins.property
     def user_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """A page may be empty, and still not be the last one."""
 
+    @_builtins.property
+    def accounts(self) -> _containers.RepeatedCompositeFieldContainer[Global___NamedAccount]:
+        """For USER_SELECTION_UNMATCHED_LEAVER: the accounts that have disabled these users, as far as they are known."""
+
     def __init__(
         self,
         *,
         user_ids: _abc.Iterable[_builtins.str] | None = ...,
         next_after: _builtins.str = ...,
+        accounts: _abc.Iterable[Global___NamedAccount] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["next_after", b"next_after", "user_ids", b"user_ids"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accounts", b"accounts", "next_after", b"next_after", "user_ids", b"user_ids"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

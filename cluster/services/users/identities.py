@@ -153,7 +153,9 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
         with_ids = ReportAccountIds(lease, epoch, (), _found_accounts(request), request.same_people)
         state = await self._gateway.fresh(context)
         refuse_newer(state, ReportAccounts.SINCE)
-        report = with_ids if state.identity.command_version >= with_ids.SINCE else ReportAccounts(lease, epoch, ())
+        report = (
+            with_ids if state.identity.command_version >= ReportAccountIds.SINCE else ReportAccounts(lease, epoch, ())
+        )
         changing = tuple(
             (name, found)
             for name, found in accounts

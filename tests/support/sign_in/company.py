@@ -28,7 +28,7 @@ from tests.support.app_phone import Phone
 from tests.support.directory.servers import certified
 from tests.support.rules.organization import Organization, organization
 from tests.support.services.certificates import CLUSTER_ID
-from tests.support.services.direct_node import MEMBER_ID
+from tests.support.services.direct_node import CLIENT_ROLES, MEMBER_ID
 from tests.support.services.site import CSR, RecordingNode, leaf_of
 from tests.support.sign_in.directory import Account, Directory
 from tests.support.sign_in.servers import APPLICATIONS, PROGRAMS, Servers
@@ -195,7 +195,7 @@ class Company:
 async def company(folder: Path, pins: str = NO_PIN, version: int = VERSION) -> AsyncIterator[Company]:
     """The cluster is a new one of this command version."""
     initial = {name: each.initial for name, each in DECLARATIONS.items() if each.since <= version}
-    node = RecordingNode(settings=replace(Settings(), **initial), command_version=version)
+    node = RecordingNode(roles=CLIENT_ROLES, settings=replace(Settings(), **initial), command_version=version)
     async with organization(folder, node) as org, AsyncExitStack() as stack:
         await (made := Company()).start(org, folder, stack, pins)
         yield made
