@@ -13,7 +13,7 @@ from frontends.addresses import Network, parse_network
 from frontends.errors import ConfigurationError
 from frontends.plugins.options import PluginClientOptions
 
-# The secret is part of a URL, and must be long enough to withstand guessing from the internet.
+# A secret must pass through URLs and forms without encoding, and must withstand guessing from the internet.
 SECRET = re.compile(rb"[A-Za-z0-9_-]{32,}")
 
 
@@ -22,6 +22,12 @@ class PluginClient:
     options: PluginClientOptions
     networks: tuple[Network, ...]
     digest: bytes = field(repr=False)  # of the secret
+    static_digest: bytes | None = field(repr=False)  # of the static password, if the client must send one
+
+    def may_start_with(self, typed: str) -> bool:
+        """Whether a request with this password may start a sign-in."""
+        sent = _digest(typed.encode(errors="replace"))
+        return self.static_digest is None or hmac.compare_digest(self.static_digest, sent)
 
     def may_come_from(self, address: str) -> bool:
         try:
@@ -39,17 +45,17 @@ def load_clients(options: Iterable[PluginClientOptions], directory: Path) -> tup
         where = f"plugins.clients: {each.name}"
         if each.name in clients:
             raise ConfigurationError(f"{where}: there are two clients of this name; rename one")
-        secret = read_secret_bytes(each.secret, directory, where)
-        if not SECRET.fullmatch(secret):
-            raise ConfigurationError(
-                f"{where}: the secret is part of a URL, so it must have at least 32 letters, digits, - and _;"
-                " `openssl rand -hex 32` makes one"
-            )
-        digest = _digest(secret)
+        digest = _digest_of(each.secret, "the secret", directory, where)
         if other := digests.get(digest):
             raise ConfigurationError(f"{where}: {other} has the same secret; give each client its own")
         digests[digest] = each.name
-        clients[each.name] = PluginClient(each, tuple(parse_network(net, where) for net in each.networks), digest)
+        networks = tuple(parse_network(network, where) for network in each.networks)
+        static = (
+            None
+            if each.static_password is None
+            else _digest_of(each.static_password, "static_password", directory, where)
+        )
+        clients[each.name] = PluginClient(each, networks, digest, static)
     return tuple(clients.values())
 
 
@@ -58,6 +64,15 @@ def find_client(clients: Sequence[PluginClient], secret: str) -> PluginClient | 
     digest = _digest(secret.encode(errors="replace"))
     found = [client for client in clients if hmac.compare_digest(client.digest, digest)]
     return found[0] if found else None
+
+
+def _digest_of(source: str, option: str, directory: Path, where: str) -> bytes:
+    secret = read_secret_bytes(source, directory, where)
+    if not SECRET.fullmatch(secret):
+        raise ConfigurationError(
+            f"{where}: {option} must consist of at least 32 letters, digits, - and _; `openssl rand -hex 32` makes one"
+        )
+    return _digest(secret)
 
 
 def _digest(secret: bytes) -> bytes:

@@ -28,7 +28,7 @@ class PluginPrompts(PinPrompts, frozen=True, forbid_unknown_fields=True):
     not_reached: Text = "We couldn't reach you."  # precedes the prompt for a code
     rejected: Text = "That did not work. Wait for the next code, and try again."
     expired: Text = "Your sign-in has expired. Sign in again."
-    again: Text = "Sign in again."  # after a Windows logon was refused or declined
+    again: Text = "Sign in again."  # after a sign-in was refused, or a Windows logon was declined
     passkey: Text = "Use your passkey or security key."
     passkey_rejected: Text = "We couldn't verify your passkey. Try again, or use another method."
     incorrect: Text = "Your user name or password is incorrect, or there were too many attempts."
@@ -62,10 +62,13 @@ class PluginClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     passkey_origins: Annotated[tuple[Origin, ...], Meta(max_length=16)] = ()
     passkey_computers: Annotated[tuple[Computer, ...], Meta(max_length=256)] = ()
     offline: bool = False
+    static_password: Secret | None = None
 
     def __post_init__(self) -> None:
         if self.password_checked and self.first_factor:
             raise ValueError(f"{self.name} can't have both password_checked and first_factor")
+        if self.static_password is not None and self.first_factor:
+            raise ValueError(f"{self.name} can't have both static_password and first_factor")
         if self.has_passkeys and not (self.password_checked or self.first_factor):
             raise ValueError(f'passkeys at {self.name} need password_checked or first_factor = "directory"')
         if self.offline and not (self.first_factor and self.passkey_computers):

@@ -1,6 +1,7 @@
 """The endpoints that plug-ins call, such as `/v/SECRET/validate/check`."""
 
 import time
+from dataclasses import replace
 
 from joserfc import jwt
 from joserfc.jwk import OctKey
@@ -15,7 +16,7 @@ from frontends.plugins import answers
 from frontends.plugins.clients import PluginClient, find_client, load_clients
 from frontends.plugins.fields import WINDOWS_PASSKEY, address_of_user, decoded, fields_of, passkey_of, user_of
 from frontends.plugins.options import RELATED_ORIGINS, PluginsOptions
-from frontends.plugins.sign_in import PluginAttempt, PluginRequests
+from frontends.plugins.sign_in import PluginAttempt, PluginRequests, refusal
 from frontends.sign_in.sign_in import SignInAddress
 from frontends.web.site import WebService, WebSite, address_of
 from watchword import errors
@@ -74,11 +75,6 @@ class Calls:
     ) -> JSONResponse:
         try:
             return await self._answer(client, request, fields, address)
-        except AmbiguousDomain:
-            self._log.warning("plugin_refused", why="ambiguous_domain", name=client.options.name, address=address)
-            return answers.rejected(self._sign_in.prompts.rejected)
-        except errors.InvalidArgument:  # a name or a passcode that is too long, or has control characters
-            return answers.rejected(self._sign_in.prompts.rejected)
         except errors.WatchwordError as error:
             self._log.warning("no_decision", why=error.reason)
             return answers.failed(
@@ -104,21 +100,17 @@ class Calls:
         origin = SignInAddress(address_of_user(fields, address), trusted)
         match request.method, request.path_params["call"].strip("/"):
             case "POST", "validate/check" | "validate/triggerchallenge" as call:
-                user = user_of(fields, self._domains)
                 attempt = PluginAttempt(
                     client,
-                    user,
-                    fields.get("pass", ""),
                     origin,
-                    fields.get("transaction_id") or fields.get("state", ""),
-                    tuple(sorted(spellings(user, self._domains.table))),
-                    request.is_disconnected,
-                    passkey_of(fields) if client.options.has_passkeys else "",
-                    fields.get("user", ""),
+                    typed=fields.get("pass", ""),
+                    transaction_id=fields.get("transaction_id") or fields.get("state", ""),
+                    has_left=request.is_disconnected,
+                    passkey=passkey_of(fields) if client.options.has_passkeys else "",
+                    sent_name=fields.get("user", ""),
+                    triggers=call != "validate/check",
                 )
-                if not attempt.user:
-                    return answers.failed(400, "the field `user` is missing")
-                return await self._sign_in.answer(attempt, triggers=call != "validate/check")
+                return await self._check(attempt, fields, address)
             case _, "validate/polltransaction":
                 return await self._sign_in.poll(client, fields.get("transaction_id", ""))
             case "POST", "validate/offlinerefill":
@@ -130,6 +122,21 @@ class Calls:
                 return answers.failed(403, NO_ENROLLMENT)
             case _:
                 return answers.failed(404, NOT_OFFERED)
+
+    async def _check(self, attempt: PluginAttempt, fields: dict[str, str], address: str) -> JSONResponse:
+        """Add the user's name to the attempt, and answer it."""
+        try:
+            if not (user := user_of(fields, self._domains)):
+                return answers.failed(400, "the field `user` is missing")
+            others = tuple(sorted(spellings(user, self._domains.table)))
+            return await self._sign_in.answer(replace(attempt, user=user, other_names=others))
+        except AmbiguousDomain:
+            self._log.warning(
+                "plugin_refused", why="ambiguous_domain", name=attempt.client.options.name, address=address
+            )
+        except errors.InvalidArgument:
+            pass  # a name or a passcode is too long, or has control characters
+        return refusal(attempt, self._sign_in.prompts.rejected)
 
 
 def _token() -> str:

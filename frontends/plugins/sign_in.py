@@ -15,7 +15,7 @@ from frontends.pins import may_be_passcode, without_separators
 from frontends.plugins.answers import PasskeyOffer, accepted, challenged, polled, refilled, rejected, start_over
 from frontends.plugins.clients import PluginClient
 from frontends.plugins.options import PluginsOptions
-from frontends.plugins.transactions import VALID_S, Progress, Transactions
+from frontends.plugins.transactions import REFUSED, VALID_S, Progress, Transactions
 from frontends.sign_in import steps
 from frontends.sign_in.admission import WAIT_S, Arrival, within
 from frontends.sign_in.dialog import PhoneOffer, SignInDialog
@@ -41,14 +41,35 @@ class PluginAttempt:
     """A plug-in's request. `user` is the name in the cluster, and `other_names` may be the same account's."""
 
     client: PluginClient
-    user: str
-    typed: str
     address: SignInAddress
+    typed: str
     transaction_id: str
-    other_names: tuple[str, ...]
     has_left: Callable[[], Awaitable[bool]]
     passkey: str
     sent_name: str  # without the realm
+    triggers: bool  # the call is `triggerchallenge`, which always starts a sign-in
+    user: str = ""
+    other_names: tuple[str, ...] = ()
+
+    @property
+    def is_first(self) -> bool:
+        return self.triggers or not self.transaction_id
+
+    @property
+    def passcode(self) -> str | None:
+        is_static = self.is_first and self.client.static_digest is not None
+        return self.typed if may_be_passcode(self.typed) and not (self.triggers or is_static) else None
+
+
+def refusal(attempt: PluginAttempt, message: str) -> JSONResponse:
+    """Reject a request. A first request without a code gets a transaction that can only fail instead.
+
+    Most plug-ins ask for a code whatever the first answer is. Without a transaction, that code would start a new
+    sign-in, for which SimpleSAMLphp's module lets the browser name another user.
+    """
+    if attempt.is_first and attempt.passcode is None and not attempt.client.options.first_factor:
+        return challenged(message, REFUSED)
+    return rejected(message)
 
 
 class PluginRequests:
@@ -60,23 +81,25 @@ class PluginRequests:
         self._logons = Logons(options.ldap, site.directory, site.sign_ins)
         self.prompts = options.prompts
 
-    async def answer(self, attempt: PluginAttempt, *, triggers: bool) -> JSONResponse:
+    async def answer(self, attempt: PluginAttempt) -> JSONResponse:
         """Start a sign-in, or continue with what the user typed. After a poll, plug-ins send an empty text."""
         options, dialog = attempt.client.options, self._dialog(attempt.client, attempt.user, attempt.address)
-        passcode = attempt.typed if may_be_passcode(attempt.typed) and not triggers else None
-        method = "" if passcode else self.prompts.words.get(attempt.typed.strip().casefold(), "")
-        if triggers or not attempt.transaction_id:
+        method = "" if attempt.passcode else self.prompts.words.get(attempt.typed.strip().casefold(), "")
+        if attempt.is_first:
+            if not attempt.client.may_start_with(attempt.typed):
+                self._shared.log.warning("no_static_password", name=options.name)
+                return rejected(self.prompts.again)
             arrival = Arrival(options.name, attempt.user, within(WAIT_S), has_left=attempt.has_left)
             if options.first_factor:
                 return await self._log_on(attempt, dialog, arrival)
             async with self._shared.admission.enter(arrival):
-                outcome = await dialog.start(RightPassword(others=attempt.other_names), passcode, method)
+                outcome = await dialog.start(RightPassword(others=attempt.other_names), attempt.passcode, method)
             return await self._render(attempt, dialog, outcome, Progress(Stage.CODE))
         progress = self._transactions.open(attempt.transaction_id, options.name, attempt.user)
         if options.first_factor and not await self._resume(dialog, progress):
             return start_over(self.prompts.again if progress and not progress.logon else self.prompts.expired)
         if progress is None:
-            return rejected(self.prompts.expired)
+            return rejected(self.prompts.again if attempt.transaction_id == REFUSED else self.prompts.expired)
         return await self._go_on(attempt, dialog, progress, method)
 
     async def _log_on(self, attempt: PluginAttempt, dialog: SignInDialog, arrival: Arrival) -> JSONResponse:
@@ -207,9 +230,9 @@ class PluginRequests:
                 offline = await self._offline_key(attempt, dialog, step.result.token_id)
                 return accepted("accepted", step.result.token_id, offline, attempt.sent_name)
             case steps.Reject():
-                return rejected(self._why_rejected(attempt))
+                return refusal(attempt, self._why_rejected(attempt))
             case steps.Tell():
-                return rejected(self.prompts.for_obstacle(step))
+                return refusal(attempt, self.prompts.for_obstacle(step))
             case steps.Ask():
                 progress = Progress(step.stage, step.passcode, step.new_pin, method=step.method)
                 if step.challenge is not None:

@@ -19,6 +19,7 @@ from watchword.names import normalised_name
 VALID_S = 300
 PURPOSE = "watchword plug-in transaction 1"
 USER_BYTES = 8
+REFUSED = "refused"  # a transaction ID with which every request fails
 
 
 class Progress(Struct, frozen=True, array_like=True, omit_defaults=True):

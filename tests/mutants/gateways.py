@@ -9,6 +9,8 @@ from cluster.state.sign_in import exemptions
 from frontends.errors import CallEnded
 from frontends.names import Domains
 from frontends.plugins import service
+from frontends.plugins import sign_in as plugin_sign_in
+from frontends.plugins.clients import PluginClient
 from frontends.plugins.transactions import Transactions
 from frontends.radius import attempt, prompts, state
 from frontends.radius.configuration import RadiusClient
@@ -143,6 +145,20 @@ GATEWAYS: tuple[Mutant, ...] = (
         replacing(Domains, "is_ambiguous", lambda *_: False),
         "radius/test_names.py::test_a_name_in_merged_domains_is_rejected",
         "ambiguous_domain",
+    ),
+    _row(
+        "start_with_any_password",
+        ONE_USER,
+        replacing(PluginClient, "may_start_with", lambda *_: True),
+        "plugins/test_plugins.py::test_with_a_static_password_nothing_else_starts_a_sign_in",
+        "another user got in",
+    ),
+    _row(
+        "refuse_without_a_transaction",
+        ONE_USER,
+        replacing(plugin_sign_in, "REFUSED", ""),
+        "plugins/test_plugins.py::test_a_refusal_before_the_code_has_a_transaction_that_can_only_fail",
+        "another user got in",
     ),
     _row(
         "decode_each_name_twice",

@@ -200,7 +200,7 @@ RULES = (
         "another_spelling_at_a_plugin",
         EXEMPTS,
         both(
-            editing(Calls._answer, "spellings(user, self._domains.table)", "()"),
+            editing(Calls._check, "spellings(user, self._domains.table)", "()"),
             editing(resolver.namesakes, "spelled_like(reads, name)", "()"),
         ),
         "front_ends:another_spelling",

@@ -12,6 +12,7 @@ import pytest
 
 from tests.support.web.in_process import ACCEPTED, BY_CODE, FakeCluster, Web, web
 from watchword import errors
+from watchword.access import Requirement
 from watchword.challenge import Challenge
 from watchword.verification import Verification
 
@@ -366,3 +367,48 @@ def test_a_name_in_merged_domains_is_rejected(tmp_path: Path, fields: dict[str, 
     assert "ambiguous_domains" in door.web.log.getvalue()
     door = Door(tmp_path, tables=tables.replace("[plugins]", '[plugins]\ndomain_aliases = { lab = "corp" }'))
     assert (outcome(door.check(**fields)), door.cluster.asked[0]["user"]) == ("ACCEPT", "alice@corp.example")
+
+
+STATIC = "static-" * 5
+
+
+def with_static_password(folder: Path, password: str = STATIC) -> Door:
+    (folder / "static").write_text(password)
+    (folder / "static").chmod(0o600)
+    return Door(folder, tables=TABLES.replace('name = "adfs"', 'name = "adfs"\nstatic_password = "file:static"'))
+
+
+def test_with_a_static_password_nothing_else_starts_a_sign_in(tmp_path: Path) -> None:
+    """After a first request that has failed, SimpleSAMLphp sends the browser's name and text without a transaction."""
+    door = with_static_password(tmp_path)
+    answers = [door.check(each, "bob") for each in (CODE, "", "code", "app", STATIC[:-1], STATIC + CODE)]
+    answers.append(door.call("validate/triggerchallenge", user="bob"))
+    assert {outcome(each) for each in answers} == {"REJECT"}, "another user got in"
+    transaction = door.check(STATIC)["detail"]["transaction_id"]
+    assert outcome(door.check(CODE, "bob", transaction_id=transaction)) == "REJECT", "another user got in"
+    assert not door.cluster.asked
+    assert outcome(door.check(transaction_id=transaction)) == "ACCEPT"
+    log = door.web.log.getvalue()
+    assert (log.count("no_static_password"), STATIC[:-1] in log) == (len(answers), False)
+
+
+def test_a_static_password_must_withstand_guessing(tmp_path: Path) -> None:
+    with pytest.raises(Exception, match="static_password must consist of at least 32"):
+        with_static_password(tmp_path, "code")
+
+
+@pytest.mark.parametrize("call", ["validate/check", "validate/triggerchallenge"])
+@pytest.mark.parametrize("cause", ["LOCKED", "DENY", "NO_FACTOR", "ambiguous domain"])
+def test_a_refusal_before_the_code_has_a_transaction_that_can_only_fail(tmp_path: Path, call: str, cause: str) -> None:
+    tables = TABLES.replace('"corp.example" }', '"corp.example", lab = "corp.example" }')
+    door = Door(tmp_path, tables=tables.replace('name = "adfs"', 'name = "adfs"\npassword_checked = true'))
+    usual, door.cluster.requirement = door.cluster.requirement, Requirement(kind=cause)
+    user = "alice" if cause.isupper() else r"LAB\alice"
+    assert outcome(door.check(CODE, user)) == "REJECT"
+    detail = door.call(call, user=user, **{"pass": "code"})["detail"]
+    transaction = detail["transaction_id"] if detail.get("multi_challenge") else ""  # as SimpleSAMLphp does
+    door.cluster.requirement = usual
+    for name, typed in (("bob", CODE), ("bob", ""), (user, CODE)):
+        assert outcome(door.check(typed, name, transaction_id=transaction)) == "REJECT", "another user got in"
+    assert not poll(door, transaction)
+    assert outcome(door.check(CODE, "bob")) == "ACCEPT", "the code was not spent"

@@ -228,6 +228,7 @@ OF_WEB_PROGRAMS: Final = {
     "api_refused": "The HTTP API refused a call for its key or network, or got no decision from the cluster.",
     "plugin_refused": "A plug-in sent a wrong secret or a name in an ambiguous domain, or called from another network.",
     "ambiguous_domains": "Several `domains` map to one, so names in them are rejected. See `domain_aliases`.",
+    "no_static_password": "A plug-in's request had neither a transaction nor the application's `static_password`.",
     "decode_twice_not_set": "A plug-in's user name was decoded twice. Set `decode_twice` for this client.",
     "people_unreadable": "`entra.people_file` has changed and is now invalid; the previous bindings stay in use.",
     "fraud_not_reported": "A user denied a sign-in, but the cluster could not record that for the helpdesk.",
