@@ -4,14 +4,14 @@ import re
 import socket
 from collections.abc import Iterable
 from dataclasses import dataclass
-from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 from itertools import permutations
 
 from frontends.errors import ConfigurationError
 from watchword.errors import ProfileError
+from watchword.gateway_exemptions import network_in
 from watchword.profile import checked_endpoint
 
-IPV4_BEGINS_AT_BIT = 96  # in an IPv6 address like ::ffff:192.0.2.1
 WRITTEN_LENGTH_MAX = 64  # of an address with its port
 _CISCO_PREFIX = "ip:source-ip="
 _WITH_SUFFIX = re.compile(r"\[(.+)\](?::[0-9]{1,5})?|(.+)\[[0-9]{1,5}\]|(.+\..+)(?::[0-9]{1,5}|/32)|(.+:.+)/128")
@@ -46,12 +46,9 @@ def ip_address_in(text: str) -> str:
 def parse_network(text: str, option: str = "addresses") -> Network:
     """Parse an address or a network. Raises ConfigurationError."""
     try:
-        network = ip_network(text.strip())
+        return network_in(text)
     except ValueError as error:
         raise ConfigurationError(f"{option}: {error}; write 192.0.2.1 or 192.0.2.0/24") from error
-    if isinstance(network, IPv6Network) and (host := network.network_address.ipv4_mapped):
-        return ip_network((host, max(0, network.prefixlen - IPV4_BEGINS_AT_BIT)))  # as sockets report such peers
-    return network
 
 
 def parse_address(text: str, option: str) -> Address:

@@ -18,8 +18,10 @@ from cluster.state.users import former_ties, standing
 from cluster.state.users.fields import ALLOWED, ENABLED, FIELDS
 from cluster.state.users.group_methods import methods_of
 from cluster.state.users.local_groups import is_name
-from cluster.state.users.reads import UserView, get_details
+from cluster.state.users.reads import UserView, get_details, get_user
 from cluster.state.users.records import NOBODY, Method, UserDetails
+from watchword.enrollment import never_enrolled
+from watchword.gateway_exemptions import EnrollmentStatus
 from watchword.v1 import accounts_pb2, administration_pb2, app_pb2, authentication_pb2, browsers_pb2, people_pb2
 from watchword.v1.groups_pb2 import GroupName
 from watchword.v1.identities_pb2 import Standing
@@ -184,3 +186,11 @@ def browser_messages(state: State, user_id: str, now_ms: int) -> list[browsers_p
         )
         for each in reversed(remembered(state, user_id, now_ms))
     ]
+
+
+def enrollment_status(state: State, user_id: str, now_ms: int) -> EnrollmentStatus:
+    """The status by which a gateway's options `require_token` and `require_user_match` decide."""
+    if (user := get_user(state, user_id, now_ms)) is None:
+        return EnrollmentStatus.UNKNOWN
+    is_new = never_enrolled(with_block(user_message(user), state, now_ms))
+    return EnrollmentStatus.NEVER_HAD_A_TOKEN if is_new else EnrollmentStatus.USER

@@ -3,7 +3,6 @@
 import hmac
 from dataclasses import dataclass, field
 from hashlib import blake2b, sha256
-from ipaddress import ip_address
 from typing import Final
 
 from frontends.radius.configuration import RadiusClient
@@ -60,29 +59,21 @@ class RadiusAttempt:
     method: str = ""
     expired: Expired | None = None
 
-    @property
-    def is_in_exempt_network(self) -> bool:
-        try:
-            address = ip_address(self.user_address)
-        except ValueError:  # Calling-Station-Id may hold something else, such as a MAC address
-            return False
-        return any(address in network for network in self.client.exempt_networks)
-
     def id_for(self, purpose: str) -> str:
         """The id of a further request to the cluster for the same packet."""
         return derived_id(purpose, self.request_id)
 
     @property
     def gateway(self) -> Gateway:
-        options = self.client.options
+        options, exemptions = self.client.options, self.client.exemptions
+        if exemptions.remember_call_s and not is_real_address(self.address):
+            exemptions = exemptions._replace(remember_call_s=0)
         return Gateway(
             options.timeout_s,
             takes_codes=options.code_in_password != "none",  # noqa: S105  # the option's value
             fails_open=options.on_unavailable == "accept",
-            require_user_match=options.require_user_match,
-            require_token=options.require_token,
-            is_exempt_network=bool(self.client.exempt_networks) and self.is_in_exempt_network,
-            remember_call_s=options.remember_call_s if options.remember_call_s and is_real_address(self.address) else 0,
+            exemptions=exemptions,
+            user_address=self.user_address,
         )
 
     def sign_in(self, shared: SharedSignIns, key: bytes) -> SignIn:

@@ -30,6 +30,7 @@ from frontends.radius.options import (
 )
 from frontends.radius.packets import VALUE_BYTES_MAX, Attribute
 from frontends.radius.typed import is_encoding
+from watchword.gateway_exemptions import NO_EXEMPTIONS, GatewayExemptions
 
 MANUAL = "docs/site-reference.md"
 _TYPED = str.maketrans("–—’", "--'", "“”„")
@@ -46,7 +47,7 @@ class RadiusClient:
     networks: tuple[Network, ...]
     secret: bytes = field(repr=False)
     attributes: tuple[Attribute, ...] = ()
-    exempt_networks: tuple[Network, ...] = ()
+    exemptions: GatewayExemptions = NO_EXEMPTIONS
     groups: dict[str, tuple[Attribute, ...]] = field(default_factory=dict)
     address_attribute: dictionary.AddressAttribute = field(default_factory=dictionary.AddressAttribute)
     disconnect_servers: tuple[Address, ...] = ()
@@ -208,7 +209,12 @@ def _client(options: ClientOptions, names: Any, base: Path) -> RadiusClient:
             networks=tuple(parse_network(each) for each in options.addresses),
             secret=read_secret_bytes(options.secret, base, "secret"),
             attributes=dictionary.encoded(names, options.attributes),
-            exempt_networks=tuple(parse_network(each) for each in options.exempt_networks),
+            exemptions=GatewayExemptions(
+                tuple(parse_network(each) for each in options.exempt_networks),
+                options.require_token,
+                options.require_user_match,
+                options.remember_call_s,
+            ),
             address_attribute=dictionary.address_attribute(names, options.address_attribute),
             disconnect_servers=tuple(parse_address(each, "disconnect_servers") for each in options.disconnect_servers),
             groups={form(group): each for form in (_as_meant, str.casefold, str) for group, each in groups.items()},

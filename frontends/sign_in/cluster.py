@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Awaitable, Iterator
 from contextlib import contextmanager
-from enum import Enum, auto
 from typing import Protocol, TypeVar
 
 from frontends.errors import ClusterOverloaded, NoDecision
@@ -23,17 +22,10 @@ from watchword.errors import (
     Unexpected,
     WatchwordError,
 )
+from watchword.gateway_exemptions import EnrollmentStatus
 from watchword.identity_calls import CLUSTER_VERSION
 
 T = TypeVar("T")
-
-
-class EnrollmentStatus(Enum):
-    """A user's enrollment status in the cluster."""
-
-    UNKNOWN = auto()
-    NEVER_HAD_A_TOKEN = auto()  # an enabled user who has not begun to use codes
-    USER = auto()
 
 
 _STANDINGS = {"UNKNOWN_USER": EnrollmentStatus.UNKNOWN, "NOT_ENROLLED": EnrollmentStatus.NEVER_HAD_A_TOKEN}

@@ -30,12 +30,13 @@ from frontends.password.results import RefusedPassword, RightPassword
 from frontends.pins import may_be_passcode, without_separators
 from frontends.sign_in.accounts import AccountNames, PasswordCheck
 from frontends.sign_in.admission import FrontEndAdmission
-from frontends.sign_in.cluster import EnrollmentStatus, WatchwordCluster
+from frontends.sign_in.cluster import WatchwordCluster
 from frontends.sign_in.dialog import PhoneOffer, SignInDialog
 from frontends.sign_in.sign_in import Proved, Purpose, SharedSignIns, SignIn, StepOutcome
 from frontends.sign_in.steps import Accept, BeginByPhone, VerifyFactor
 from watchword import errors
 from watchword.access import Requirement
+from watchword.gateway_exemptions import NO_EXEMPTIONS, EnrollmentStatus, GatewayExemptions
 from watchword.methods import BY_PHONE, OATH_TOKEN, TEXT
 from watchword.ms_chap_calls import MsChapVerification
 
@@ -64,10 +65,12 @@ class Gateway(NamedTuple):
     timeout_s: float
     takes_codes: bool
     fails_open: bool
-    require_user_match: bool
-    require_token: bool
-    is_exempt_network: bool
-    remember_call_s: int
+    exemptions: GatewayExemptions
+    user_address: str
+
+    @property
+    def is_exempt_network(self) -> bool:
+        return self.exemptions.covers(self.user_address)
 
 
 def status_s(timeout_s: float, *, fails_open: bool) -> float:
@@ -179,9 +182,7 @@ class GatewayDialog(SignInDialog):
 
     def after_expired_password(self) -> "GatewayDialog":
         """The dialog without any exemption. A PIN that is due waits for the next sign-in."""
-        gateway = self.gateway._replace(
-            fails_open=False, require_user_match=True, require_token=True, is_exempt_network=False, remember_call_s=0
-        )
+        gateway = self.gateway._replace(fails_open=False, exemptions=NO_EXEMPTIONS)
         return replace(self, sign_in=self.sign_in.without_exemptions(), gateway=gateway, change_pin=False)
 
     async def ask_directory(self, typed: str, password: str) -> RightPassword | RefusedPassword:
@@ -325,23 +326,19 @@ class GatewayDialog(SignInDialog):
         would avoid the second factor. For the same reason, a code is needed if any other name of this sign-in belongs
         to a user who needs one.
         """
-        options = self.gateway
-        if not name or (options.require_user_match and options.require_token):
+        exemptions = self.gateway.exemptions
+        if not name or not exemptions.depends_on_status:
             return ""
-        needed = {
-            EnrollmentStatus.UNKNOWN: options.require_user_match,
-            EnrollmentStatus.NEVER_HAD_A_TOKEN: options.require_token,
-        }
         try:
             standing = await self.sign_in.in_time(self.cluster.standing(name))
-            if needed.get(standing, True):
+            if not exemptions.option_for(standing):
                 return ""
             for other in sorted({*self.accounts.spellings(name), *account.others} - {name}):
                 found = await self.sign_in.in_time(self.cluster.standing(other))
-                if found is not EnrollmentStatus.UNKNOWN and needed.get(found, True):
+                if found is not EnrollmentStatus.UNKNOWN and not exemptions.option_for(found):
                     return ""
         except NoDecision:
-            if not options.fails_open:
+            if not self.gateway.fails_open:
                 raise
             return ""  # the next call to the cluster fails too, and `on_unavailable` applies there
         return EXEMPT[standing]
@@ -355,7 +352,7 @@ class GatewayDialog(SignInDialog):
         return outcome
 
     async def _exempt(self) -> StepOutcome | None:
-        in_network, remembered_s = self.gateway.is_exempt_network, self.gateway.remember_call_s
+        in_network, remembered_s = self.gateway.is_exempt_network, self.gateway.exemptions.remember_call_s
         holds = self.phones is PhoneOffer.HOLD
         if not (in_network or remembered_s or holds):
             return None

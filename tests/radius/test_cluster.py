@@ -17,7 +17,7 @@ import pytest
 
 from agent.machine.client_files import making_files
 from factors.ms_chap import response_of
-from frontends.sign_in.cluster import EnrollmentStatus, WatchwordCluster
+from frontends.sign_in.cluster import WatchwordCluster
 from tests.radius.ms_chap import hidden_request
 from tests.support.debian_packages import program
 from tests.support.end_to_end.running import Cluster, Process, code, enrol
@@ -37,6 +37,7 @@ from tests.support.radius.in_process import client, serving
 from tests.support.radius.serving import RadiusServers, frontend
 from watchword.client import Client
 from watchword.errors import NotAllowed
+from watchword.gateway_exemptions import EnrollmentStatus
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2 import ROLE_AUDITOR, ROLE_EXEMPTIONS, ROLE_FRONTEND, Role
 from watchword.v1.people_pb2 import Person, PersonChange

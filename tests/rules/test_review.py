@@ -250,3 +250,26 @@ async def test_the_options_of_an_application_count(org: Organization) -> None:
         ("rollout", "method", 1, False),
         ("rollout", "exemption", 1, False),
     ]
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "options"),
+    [
+        (rule(), "", ["remember_call_s", "require_user_match"]),
+        (rule(), rule('users = ["anna"]'), ["require_user_match"]),
+        (rule(), rule('networks = ["10.0.0.0/8"]'), ["remember_call_s", "require_user_match"]),
+        (rule('users = ["temp"]', 'action = "deny"'), "", ["require_user_match"]),
+        (rule('groups = ["directory:temps"]', 'action = "deny"'), "", ["require_user_match"]),
+        (rule('users = ["anna"]'), "", ["remember_call_s"]),
+        (rule(), rule(name="Renamed"), []),
+        ("", rule(), []),
+    ],
+)
+async def test_a_gateways_options_admit_more_where_a_rule_stops_matching(org, before, after, options) -> None:
+    await org.add("anna")
+    vpn = {"kind": "radius", "password": "ldap", "require_user_match": False, "remember_call_s": 60}
+    await org.manage(tomli_w.dumps({"applications": {"vpn": vpn}}), radius=["vpn"], directory=[])
+    await org.apply(before, at_once=True)
+    await (await Connector.of(org)).store_groups({"temp": ["temps"]}, ["temps"])
+    changes = (await org.apply(after, dry_run=True)).review.changes
+    assert [each.option for each in changes if each.gain] == options, "an option was overlooked"

@@ -81,6 +81,13 @@ async def test_the_options_of_both_sides_count(org: Organization) -> None:
     assert not (await reviewed(org, VPN + 'phones = "none"\n' + ORGANIZATION)).review.changes
 
 
+@pytest.mark.parametrize("network", ["10.0.0.0/8", " 10.0.0.0/8", "::ffff:10.0.0.0/104"])
+async def test_exempt_networks_count_as_at_the_gateway(org: Organization, network: str) -> None:
+    await begin(org, untrusted := RELAYED + "trust_address = false\n")
+    checked = await reviewed(org, f'{untrusted}exempt_networks = ["{network}"]\n')
+    assert changes_in(checked) == [("vpn", "+exemption", 2, "karla", "lena")], "an option was overlooked"
+
+
 def test_each_option_that_exempts_is_compared() -> None:
     declared = {option for each in exemption_causes.OPTIONS.values() for option, cause in each.items() if cause}
     by_user = {"exempt_networks", "require_token", "password_checked"}  # these change what users are asked for

@@ -100,16 +100,19 @@ def lines_of(checked: "ReplaceRulesResponse") -> list[str]:
 def _sentence(change: "AccessChange") -> str:
     from cluster.services.rules.rule_file import last_day
 
+    when = [
+        f"after {last_day(change.from_ms)}" if change.from_ms else "",
+        "until the whole change is in effect" * change.while_waiting,
+    ]
     if change.option:
-        return f"the option {change.option} will let more sign-ins through"
+        return " ".join(filter(None, [f"the option {change.option} will let more sign-ins through", *when]))
     words = [
         "up to" * change.unconfirmed,
         "1 user will" if change.users == 1 else f"{change.users:,} users will",
         _EFFECTS.get(change.kind, (f"gain {change.kind}", f"lose {change.kind}"))[not change.gain],
         f"({', '.join(change.methods)})" if change.methods else "",
         "from some networks or at some times" * change.partial,
-        f"after {last_day(change.from_ms)}" if change.from_ms else "",
-        "until the whole change is in effect" * change.while_waiting,
+        *when,
     ]
     examples = ", ".join(change.examples) + ", …" * (change.users > len(change.examples))
     return " ".join(filter(None, words)) + (f": {examples}" if change.examples else "")

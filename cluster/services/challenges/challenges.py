@@ -27,7 +27,7 @@ from cluster.services.sign_in.authentication import access_of, origin_of
 from cluster.services.sign_in.hashing import HashPool
 from cluster.services.sign_in.programs import confine
 from cluster.services.sign_in.sign_ins import Origin
-from cluster.services.views import user_message, with_block
+from cluster.services.views import enrollment_status
 from cluster.state.challenges import reads as challenges
 from cluster.state.challenges.challenges import ID_BYTES, is_portal
 from cluster.state.challenges.commands import Asked, BeginChallenge, BeginFacts, CancelChallenge
@@ -44,11 +44,10 @@ from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.commands import Exempt
 from cluster.state.sign_in.exemptions import REMEMBERED_MS_MAX, was_exempted
 from cluster.state.tokens import reads as token_reads
-from cluster.state.users import reads as user_reads
 from cluster.state.users.reads import get_details
 from cluster.state.users.records import Method
 from factors.passcode import LETTERED, Split, normalise
-from watchword.enrollment import never_enrolled
+from watchword.gateway_exemptions import EnrollmentStatus
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2 as messages
 from watchword.v1 import people_pb2
@@ -254,13 +253,12 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
     ) -> messages.GetEnrollmentResponse:
         user_id = fields.user_id(request.user_id)
         state = await self._gateway.fresh(context)
-        user = user_reads.get_user(state, user_id, self._wall_ms())
-        if user is None:
-            return messages.GetEnrollmentResponse(enrollment=messages.ENROLLMENT_UNKNOWN_USER)
-        is_new = never_enrolled(with_block(user_message(user), state, self._wall_ms()))
-        return messages.GetEnrollmentResponse(
-            enrollment=messages.ENROLLMENT_NOT_ENROLLED if is_new else messages.ENROLLMENT_FACTOR_REQUIRED
-        )
+        enrollment = {
+            EnrollmentStatus.UNKNOWN: messages.ENROLLMENT_UNKNOWN_USER,
+            EnrollmentStatus.NEVER_HAD_A_TOKEN: messages.ENROLLMENT_NOT_ENROLLED,
+            EnrollmentStatus.USER: messages.ENROLLMENT_FACTOR_REQUIRED,
+        }[enrollment_status(state, user_id, self._wall_ms())]
+        return messages.GetEnrollmentResponse(enrollment=enrollment)
 
     async def Cancel(self, request: messages.CancelRequest, context: Context) -> messages.CancelResponse:
         await self._gateway.change(CancelChallenge(challenge_id(request.challenge_id)), request.request_id, context)

@@ -1,34 +1,33 @@
 """What a review needs to know about an application. Its table in the site file is unchecked, and may hold anything."""
 
-from collections.abc import Iterator, Mapping
-from contextlib import suppress
-from ipaddress import ip_network
+from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from cluster.services.rules import at_gateways
 from cluster.services.rules.rule_file import METHODS
 from cluster.services.site.file_facts import texts_of
 from cluster.state.core.context import Reads
 from cluster.state.core.records import NO_ACCESS, AccessContext, PageAccess
 from cluster.state.rules import requirements
-from cluster.state.rules.records import CONSOLE, OWN_APPLICATIONS, Network
+from cluster.state.rules.records import CONSOLE, OWN_APPLICATIONS
 from cluster.state.rules.requirements import FrontEnd
 from cluster.state.sessions.records import Proof
 from cluster.state.site.declarations import WITH_SIGN_IN_PAGE
+from watchword.gateway_exemptions import NO_EXEMPTIONS, GatewayExemptions
 from watchword.methods import BY_PHONE, standard_name
 
 Options = Mapping[str, Any]
 
 
 class Application(NamedTuple):
-    """It has no name, so that applications which are alike are equal. The last two apply where no rule matches."""
+    """It has no name, so that applications which are alike are equal."""
 
     asks: FrontEnd
     access: AccessContext  # for its own `methods`
     has_address: bool
     remembers: bool
     offers: frozenset[Proof]  # the methods for which it can ask
-    exempt_networks: tuple[Network, ...]
-    exempts_unenrolled: bool
+    exemptions: GatewayExemptions
 
 
 def application_of(reads: Reads, name: str, options: Options) -> Application:
@@ -45,8 +44,7 @@ def application_of(reads: Reads, name: str, options: Options) -> Application:
         has_address(options),
         has_password and options.get("kind") in (None, *WITH_SIGN_IN_PAGE),
         _offered(name, options),
-        tuple(_networks(options)) if has_password else (),
-        has_password and options.get("require_token") is False,
+        at_gateways.exemptions_in(options) if has_password else NO_EXEMPTIONS,
     )
 
 
@@ -72,10 +70,3 @@ def _offered(name: str, options: Options) -> frozenset[Proof]:
     is_code_only = options.get("kind") == "program" and not checks_password(options)
     without_phones = is_code_only or options.get("phones") in ("none", False)
     return frozenset(each for each in METHODS.values() if not (without_phones and each.name in BY_PHONE))
-
-
-def _networks(options: Options) -> Iterator[Network]:
-    for text in texts_of(options, "exempt_networks"):
-        with suppress(ValueError):
-            network = ip_network(text)
-            yield network.network_address.packed, network.prefixlen

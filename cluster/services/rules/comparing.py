@@ -11,7 +11,7 @@ from functools import lru_cache
 from itertools import pairwise, product
 from typing import Final, NamedTuple
 
-from cluster.services.rules import population
+from cluster.services.rules import at_gateways, population
 from cluster.services.rules.applications import Application
 from cluster.services.rules.overlaps import Overlap, Overlaps
 from cluster.services.rules.population import Population, Users
@@ -19,12 +19,13 @@ from cluster.services.rules.rule_file import METHODS
 from cluster.state.apply import State
 from cluster.state.rules import devices as device_rules
 from cluster.state.rules import enforcement, permitted, requirements
-from cluster.state.rules.deciding import RuleIndex, UserFacts, Verdict, decide
+from cluster.state.rules.deciding import UserFacts, Verdict, decide
 from cluster.state.rules.records import Rule
 from cluster.state.rules.requirements import Outcome
 from cluster.state.rules.revisions import edges_of
 from cluster.state.rules.worst_case import results_of
 from cluster.state.sessions.records import Proof
+from watchword.gateway_exemptions import NO_EXEMPTIONS, REMEMBER_CALL_S, REQUIRE_USER_MATCH
 
 UNKNOWN: Final = b""  # as an address
 _BEFORE, _AFTER = 0, 1
@@ -78,7 +79,14 @@ class Stranding(NamedTuple):
     at_ms: int
 
 
-Finding = Change | Overlap | Stranding
+class Opening(NamedTuple):
+    """An option of a gateway applies to sign-ins that a rule has decided until now. `from_ms` is as in Change."""
+
+    option: str
+    from_ms: int
+
+
+Finding = Change | Overlap | Stranding | Opening
 Applications = tuple[Application | None, Application | None]  # before and after; None if only the other site has it
 
 
@@ -131,6 +139,7 @@ class Comparison:
         self._overlaps = Overlaps(self._before, self._after, applications[_AFTER])
         self._unread, self._now_ms = unread, now_ms
         self._sides = users.before, users.after
+        self._exemptions = [each.exemptions if each else NO_EXEMPTIONS for each in applications]
         self._lenient = [enforcement.is_lenient(each.state) for each in self._sides]
         self._own = [
             rule for index in (self._before, self._after) for rule in index.rules_of(index.for_application(name))
@@ -154,18 +163,41 @@ class Comparison:
             for each in (*known[cases, devices], *overlaps):
                 found[each] += users
             yield
+        if self._exemptions[_AFTER].remember_call_s:
+            for cases, _ in decided.values():
+                found |= {each: [] for each in self._openings(REMEMBER_CALL_S, cases)}
+                yield
+        if not self._exemptions[_AFTER].require_user_match:
+            for kind in (yield from self._strangers()):
+                cases, _ = yield from self._decided(kind, situations)
+                found |= {each: [] for each in self._openings(REQUIRE_USER_MATCH, cases)}
         return found
+
+    def _strangers(self) -> Generator[None, None, set[int]]:
+        """The kinds of the accounts that are no user's."""
+        kinds, mask = set[int](), self._users.mask(self._name)
+        for name in (yield from at_gateways.strangers(self._users.before.state, self._before, self._after)):
+            kinds.add(sum(side.bits_of(name.encode()) for side in self._sides) & mask)
+            yield
+        return kinds
+
+    def _openings(self, option: str, cases: frozenset[_Case]) -> Iterator[Opening]:
+        """The first moment at which no rule matches any longer in one of these cases."""
+        for moment, at_ms in enumerate(self._moments):
+            numbers = (each.rules[moment] for each in cases)
+            if any(self._rules[old] is not None and self._rules[new] is None for old, new in numbers):
+                yield Opening(option, at_ms if moment else 0)
+                return
 
     def _situations(self) -> Generator[None, None, list[_Situation]]:
         """One of each set of situations that neither policy can tell apart."""
         before, after = self._before, self._after
         own_before, own_after = before.for_application(self._name), after.for_application(self._name)
-        networks = [each.exempt_networks if each else () for each in self._applications]
-        exempting = [RuleIndex([Rule("", networks=each)] * bool(each)) for each in networks]
-        edges = edges_of([*self._own, *(rule for each in exempting for rule in each.rules)])
+        edges = edges_of([*self._own, *map(at_gateways.as_rule, self._exemptions)])
+        has_address = any(one and one.has_address for one in self._applications)
         addresses: dict[Hashable, tuple[bytes, tuple[bool, ...]]] = {}
-        for each in filter(any, edges) if any(one and one.has_address for one in self._applications) else ():
-            are_exempt = tuple(bool(one.for_address(self._seen(side, each))) for side, one in enumerate(exempting))
+        for each in filter(any, edges) if has_address or any(one.exempt_networks for one in self._exemptions) else ():
+            are_exempt = tuple(one.covers(each) for one in self._exemptions)
             matching = before.for_address(each) & own_before, after.for_address(each) & own_after, are_exempt
             addresses.setdefault(matching, (each, are_exempt))
             yield
@@ -276,8 +308,8 @@ def granted(
     required = requirements.requirement_of(state, narrowed, user_id, application.asks, now_ms)
     if required.outcome is Outcome.DENY:
         return _NOTHING
-    is_excepted = rule is None and (
-        is_exempt or (application.exempts_unenrolled and requirements.is_unenrolled(state, user_id.encode(), now_ms))
+    is_excepted = rule is None and at_gateways.admitting_option(
+        state, application.exemptions, user_id, now_ms, in_exempt_network=is_exempt
     )
     if is_excepted or required.outcome in {Outcome.ACCEPT, Outcome.FORWARD}:
         return Grant.ACCESS | Grant.METHOD | Grant.EXEMPTION

@@ -10,7 +10,7 @@ from cluster.services.core.slices import at_once
 from cluster.services.disconnects.receipts import is_reachable
 from cluster.services.rules import policies, population, review, totals, traits
 from cluster.services.rules.applications import Application, Options, application_of, has_address
-from cluster.services.rules.comparing import Change, Comparison, Finding, Stranding
+from cluster.services.rules.comparing import Change, Comparison, Finding, Opening, Stranding
 from cluster.services.rules.loosening import loosened
 from cluster.services.rules.overlaps import Overlap, warning_about
 from cluster.services.rules.population import Population, Side, Sides, Users
@@ -85,10 +85,8 @@ def tried(sides: Sides, samples: traits.Samples, now_ms: int, *, waits: bool = T
     rows, tightened, stranded = list[Row](), list[RuleWarning](), list[RuleWarning]()
     for name, each in counts.items():
         options = after.applications.get(name) or before.applications.get(name, {})
-        for option in loosened(before.applications.get(name, {}), after.applications.get(name, {})):
-            change = AccessChange(application=name, display_name=display_name_of(name, options), gain=True)
-            change.kind, change.option = "option", option
-            rows.append(Row(change, []))
+        changed = loosened(before.applications.get(name, {}), after.applications.get(name, {}))
+        rows += _option_rows(name, options, changed, each.findings)
         for finding in sorted(one for one in each.findings if isinstance(one, Change)):
             rows.append(_row(_change(name, options, finding), each.findings[finding]))
             yield
@@ -106,6 +104,17 @@ def tried(sides: Sides, samples: traits.Samples, now_ms: int, *, waits: bool = T
     # Many rules can have many overlaps, which must not push the other warnings out.
     shown = [*first[: WARNINGS_MAX // 2], *stranded, *warnings, *first[WARNINGS_MAX // 2 :]][:WARNINGS_MAX]
     return DryRun(shown, tightened[:WARNINGS_MAX], rows, sorted(before.of_site - after.of_site))
+
+
+def _option_rows(name: str, options: Options, changed: list[str], findings: Mapping[Finding, Users]) -> Iterator[Row]:
+    """One row for each option that admits more, because it has changed or because a rule has stopped matching."""
+    beginnings = dict.fromkeys(changed, 0)
+    for option, from_ms in sorted(each for each in findings if isinstance(each, Opening)):
+        beginnings.setdefault(option, from_ms)
+    for option, from_ms in beginnings.items():
+        change = AccessChange(application=name, display_name=display_name_of(name, options), gain=True)
+        change.kind, change.option, change.from_ms = "option", option, from_ms
+        yield Row(change, [])
 
 
 def _disconnected(users: Population, name: str, options: Options, unread: int) -> Generator[None, None, list[Row]]:
@@ -141,7 +150,8 @@ def with_interim(final: DryRun, interim: DryRun) -> Generator[None, None, DryRun
         for keys in users:
             others.append([each for each in keys if each not in reported])
             yield
-        if any(others):
+        options = {"", *(row.change.option for row in lasting[change.application, change.kind])}
+        if any(others) or change.option not in options:
             change.while_waiting = True
             rows.append(_row(change, others))
     return final._replace(rows=sorted(rows, key=lambda each: (not each.change.application, each.change.application)))

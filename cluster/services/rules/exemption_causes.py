@@ -7,8 +7,8 @@ docs/exemptions.md. A cause that doesn't depend on the user has a function like 
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
+from cluster.services.rules import at_gateways
 from cluster.services.rules.applications import Application, Options, checks_password
-from cluster.services.rules.traits import is_held_up
 from cluster.state.apply import State
 from cluster.state.core.results import BYPASS, REMEMBERED_BROWSER
 from cluster.state.rules import requirements
@@ -18,8 +18,7 @@ from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import OathPin
 from cluster.state.sign_in import exemptions
 from cluster.state.sign_in.records import BYPASSES
-from cluster.state.users import blocks, resolver
-from cluster.state.users.records import USERS
+from watchword.gateway_exemptions import EXEMPT_NETWORKS, REMEMBER_CALL_S, REQUIRE_TOKEN, REQUIRE_USER_MATCH
 
 ACTION: Final = "action"
 SERVICE_ACCOUNTS: Final = "service_accounts"
@@ -50,8 +49,13 @@ class Case(NamedTuple):
         return self.user_id.encode()
 
     @property
-    def is_user(self) -> bool:
-        return self.state.packed(USERS, self.key) is not None
+    def admitting_option(self) -> str | None:
+        """The gateway's own option by which the password is enough."""
+        if self.has_rule:
+            return None
+        return at_gateways.admitting_option(
+            self.state, self.application.exemptions, self.user_id, self.now_ms, in_exempt_network=self.in_exempt_network
+        )
 
     @property
     def methods(self) -> frozenset[Proof]:
@@ -73,31 +77,9 @@ def _bypass_until_ms(case: Case) -> int:
     return bypass.expires_ms if (bypass := case.state.read(BYPASSES, case.key)) else 0
 
 
-def _is_in_exempt_network(case: Case) -> bool:
-    """A gateway looks at `require_token` first."""
-    is_asked = case.in_exempt_network and not case.has_rule and not _needs_no_token(case)
-    return is_asked and case.is_user and not is_held_up(case.state, case.key, case.now_ms)
-
-
 def _remembers_calls(case: Case) -> bool:
     has_phone = not case.methods.isdisjoint({Proof.PHONE_CALL, Proof.APP})
-    return bool(case.options.get("remember_call_s")) and not case.has_rule and has_phone
-
-
-def _needs_no_token(case: Case) -> bool:
-    state, now_ms = case.state, case.now_ms
-    return (
-        case.application.exempts_unenrolled
-        and not case.has_rule
-        and case.is_user
-        and requirements.is_unenrolled(state, case.key, now_ms)
-        and not blocks.is_blocked(state, case.key, now_ms)
-        and not requirements.is_in_doubt(state, resolver.resolve(state, case.user_id), now_ms)
-    )
-
-
-def _needs_no_user(case: Case) -> bool:
-    return case.options.get("require_user_match") is False and not case.has_rule and not case.is_user
+    return bool(case.application.exemptions.remember_call_s) and not case.has_rule and has_phone
 
 
 def _takes_a_code_alone(case: Case) -> bool:
@@ -119,10 +101,10 @@ CAUSES: Final[Mapping[str, Cause]] = {
         REMEMBERED_BROWSER,
     ),
     "bypass": Cause(lambda case: Proof.BYPASS in case.methods, event=BYPASS, until_ms=_bypass_until_ms),
-    "exempt_networks": Cause(_is_in_exempt_network, event=exemptions.NETWORK),
-    "remember_call_s": Cause(_remembers_calls, event=exemptions.REMEMBERED),
-    "require_token": Cause(_needs_no_token),
-    "require_user_match": Cause(_needs_no_user),
+    EXEMPT_NETWORKS: Cause(lambda case: case.admitting_option == EXEMPT_NETWORKS, event=exemptions.NETWORK),
+    REMEMBER_CALL_S: Cause(_remembers_calls, event=exemptions.REMEMBERED),
+    REQUIRE_TOKEN: Cause(lambda case: case.admitting_option == REQUIRE_TOKEN),
+    REQUIRE_USER_MATCH: Cause(lambda case: case.admitting_option == REQUIRE_USER_MATCH),
     "on_unavailable": Cause(lambda case: case.options.get("on_unavailable") == "accept"),
     "remember_s": Cause(lambda case: case.options.get("remember_s") and case.methods),
     SINGLE_SIGN_ON: Cause(lambda case: case.options.get(SINGLE_SIGN_ON) and case.methods - _FALLBACKS),
@@ -142,10 +124,10 @@ def _options(*, nobody: str, **causes: str) -> dict[str, str | None]:
 OPTIONS: Final[Mapping[str, Mapping[str, str | None]]] = {
     "radius": _options(
         password=CODE_ONLY,
-        exempt_networks="exempt_networks",
-        remember_call_s="remember_call_s",
-        require_token="require_token",  # noqa: S106 - the name of a cause
-        require_user_match="require_user_match",
+        exempt_networks=EXEMPT_NETWORKS,
+        remember_call_s=REMEMBER_CALL_S,
+        require_token=REQUIRE_TOKEN,
+        require_user_match=REQUIRE_USER_MATCH,
         on_unavailable="on_unavailable",
         nobody="""addresses secret nas_identifiers application code_in_password code_digits method_in_password encoding
             change_pin require_message_authenticator timeout_s phones trust_address address_attribute attributes
@@ -174,7 +156,8 @@ OPTIONS: Final[Mapping[str, Mapping[str, str | None]]] = {
         first_factor=CODE_ONLY,
         password_checked=CODE_ONLY,
         offline=OFFLINE,
-        nobody="secret networks application trust_address change_pin decode_twice passkey_origins passkey_computers",
+        nobody="""secret networks application trust_address change_pin decode_twice passkey_origins passkey_computers
+            static_password""",
     ),
     "entra": _options(
         nobody="""tenant_id client_id application_id cloud people_file only_bound_people application methods proxy

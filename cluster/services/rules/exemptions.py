@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 from cluster.services.rules import population, traits
 from cluster.services.rules.applications import Options, application_of
+from cluster.services.rules.at_gateways import STRANGER, as_rule
 from cluster.services.rules.comparing import UNKNOWN
 from cluster.services.rules.exemption_causes import CAUSES, OPTIONS, SERVICE_ACCOUNTS, Case
 from cluster.services.rules.population import Population, Sides
@@ -23,7 +24,6 @@ from cluster.state.rules.worst_case import results_of
 from cluster.state.users.records import USERS, User
 
 _NEWCOMER: Final = "\0new"
-_STRANGER: Final = "\0stranger"
 
 
 class Way(NamedTuple):
@@ -105,7 +105,7 @@ class _Examination:
             for kind, keys in kinds.items()
         ]
         anyone, found = self._anyone(), dict[Way, Reach]()
-        for user_id, facts, count in (*subjects, (_NEWCOMER, anyone, 0), (_STRANGER, anyone, 0)):
+        for user_id, facts, count in (*subjects, (_NEWCOMER, anyone, 0), (STRANGER, anyone, 0)):
             own: set[Way] = set()
             for supposed in self._memberships(facts):
                 for key, decision in (yield from self._decided(supposed, situations)):
@@ -116,7 +116,7 @@ class _Examination:
                         if way not in own:
                             own.add(way)
                             reach.users += count
-                            reach.has_others |= user_id == _STRANGER
+                            reach.has_others |= user_id == STRANGER
                             reach.is_unconfirmed |= bool(count and facts.unknown_groups & (self._own | self._limit))
                 yield
         return found
@@ -140,12 +140,11 @@ class _Examination:
 
     def _situations(self) -> Generator[None, None, list[_Situation]]:
         """One of each set of situations that the application can't tell apart."""
-        index, networks = self._index, self._application.exempt_networks
-        rules, exempting = list(index.rules_of(self._own)), RuleIndex([Rule("", networks=networks)] * bool(networks))
+        index, exemptions = self._index, self._application.exemptions
+        rules = list(index.rules_of(self._own))
         places: dict[Hashable, tuple[bytes, bool]] = {UNKNOWN: (UNKNOWN, False)}
-        for each in filter(any, edges_of([*rules, *exempting.rules])):
-            # A gateway compares its exempt networks even with an address that rules don't get.
-            seen, is_exempt = each if self._application.has_address else UNKNOWN, bool(exempting.for_address(each))
+        for each in filter(any, edges_of([*rules, as_rule(exemptions)])):
+            seen, is_exempt = each if self._application.has_address else UNKNOWN, exemptions.covers(each)
             places.setdefault((index.for_address(seen) & self._own, is_exempt), (seen, is_exempt))
             yield
         hours, schedules = set[int](), {rule.schedule for rule in rules if rule.schedule}

@@ -84,6 +84,10 @@ class Side:
             users &= (final ^ (final - 1)) | self._always
         return (users & groups | (users & unknown_groups) << self.width) << self._shift
 
+    def bits_of(self, key: bytes) -> int:
+        """The same for the stored groups of a name, which need not be a user's."""
+        return self.bits(key.decode(), self.holding(known_groups.account_of(self.state, key)))
+
     def limit(self, application: str) -> int:
         """The bit of the application's permitted groups; 0 if everyone may enter."""
         return self._limits.get(self.permitted.get(application, ()), 0)
@@ -205,8 +209,7 @@ def sorted_into_kinds(sides: Sides, samples: traits.Samples) -> Generator[None, 
             if devices is None:
                 continue
             if alike is None or key in moved:
-                own = ((side, side.holding(known_groups.account_of(side.state, key))) for side in sides)
-                bits = sum(side.bits(key.decode(), holding) for side, holding in own)
+                bits = before.bits_of(key) | after.bits_of(key)
                 yield
             elif (bits := known.get(holding := groups.of(alike, key), -1)) == -1:
                 bits = known[holding] = before.bits(key.decode(), holding) | after.bits(key.decode(), holding)

@@ -4,7 +4,7 @@ from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Final
 
-from cluster.services.rules import group_checks
+from cluster.services.rules import at_gateways, group_checks
 from cluster.services.rules.applications import Options, checks_password, has_address
 from cluster.services.rules.rule_file import DAY_MS, last_day
 from cluster.state.apply import State
@@ -24,13 +24,12 @@ from cluster.state.rules.records import (
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import tallies
 from cluster.state.users.records import USERS
+from watchword.gateway_exemptions import NO_EXEMPTIONS
 from watchword.v1.rules_pb2 import RuleWarning
 
 ENDS_SOON_MS: Final = 14 * DAY_MS
 WARNINGS_MAX: Final = 200
 _UNKNOWN: Final = b""  # as an address
-# The options with which a RADIUS client admits users on its own, with their harmless values.
-_WHERE_NO_RULE: Final = {"exempt_networks": [], "require_token": True, "require_user_match": True, "remember_call_s": 0}
 
 
 def problems(state: State, now_ms: int) -> Iterator[RuleWarning]:
@@ -233,8 +232,8 @@ def _escapes(index: RuleIndex, applications: Mapping[str, Options]) -> Iterator[
         if options.get("on_unavailable") == "accept":
             text = f'"{name}" has on_unavailable = "accept": during an outage it admits users whom a rule denies'
             yield RuleWarning(kind="escapes", subject=name, text=text, variant="outage")
-        for option, harmless in _WHERE_NO_RULE.items():
-            if options.get(option, harmless) != harmless:
+        for option, value in at_gateways.exemptions_in(options)._asdict().items():
+            if value != getattr(NO_EXEMPTIONS, option):
                 text = f'"{name}" has the option {option}, which exempts users where no rule matches, and only there'
                 yield RuleWarning(kind="escapes", subject=name, text=text, detail=option)
 

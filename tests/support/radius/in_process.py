@@ -20,12 +20,12 @@ from frontends.radius.server import Server
 from frontends.radius.sign_in import AccessRequests
 from frontends.radius.sockets import listen
 from frontends.sign_in.accounts import AccountNames
-from frontends.sign_in.cluster import EnrollmentStatus
 from frontends.sign_in.gateways import Gateways
 from tests.support.radius.asking import SECRET
 from watchword import errors
 from watchword.access import Requirement
 from watchword.challenge import Challenge
+from watchword.gateway_exemptions import EnrollmentStatus
 from watchword.ms_chap_calls import MsChapVerification
 from watchword.v1.first_factor_pb2 import RefusedSignIn
 from watchword.verification import Verification
