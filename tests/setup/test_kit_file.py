@@ -1,7 +1,9 @@
 """The recovery kit's file, its warnings, and the sealing of the key-encryption key by a simulated TPM."""
 
 import os
+import quopri
 import socket
+import textwrap
 
 import pytest
 
@@ -28,6 +30,20 @@ def test_a_kit_opens_as_users_store_and_type_it():
     assert [opened(each) for each in saved] == [KIT] * 3
     assert opened(data, " ol23 4567 89ab cdef ghjk mnpq") == KIT
     assert b"secret" not in kit_file.body_of("kit", data)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "cp1252", "mac-roman", "utf-16", "utf-16-be", "utf-32"])
+@pytest.mark.parametrize("padding", range(3))
+def test_a_kit_opens_after_a_trip_through_email(encoding, padding):
+    kit = kit_file.Kit("kit", {"kek.key": bytes(2_500 + padding)})
+    text = "Grüße\n" + kit_file.sealed(kit, PASSPHRASE, os.urandom).decode() + "-- \nSent from my phone\n"
+    forms = [
+        textwrap.fill(" ".join(text.split()), 72),
+        textwrap.fill(text, 17, initial_indent="> > ", subsequent_indent="> > "),
+        text.replace("--", "\N{EM DASH}").replace(" ", "\N{NO-BREAK SPACE}"),
+        quopri.encodestring(textwrap.indent(text, ">\N{NO-BREAK SPACE}").encode()).decode(),
+    ]
+    assert [opened(each.encode(encoding)) for each in forms] == [kit] * len(forms)
 
 
 def test_a_kit_of_this_release_opens():

@@ -5,7 +5,7 @@ After the heading come 12 bytes of nonce and an AES-256-GCM ciphertext, in Base6
 """
 
 import base64
-import binascii
+import quopri
 import re
 import textwrap
 from collections.abc import Callable
@@ -18,7 +18,6 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from watchword.errors import InvalidArgument
-from watchword.text_files import UnusableFile, text_of
 
 BYTES_MAX: Final = 128 * 1024
 KEK, ROOT_KEY, RECOVERY_KEY, CA = "kek.key", "root.key", "recovery.key", "ca.pem"
@@ -31,6 +30,7 @@ Leave out BACKUPS to fetch the off-site copies.
 _ALPHABET: Final = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"  # Crockford's, without letters that look like digits
 _LOOKALIKES: Final = str.maketrans("OIL", "011")
 _NONCE_BYTES: Final = 12
+_ENCODINGS: Final = ("utf-16-le", "utf-16-be", "ascii")  # the last one also reads UTF-8, UTF-32 and the code pages
 
 
 class Kit(msgspec.Struct, frozen=True):
@@ -59,20 +59,24 @@ def sealed(kit: Kit, passphrase: str, random: Callable[[int], bytes]) -> bytes:
 
 
 def body_of(name: str, data: bytes) -> bytes:
-    """The encrypted part of a kit's file, whatever an editor or a password manager did to its lines.
+    """The encrypted part of a kit's file, whatever an editor, an email program or a password manager did to its lines.
+
+    Only the characters of Base64 count, also in the markers. That is safe, because the result is authenticated.
 
     Raises:
         InvalidArgument: it is no kit, or it is cut off.
     """
-    try:
-        text = text_of(data) if len(data) <= BYTES_MAX else ""
-        if _BEGIN in text and _END in text:
-            body = base64.b64decode("".join(text.partition(_BEGIN)[2].partition(_END)[0].split()), validate=True)
-            if len(body) > _NONCE_BYTES:
-                return body
-    except (UnusableFile, binascii.Error, ValueError):
-        pass
+    for encoding in _ENCODINGS if len(data) <= BYTES_MAX else ():
+        text = _base64_in(data.decode(encoding, "ignore"))
+        body, end, _ = text.partition(_base64_in(_BEGIN))[2].partition(_base64_in(_END))
+        if end and len(body) % 4 != 1 and len(decoded := base64.b64decode(body + b"==")) > _NONCE_BYTES:
+            return decoded
     raise InvalidArgument(f"{name} is not a complete recovery kit", reason="NOT_A_KIT", advice="copy the file again")
+
+
+def _base64_in(text: str) -> bytes:
+    """The source of an email may be in the quoted-printable encoding, whose escapes never occur in a kit."""
+    return re.sub(rb"[^A-Za-z0-9+/]", b"", quopri.decodestring(text.encode()))
 
 
 def opened(name: str, body: bytes, passphrase: str) -> Kit:

@@ -1,4 +1,6 @@
-"""Small texts from people and disks: keys, recovery keys, recipients, and a backup's verification record."""
+"""Small texts from people and disks: keys, recovery keys and kits, recipients, and a backup's verification record."""
+
+from contextlib import suppress
 
 from datastore import keys
 from datastore.errors import DatastoreError
@@ -13,8 +15,11 @@ from datastore.recipients import (
 )
 from datastore.verification_record import VerificationRecord, read_record, record_path, write_record
 from tests.fuzz.targets.sealing import KEYS, PATH, disk, fixed_random, one_line
+from tools.install import kit_file
+from watchword.errors import InvalidArgument
 
 _RECOVERY = RecoveryKey.of(bytes(range(32)))
+_KIT = kit_file.Kit("kit", {kit_file.KEK: b"key"})
 
 
 def _quick_hash(passphrase: bytes, salt: bytes, passes: int, memory_kib: int, lanes: int, *_: object) -> bytes:
@@ -38,6 +43,8 @@ def fuzz_one(data: bytes) -> None:
     _refused_or(lambda: load_recipient(disk(data), PATH))
     _refused_or(lambda: load_recipient(disk(), "recipient:" + data.decode("latin-1")))
     read_record(disk(data, record_path(PATH)), PATH)
+    with suppress(InvalidArgument):
+        assert kit_file.opened("it", kit_file.body_of("it", data), "passphrase") == _KIT
 
 
 def _refused_or(read: object) -> None:
@@ -58,5 +65,6 @@ def seeds() -> dict[str, bytes]:
         "costly": passphrase.replace("8192", str(ARGON2_MEMORY_KIB)).encode(),
         "recovery": recovery_text(_RECOVERY).encode(),
         "recipient": recipient_text(_RECOVERY.recipient).encode(),
+        "kit": kit_file.sealed(_KIT, "passphrase", fixed_random),
         "record": files.contents(record_path(PATH)),
     }
