@@ -211,8 +211,9 @@ def offsite(file: Path) -> Iterator[Probe]:
 
 
 async def _try_storage(file: Path) -> str:
+    from agent.offsite.access import StoreFailed
     from agent.offsite.copying import load_access
-    from agent.offsite.store import Store, StoreFailed
+    from agent.offsite.store import Store
 
     with Store(load_access(file), file.parent) as store:
         try:

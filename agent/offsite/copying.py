@@ -21,8 +21,9 @@ from typing import Final
 from structlog.typing import FilteringBoundLogger
 
 from agent.offsite import names
+from agent.offsite.access import Access, StoreFailed
 from agent.offsite.progress import Progress
-from agent.offsite.store import LONG_S, SECRET_BYTES_MAX, Access, Store, StoreFailed, rclone_path, secret_in
+from agent.offsite.store import LONG_S, SECRET_BYTES_MAX, Store, rclone_path, secret_in
 from cluster.node.backup.directory import CLOCK_DIFFERENCE_MS_MAX
 from cluster.node.logs import make_logger
 from cluster.node.service_manager import ServiceManager

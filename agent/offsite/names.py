@@ -15,10 +15,9 @@ from typing import Final
 from datastore.header import Identity
 
 _TIME: Final = "%Y%m%dT%H%M%SZ"
-VERSION: Final = r"-v[0-9-]{21}"  # rclone inserts this time into the names of an S3 object's earlier versions
 _NAME: Final = re.compile(
     r"watchword-([0-9a-f]{8})-([1-9][0-9]{0,9})-([0-9a-f]{8})-([0-9]{1,16})-([0-9]{1,16})-([0-9]{8}T[0-9]{6}Z)"
-    rf"-[0-9a-f]{{16}}(?:{VERSION})?\.(backup|tar)"
+    r"-[0-9a-f]{16}\.(backup|tar)"
 )
 
 

@@ -1,4 +1,4 @@
-"""The off-site storage, reached with rclone.
+"""The off-site storage. rclone uploads to it and reads SFTP servers, and `bucket` reads S3.
 
 rclone gets its configuration as environment variables, whose values it takes literally. So a secret never appears in a
 command line, and no text can add an option. It inherits no other configuration, and looks for no other credentials.
@@ -10,80 +10,33 @@ import shutil
 import subprocess
 import tempfile
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, suppress
 from datetime import UTC, datetime
+from functools import cached_property
 from pathlib import Path
-from typing import Final, Self
+from typing import TYPE_CHECKING, Final, Self
 from urllib.parse import urlsplit
 
-from msgspec import Struct
-
 from agent.machine.accounts import as_account
-from agent.offsite.names import VERSION
-from connectors.outgoing import NO_PROXY, ServerFailed
+from agent.offsite.access import REFUSED, TRANSFERS, Access, Stored, StoreFailed
+from agent.offsite.names import described_by
+from connectors.outgoing import NO_PROXY
 from frontends.site.offsite import OffsiteOptions
 from watchword.errors import FailedPrecondition, InvalidArgument
+
+if TYPE_CHECKING:
+    from agent.offsite.bucket import Bucket
 
 SECRET_BYTES_MAX: Final = 16 * 1024
 SHORT_S: Final = 60.0  # for a command that moves little data
 LONG_S: Final = 6 * 3600.0
-DETAIL_CHARACTERS_MAX: Final = 400
-REFUSED: Final = "the server does not permit this; check the account's permissions"
 _PATH: Final = "/usr/local/bin:/usr/bin"
 _INHERITED: Final = ("https_proxy", "no_proxy", "ssl_cert_file", "ssl_cert_dir")
 _FLAGS: Final = (
     *("--config=/dev/null", "--retries=1", "--low-level-retries=2", "--contimeout=10s", "--timeout=20s"),
     *("--use-server-modtime", "--log-level=ERROR", "--stats=0"),
 )
-# rclone's messages have times and request IDs. A problem that is reported to the cluster must not change each time.
-_CAUSES: Final = (
-    ("knownhosts", "its host key is not in host_keys; list all of the server's host keys there"),
-    ("private key", "the secret is not an SSH private key without a passphrase"),
-    ("unable to authenticate|InvalidAccessKeyId|SignatureDoesNotMatch", "it refuses the account; check its secret"),
-    ("RequestTimeTooSkewed", "its clock differs too much from this machine's"),
-    ("AuthorizationHeaderMalformed|Redirect|BucketRegionError", "the bucket is in another region; check region"),
-    ("AccessControlListNotSupported", 'the bucket refuses private files; set acl = "bucket-owner-full-control"'),
-    ("AccessDenied|Forbidden|permission denied", REFUSED),
-    ("NoSuchBucket|directory not found", "the bucket or folder does not exist"),
-    ("x509", "its certificate is not trusted; check ca_file"),
-    ("no such host", "its name can't be resolved"),
-    ("connection refused", "connection refused"),
-    ("timeout|deadline exceeded", "no answer within the timeout"),
-)
-
-
-class StoreFailed(ServerFailed):
-    """rclone has failed. `detail` is the end of its own message."""
-
-    def __init__(self, detail: str) -> None:
-        causes = (cause for pattern, cause in _CAUSES if re.search(pattern, detail))
-        super().__init__(next(causes, "rclone has failed; `watchword site check` shows its message"))
-        self.detail = "".join(each if each.isprintable() else " " for each in detail[-DETAIL_CHARACTERS_MAX:]).strip()
-
-    def explained(self) -> str:
-        """The cause, or else rclone's own words."""
-        return self.detail if str(self).startswith("rclone") else str(self)
-
-
-class Access(Struct, frozen=True):
-    """Everything that is needed to reach the storage. `secret` and `ca` are the values that the options name."""
-
-    options: OffsiteOptions
-    secret: str
-    ca: bytes = b""
-
-    def __repr__(self) -> str:
-        return f"Access({self.options.url})"
-
-
-@dataclass(frozen=True, slots=True)
-class Stored:
-    """One version of a file. `stored_s` is when the server received it, by the server's clock."""
-
-    name: str
-    size: int
-    stored_s: int
 
 
 def secret_in(data: bytes, options: OffsiteOptions) -> str:
@@ -108,17 +61,17 @@ def rclone_path() -> str:
 class Store:
     """A context manager. Its methods block, raise StoreFailed or OSError, and may be used by several threads.
 
+    Those that need rclone raise FailedPrecondition without it. Reading a bucket doesn't need it.
     `memory` is a folder for the private key. With an `owner`, rclone runs as that user and group instead of root.
     """
 
     def __init__(self, access: Access, memory: Path, owner: tuple[int, int] | None = None) -> None:
         self._access, self._options, self._owner = access, access.options, owner
-        self._program = rclone_path()
         self._home = self.new_folder(memory)
         self._running: set[subprocess.Popen[bytes]] = set()
         path = self._options.path
         self._remote = f"offsite:{path if self._options.is_sftp else path.relative_to('/')}"
-        self._versions = () if self._options.is_sftp else ("--s3-versions",)
+        self._closing = ExitStack()
         self._environment = self._configuration()
 
     def __enter__(self) -> Self:
@@ -127,7 +80,21 @@ class Store:
     def __exit__(self, *_: object) -> None:
         for each in [*self._running]:
             each.kill()
+        self._closing.close()
         shutil.rmtree(self._home, ignore_errors=True)
+
+    @cached_property
+    def _bucket(self) -> "Bucket":
+        from agent.offsite.bucket import Bucket  # the service that only uploads saves botocore's memory
+
+        bucket = Bucket(self._access, self._environment.get("RCLONE_CA_CERT"))
+        self._closing.callback(bucket.close)
+        return bucket
+
+    @property
+    def lacks_versions(self) -> bool:
+        """Whether `versions` has had to leave out a bucket's overwritten and hidden files."""
+        return not self._options.is_sftp and self._bucket.lacks_versions
 
     def new_folder(self, parent: Path | None = None) -> Path:
         """A new private folder that rclone may use. The caller removes it."""
@@ -142,24 +109,34 @@ class Store:
 
     def versions(self) -> Iterator[Stored]:
         """All files. With S3 that includes every version that was overwritten, or hidden by a delete marker."""
-        with self._output("lsf", "--files-only", "--format=tsp", *self._versions, self._remote) as lines:
+        if not self._options.is_sftp:
+            yield from self._bucket.versions()
+            return
+        with self._output("lsf", "--files-only", "--format=tsp", self._remote) as lines:
             for line in lines:
                 with suppress(ValueError):  # a name with a line break
                     time, size, name = line.decode().rstrip("\n").split(";", 2)
                     yield Stored(name, int(size), int(datetime.fromisoformat(time).replace(tzinfo=UTC).timestamp()))
 
-    def get(self, names: Sequence[str], folder: Path) -> None:
-        """Download files that `versions` has named. Each gets the time at which it was stored."""
-        flags = ["--files-from-raw=-", "--multi-thread-streams=0", "--low-level-retries=5", "--transfers=8"]
-        # rclone 1.60 finds an earlier version only by listing everything.
-        is_earlier = self._versions and any(re.search(VERSION, each) for each in names)
-        flags += self._versions if is_earlier else ["--no-traverse"]
-        self._run("copy", *flags, self._remote, str(folder), given="\n".join(names))
+    def get(self, files: Sequence[Stored], folder: Path) -> None:
+        """Download files with our names to their `local_name`. Each gets the time at which it was stored."""
+        if self._options.is_sftp:
+            flags = ("--files-from-raw=-", "--no-traverse", "--multi-thread-streams=0", "--low-level-retries=5")
+            given = "\n".join(each.name for each in files)
+            self._run("copy", *flags, f"--transfers={TRANSFERS}", self._remote, str(folder), given=given)
+        else:
+            with ThreadPoolExecutor(TRANSFERS) as pool:
+                list(pool.map(self._bucket.download, files, (folder / each.local_name for each in files)))
 
-    def try_reading(self) -> None:
-        """List the storage, and download its smallest file."""
-        if (smallest := min(self.versions(), key=lambda each: each.size, default=None)) is not None:
-            self.get([smallest.name], self.new_folder(self._home))
+    def try_reading(self, cluster_id: str) -> bool:
+        """Find and download one of the cluster's backups, as a restore would. Returns False if there is none."""
+        for each in self.versions():
+            if (said := described_by(each.name)) and said.is_backup and cluster_id.startswith(said.cluster):
+                folder = self.new_folder()
+                self._closing.callback(shutil.rmtree, folder, ignore_errors=True)
+                self.get([each], folder)
+                return True
+        return False
 
     def try_writing(self) -> str:
         """Store a small file, and return its name."""
@@ -233,7 +210,7 @@ class Store:
         account = as_account(self._owner) if self._owner and self._owner[0] != os.geteuid() else []
         with tempfile.TemporaryFile() as output:
             process = subprocess.Popen(  # noqa: S603 - the arguments are fixed words and checked paths
-                [*account, self._program, verb, *_FLAGS, *words],
+                [*account, rclone_path(), verb, *_FLAGS, *words],
                 stdin=subprocess.PIPE,
                 stdout=output,
                 stderr=subprocess.PIPE,

@@ -9,13 +9,13 @@ from dataclasses import replace
 import pytest
 
 from agent.offsite import copying
+from agent.offsite.access import StoreFailed
 from agent.offsite.names import described_by
 from agent.offsite.progress import Freshness, Progress, progress_in
-from agent.offsite.store import StoreFailed
 from cluster.node.errors import DataRefusedError
 from cluster.node.storage.replay import Until
 from datastore.backup_files import GroupReadableFiles
-from tests.offsite.folders import IDENTITY, PUBLIC, START_MS, STRANGE, Folder, LocalStore, fetch
+from tests.support.offsite.folders import IDENTITY, PUBLIC, START_MS, STRANGE, Folder, LocalStore, fetch
 
 
 @pytest.fixture

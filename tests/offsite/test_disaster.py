@@ -17,6 +17,7 @@ from tests.support.end_to_end.running import code, wait_for
 from tests.support.faults.network import THIS_MACHINE
 from tests.support.locations.distant_hosts import location_of, locations
 from tests.support.locations.two_locations import answer_to
+from tests.support.offsite.minio import BUCKET, SECRET, minio_server
 from tests.support.offsite.servers import USER, s3_server
 from tests.support.radius.asking import ACCEPT, access_request
 from tests.support.setup.gateway import CODES, add_bob, is_accepted
@@ -112,6 +113,38 @@ def test_copies_by_sftp_are_watched_and_restore_the_cluster(new_host, sftp, tmp_
     assert new.run("restore", "--kit", kit, "--json", stdin=done.document["passphrase"]).document["users"] == 1
     assert is_accepted(new, made["gateway"]["secret"], CODES[22])
     until_copied(new)
+
+
+@pytest.fixture
+def minio(tmp_path):
+    with minio_server(tmp_path / "minio") as server:
+        yield server
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_overwritten_and_hidden_copies_in_minio_restore_the_cluster(minio, new_host, tmp_path):
+    host, table = new_host(), {"url": f"{minio.url}/a/folder", "account": "writer", "allow_plain": True}
+    made = set_up(host, tmp_path)
+    add_offsite(host, "a-mistyped-secret", **table, interval_s=1)
+    done, kit = new_kit(host, made, tmp_path, "--offsite-account", "reader", secret=SECRET)
+    assert "finds no backup of this cluster" in done.stderr
+    assert host.run("secret", "set", "offsite", stdin=SECRET).code == 0
+    add_bob(host)
+    until_copied(host)
+    done, kit = new_kit(host, done.document, tmp_path)
+    assert "warning" not in done.stderr
+    until_copied(host)
+    destroy(host)
+    shutil.rmtree(tmp_path / "backups")
+    for place, name in enumerate(minio.names()):
+        minio.owner.put_object(Bucket=BUCKET, Key=name, Body=b"overwritten")
+        if place % 2:
+            minio.owner.delete_object(Bucket=BUCKET, Key=name)
+
+    new = new_host("vpn-9")
+    assert new.run("restore", "--kit", kit, "--json", stdin=done.document["passphrase"]).document["users"] == 1
+    assert is_accepted(new, made["gateway"]["secret"], CODES[22])
 
 
 def join(host, made):

@@ -5,7 +5,8 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
-from agent.offsite.store import SHORT_S, Access, Store, StoreFailed
+from agent.offsite.access import Access, StoreFailed
+from agent.offsite.store import SHORT_S, Store
 from frontends.site.offsite import OffsiteOptions
 from tests.support.debian_packages import program
 

@@ -1,12 +1,12 @@
 """rclone against real servers."""
 
 import subprocess
-import time
 
 import pytest
 
-from agent.offsite.store import REFUSED, Store, StoreFailed
-from tests.offsite.folders import Folder, fetch
+from agent.offsite.access import REFUSED, StoreFailed
+from agent.offsite.store import Store
+from tests.support.offsite.folders import Folder, fetch
 from tests.support.offsite.servers import new_key
 
 
@@ -55,7 +55,6 @@ def test_files_that_were_deleted_or_overwritten_in_a_bucket_are_fetched(s3, tmp_
     with Store(s3.access(f"{bucket}/mfa"), tmp_path) as store:
         node = Folder(tmp_path, store).backup(10).archive(11, 12).copy().archive(13, 13).copy()
         first, second, third = s3.names(bucket)
-        time.sleep(1)  # moto dates versions to the second, and rclone tells them apart by their times
         for each in (first, second):
             s3.request("PUT", f"{bucket}/{each}", content=b"overwritten")
         for each in (second, third):

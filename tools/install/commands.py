@@ -283,6 +283,11 @@ async def create(
     document = {"file": str(made.file), "passphrase": made.passphrase, "has_root_key": made.has_root_key}
     offsite = {"url": reader.access.options.url, "can_write": reader.can_write} if reader else None
     session.output.answer(document | {"offsite": offsite}, *made.lines())
+    if reader and not reader.has_backup:
+        session.output.note(
+            "warning: the kit's account finds no backup of this cluster off site; when `watchword status` shows an"
+            " off-site copy, check the kit with `watchword drill --kit KIT`"
+        )
     if reader and reader.can_write:
         session.output.note("warning: the kit's account can write to the off-site storage; allow it only to read")
     if not made.has_root_key:

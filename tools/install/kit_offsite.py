@@ -12,7 +12,8 @@ import msgspec
 
 from agent.directory import load_kept
 from agent.machine.host import Host
-from agent.offsite.store import Access, Store, StoreFailed, secret_in
+from agent.offsite.access import Access, StoreFailed
+from agent.offsite.store import Store, secret_in
 from frontends.site import reading, services
 from frontends.site.offsite import SERVICE, OffsiteOptions
 from tools.install.kit_file import Kit
@@ -30,6 +31,7 @@ class Reader(msgspec.Struct, frozen=True):
     cluster_id: str
     access: Access
     can_write: bool = False
+    has_backup: bool = False  # the account could download one of the cluster's backups when the kit was created
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +74,7 @@ async def new_reader(client: Client, host: Host, former: Kit | None, given: Give
         raise InvalidArgument("--offsite-account is not valid", advice="give an access key ID or a user name") from None
     ca = _delivered(host, table["ca_file"].name) if options.ca_file else b""
     reader = Reader((await client.get_status()).cluster_id, Access(options, secret, ca))
-    return msgspec.structs.replace(reader, can_write=await asyncio.to_thread(_can_write, reader, host))
+    return await asyncio.to_thread(_tested, reader, host)
 
 
 def _delivered(host: Host, name: str) -> bytes:
@@ -84,16 +86,16 @@ def _delivered(host: Host, name: str) -> bytes:
     raise FailedPrecondition(f"this machine lacks the file {name}", advice="run this where the service offsite runs")
 
 
-def _can_write(reader: Reader, host: Host) -> bool:
+def _tested(reader: Reader, host: Host) -> Reader:
     """Raises FailedPrecondition unless the account can list the storage, and download from it."""
     with store_of(reader, host) as store:
         try:
-            store.try_reading()
+            reader = msgspec.structs.replace(reader, has_backup=store.try_reading(reader.cluster_id))
         except StoreFailed as error:
             what = f"the kit's account can't read {reader.access.options.url}: {error.explained()}"
             raise FailedPrecondition(what, advice=f"fix this, or name another account: {ADD}") from error
         try:
             store.try_writing()
         except StoreFailed:
-            return False
-        return True
+            return reader
+        return msgspec.structs.replace(reader, can_write=True)

@@ -7,7 +7,7 @@ what its name says. A file that can't be downloaded stops the restore, because s
 
 import shutil
 import tarfile
-from collections import defaultdict
+import tempfile
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -17,7 +17,9 @@ from pathlib import Path
 from typing import Final, NamedTuple, TypeVar
 
 from agent.offsite import names
-from agent.offsite.store import Store, Stored
+from agent.offsite.access import Stored
+from agent.offsite.listing import Copies, Copy, by_incarnation
+from agent.offsite.store import Store
 from cluster.node.backup.pieces import Piece, archive_piece, backup_piece
 from cluster.node.errors import DataRefusedError
 from cluster.node.restore.histories import NO_CHOICE, Choice, History, Undecided, histories_of, in_order
@@ -61,11 +63,6 @@ class Fetched:
     incarnation: str = ""
 
 
-class _Copy(NamedTuple):
-    stored: Stored
-    said: names.Described
-
-
 class _Backup(NamedTuple):
     """An authentic backup that was downloaded."""
 
@@ -80,24 +77,27 @@ def trusted_keys(keys: OpeningKeys, wanted: Wanted) -> OpeningKeys:
 
 
 class Fetching:
-    """`target` becomes a folder of backups and archive files. rclone writes to `incoming`, on the same disk."""
+    """`target` becomes a folder of backups and archive files. Downloads go to `incoming`, on the same disk."""
 
     def __init__(self, store: Store, keys: OpeningKeys, wanted: Wanted, incoming: Path, target: Path) -> None:
         self._store, self._keys, self._wanted = store, keys, wanted
         self._incoming, self._target, self._files = incoming, target, BackupFiles()
         self._unpacked = target / "unpacked"  # two histories may have archive files of the same name
         self._trusted, self._cluster_id = trusted_keys(keys, wanted), ""
-        self._backups: dict[str, _Backup | None] = {}  # by the stored name, like the next two
-        self._bundles: dict[str, list[Piece]] = {}
-        self._with_other_key: set[str] = set()
+        self._backups: dict[Stored, _Backup | None] = {}
+        self._bundles: dict[Stored, list[Piece]] = {}
+        self._with_other_key: set[Stored] = set()
         self._result = Fetched()
 
     def fetch(self, cluster_id: str) -> Fetched:
         """Raises DataRefusedError, StoreFailed, DatastoreError and OSError."""
-        self._cluster_id, wanted = cluster_id, self._wanted
+        self._cluster_id = cluster_id
         self._unpacked.mkdir()
-        copies = self._list()
-        histories = self._histories(copies)
+        with tempfile.TemporaryFile(dir=self._target) as spool:
+            return self._fetch(by_incarnation(self._list(), cluster_id, spool))
+
+    def _fetch(self, copies: dict[str, Copies]) -> Fetched:
+        histories, wanted = self._histories(copies), self._wanted
         self._result.highest = max((each.counter for each in histories if each.pieces), default=0)
         try:
             for chosen in in_order(histories, wanted.choice, wanted.until) if self._result.highest else ():
@@ -117,56 +117,51 @@ class Fetching:
             f" ({len(self._result.skipped)} files were skipped); check the kit and the command's options{others}"
         )
 
-    def _list(self) -> dict[str, list[_Copy]]:
-        """The candidates, by incarnation."""
-        found, before_ms, cluster = defaultdict(list), self._wanted.stored_before_ms, self._cluster_id[:8]
-        for stored in self._store.versions():
-            said = names.described_by(stored.name)
-            if said and said.cluster == cluster and (before_ms is None or (stored.stored_s + 1) * 1000 <= before_ms):
-                found[said.incarnation].append(_Copy(stored, said))
-        return found
+    def _list(self) -> Iterator[Stored]:
+        before_ms = self._wanted.stored_before_ms
+        return (it for it in self._store.versions() if before_ms is None or (it.stored_s + 1) * 1000 <= before_ms)
 
-    def _histories(self, copies: dict[str, list[_Copy]]) -> list[History]:
+    def _histories(self, copies: dict[str, Copies]) -> list[History]:
         """The histories to choose from. An incarnation that had ended before a usable one began is not downloaded."""
         choice, until = self._wanted.choice, self._wanted.until
         found: list[History] = []
         usable: list[History] = []
-        for own in sorted(copies.values(), key=_last_named_ms, reverse=True):
-            said = own[0].said
+        for own in sorted(copies.values(), key=lambda each: each.last_ms, reverse=True):
+            said = own.said
             is_named = choice.incarnation.startswith(said.incarnation)
-            has_ended = any(said.counter < it.counter and _last_named_ms(own) <= (it.began_ms or 0) for it in usable)
+            has_ended = any(said.counter < it.counter and own.last_ms <= (it.began_ms or 0) for it in usable)
             if is_named or not (has_ended or choice.is_running):
                 found += (surveyed := self._survey(own))
                 if is_named or not choice.incarnation:
                     usable += (each for each in surveyed if self._newest(own, until, each.admits))
         return found
 
-    def _survey(self, own: Sequence[_Copy]) -> list[History]:
+    def _survey(self, own: Copies) -> list[History]:
         """The histories of one incarnation, from its newest backup and what was stored since."""
-        said, times_ms = own[0].said, [each.said.created_s * 1000 for each in own]
+        said = own.said
         incarnation = History(self._cluster_id, said.counter, said.prefix)
         if (newest := self._newest(own)) is None:
-            needs_key = any(each.stored.name in self._with_other_key for each in own)
-            return [replace(incarnation, began_ms=min(times_ms), written_ms=max(times_ms), needs_key=needs_key)]
+            needs_key = any(each.stored in self._with_other_key for each in own.backups)
+            return [replace(incarnation, began_ms=own.first_ms, written_ms=own.last_ms, needs_key=needs_key)]
         backups = [it.piece for it in (newest, *map(self._backup, _out_of_order(own))) if it is not None]
         if said.counter > 1:
             incarnation = replace(incarnation, origins=origins_in(self._files, backups, self._trusted))
-        incarnation = replace(incarnation, began_ms=min(times_ms))
-        since = [it for it in own if it.said.last > newest.said.last or it.said.created_s > newest.said.created_s]
+        incarnation = replace(incarnation, began_ms=own.first_ms)
+        since = own.bundles(newest.said.last, newest.said.created_s)
         found = histories_of(incarnation, [*{*backups, *self._archives(since, newest.identity)}])
         if len(found) == 1:
             return found
-        since += (each for each in own if each.said.last > min(it.end.index for it in backups))
+        since += own.bundles(min(it.end.index for it in backups))
         return histories_of(incarnation, [*{*backups, *self._archives(since, newest.identity)}])
 
-    def _take(self, history: History, own: Sequence[_Copy], until: Until) -> bool:
+    def _take(self, history: History, own: Copies, until: Until) -> bool:
         """Put the files of a history into the target folder. Returns False if none of its backups is old enough."""
         start, last = (self._newest(own, each, history.admits) for each in (until, EVERYTHING))
         if start is None or last is None:
             return False
         for each in (start, last):
             self._keep(each.piece, backup_name(each.identity, each.said.last, each.said.created_s * 1000))
-        for piece in self._archives([each for each in own if each.said.last > start.said.last], start.identity):
+        for piece in self._archives(own.bundles(start.said.last), start.identity):
             if history.admits(piece):
                 self._keep(piece, archive_name(start.identity, piece.points[0].index, piece.end.index))
         return True
@@ -176,21 +171,21 @@ class Fetching:
             Path(piece.path).rename(self._target / name)
 
     def _newest(
-        self, copies: Iterable[_Copy], until: Until = EVERYTHING, admits: Callable[[Piece], bool] = lambda _piece: True
+        self, own: Copies, until: Until = EVERYTHING, admits: Callable[[Piece], bool] = lambda _piece: True
     ) -> _Backup | None:
-        backups = [it for it in copies if it.said.is_backup and until.admits(it.said.last, it.said.created_s * 1000)]
+        backups = [it for it in own.backups if until.admits(it.said.last, it.said.created_s * 1000)]
         for copy in sorted(backups, key=lambda each: (-each.said.last, -each.said.created_s, each.stored.stored_s)):
             found = self._backup(copy)
             if found and until.admits(found.said.last, found.piece.end.stamp_ms or 0) and admits(found.piece):
                 return found
         return None
 
-    def _backup(self, copy: _Copy) -> _Backup | None:
-        if copy.stored.name not in self._backups:
-            self._backups[copy.stored.name] = self._downloaded_backup(copy)
-        return self._backups[copy.stored.name]
+    def _backup(self, copy: Copy) -> _Backup | None:
+        if copy.stored not in self._backups:
+            self._backups[copy.stored] = self._downloaded_backup(copy)
+        return self._backups[copy.stored]
 
-    def _downloaded_backup(self, copy: _Copy) -> _Backup | None:
+    def _downloaded_backup(self, copy: Copy) -> _Backup | None:
         (path,) = self._download([copy.stored])
         it = self._authentic(copy.stored, lambda keys: verify_data_file(self._files, str(path), keys, None))
         is_own = it is not None and it.identity.cluster_id == self._cluster_id
@@ -200,15 +195,15 @@ class Fetching:
         self._result.skipped.append(copy.stored.name)
         return None
 
-    def _archives(self, copies: Iterable[_Copy], identity: Identity) -> list[Piece]:
-        """The authentic archive files in the bundles among these copies."""
-        bundles = {each.stored.name: each.stored for each in copies if not each.said.is_backup}
-        for batch in _batches(each for name, each in bundles.items() if name not in self._bundles):
+    def _archives(self, files: Iterable[Stored], identity: Identity) -> list[Piece]:
+        """The authentic archive files in these bundles."""
+        bundles = dict.fromkeys(files)
+        for batch in _batches(each for each in bundles if each not in self._bundles):
             for stored, path in zip(batch, self._download(batch), strict=True):
-                if not self._unpack(stored, path, identity, self._bundles.setdefault(stored.name, [])):
+                if not self._unpack(stored, path, identity, self._bundles.setdefault(stored, [])):
                     self._result.skipped.append(stored.name)
                 path.unlink()
-        return [piece for name in bundles for piece in self._bundles[name]]
+        return [piece for each in bundles for piece in self._bundles[each]]
 
     def _unpack(self, stored: Stored, path: Path, identity: Identity, pieces: list[Piece]) -> bool:
         """Add the authentic archive files of a bundle to `pieces`. Returns whether it had nothing else."""
@@ -241,7 +236,7 @@ class Fetching:
         except (Damaged, ForeignFile):
             return None
         except WrongKey:
-            self._with_other_key.add(stored.name)
+            self._with_other_key.add(stored)
             if self._wanted.recovery_key_files:
                 return None
         with suppress(Damaged, ForeignFile, NewerFormat, WrongKey):
@@ -257,24 +252,20 @@ class Fetching:
         if 2 * sum(each.size for each in batch) > shutil.disk_usage(self._incoming).free:
             largest = max(batch, key=lambda each: each.size).name
             raise DataRefusedError(f"there is no room for {largest}; set TMPDIR to a larger disk, or {IF_ADDED}")
-        self._store.get([each.name for each in batch], self._incoming)
+        self._store.get(batch, self._incoming)
         for each in batch:
-            path = self._incoming / each.name
+            path = self._incoming / each.local_name
             if not path.is_file() or (path.stat().st_size, int(path.stat().st_mtime)) != (each.size, each.stored_s):
                 raise DataRefusedError(
                     f"{each.name} has changed since it was listed; make sure that no machine or intruder still writes"
                     " there, and run the command again"
                 )
-        return [self._incoming / each.name for each in batch]
+        return [self._incoming / each.local_name for each in batch]
 
 
-def _last_named_ms(copies: Iterable[_Copy]) -> int:
-    return max(each.said.created_s for each in copies) * 1000
-
-
-def _out_of_order(copies: Iterable[_Copy]) -> tuple[_Copy, ...]:
+def _out_of_order(own: Copies) -> tuple[Copy, ...]:
     """The last two backups of which the later one has fewer entries, as after a revert of all nodes."""
-    backups = sorted((it for it in copies if it.said.is_backup), key=lambda it: (it.said.created_s, it.said.last))
+    backups = sorted(own.backups, key=lambda it: (it.said.created_s, it.said.last))
     return next((pair for pair in reversed([*pairwise(backups)]) if pair[0].said.last > pair[1].said.last), ())
 
 

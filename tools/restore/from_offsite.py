@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from agent.machine.host import Host
-from agent.offsite.store import StoreFailed
+from agent.offsite.access import StoreFailed
 from cluster.node.errors import DataRefusedError
 from datastore.recipients import OpeningKeys
 from tools.install import kit_offsite
@@ -36,4 +36,6 @@ def fetched(host: Host, kit: Kit, keys: OpeningKeys, wanted: Wanted, output: Out
                 raise DataRefusedError(f"the copies can't be saved ({error.strerror}); set TMPDIR") from error
             finally:
                 shutil.rmtree(incoming, ignore_errors=True)
+                if store.lacks_versions:
+                    output.note("warning: this storage can't list all versions, so only the current files were read")
         yield Path(target), result

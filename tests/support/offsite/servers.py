@@ -15,7 +15,7 @@ import pytest
 from cryptography.hazmat.primitives import serialization as keys
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from agent.offsite.store import Access
+from agent.offsite.access import Access
 from frontends.site.offsite import OffsiteOptions
 from tests.support.debian_packages import program
 from tests.support.end_to_end.running import free_ports, wait_for

@@ -7,8 +7,8 @@ from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 
+from agent.offsite.access import Stored
 from agent.offsite.copying import Copier, incarnation_of
-from agent.offsite.store import Stored
 from cluster.node.restore.histories import Choice
 from cluster.raft.entries import pack_groups
 from datastore.archive import archive_name, write_archive
@@ -84,9 +84,9 @@ class LocalStore:
     def versions(self):
         return [Stored(it.name, it.stat().st_size, int(it.stat().st_mtime)) for it in sorted(self.path.iterdir())]
 
-    def get(self, names, folder):
-        for each in names:
-            shutil.copy2(self.path / each, folder)
+    def get(self, files, folder):
+        for each in files:
+            shutil.copy2(self.path / each.name, folder)
 
 
 def fetch(store, parent, incarnation="", **wanted):

@@ -1,0 +1,119 @@
+"""Listing and reading a bucket that is old, or whose provider has faults."""
+
+import os
+import ssl
+import subprocess
+import tracemalloc
+from dataclasses import replace
+
+import pytest
+
+from agent.offsite import bucket as reading
+from agent.offsite.access import Stored, StoreFailed
+from agent.offsite.names import described_by
+from agent.offsite.store import Store
+from tests.support.debian_packages import program
+from tests.support.offsite.folders import IDENTITY, Folder, LocalStore, fetch
+from tests.support.offsite.simulated_bucket import simulated_bucket
+
+
+@pytest.fixture
+def bucket():
+    with simulated_bucket() as made:
+        made.page_size = 2
+        yield made
+
+
+@pytest.fixture
+def node(bucket, tmp_path):
+    node = Folder(tmp_path, bucket).backup(10)
+    for index in range(11, 17):
+        node.archive(index, index).copy()
+    return node
+
+
+@pytest.fixture
+def store(bucket, tmp_path):
+    with Store(bucket.access(), tmp_path) as made:
+        yield made
+
+
+@pytest.mark.parametrize("gives_markers", [True, False])
+def test_every_page_is_read(bucket, node, store, tmp_path, gives_markers):
+    bucket.gives_version_markers = gives_markers
+    assert fetch(store, tmp_path)[0] == node.contents()
+    assert store.lacks_versions != gives_markers
+
+
+@pytest.mark.parametrize("gives_markers", [True, False])
+def test_no_listing_runs_forever(bucket, node, store, monkeypatch, gives_markers):
+    bucket.gives_version_markers, bucket.obeys_markers = gives_markers, False
+    with pytest.raises(StoreFailed) as raised:
+        list(store.versions())
+    assert "repeats a page" in raised.value.explained()
+    bucket.obeys_markers = True
+    monkeypatch.setattr(reading, "PAGES_MAX", 3)
+    with pytest.raises(StoreFailed) as raised:
+        list(store.versions())
+    assert "more than 3 pages" in raised.value.explained()
+
+
+def test_a_broken_transfer_is_repeated_and_never_skipped(bucket, node, store, tmp_path):
+    bucket.broken_transfers = 2
+    assert fetch(store, tmp_path)[0] == node.contents()
+    bucket.broken_transfers = 3
+    with pytest.raises(StoreFailed):
+        fetch(store, tmp_path)
+
+
+def test_the_configuration_of_other_tools_is_ignored(bucket, node, store, tmp_path, monkeypatch):
+    (tmp_path / ".aws").mkdir()
+    for name in ("config", "credentials"):
+        (tmp_path / ".aws" / name).write_text("botocore can't parse this")
+    with simulated_bucket() as other:
+        url = f"http://127.0.0.1:{other.server_port}"
+        variables = dict.fromkeys(("ENDPOINT_URL", "ENDPOINT_URL_S3", "EC2_METADATA_SERVICE_ENDPOINT"), url)
+        variables |= dict.fromkeys(("PROFILE", "ACCESS_KEY_ID", "SECRET_ACCESS_KEY", "DEFAULTS_MODE"), "other")
+        for name, value in (variables | {"USE_FIPS_ENDPOINT": "true"}).items():
+            monkeypatch.setenv(f"AWS_{name}", value)
+        monkeypatch.setenv("HOME", str(tmp_path))
+        assert fetch(store, tmp_path)[0] == node.contents()
+    assert (bucket.signers, other.signers) == ({"reader"}, set())
+
+
+def test_the_servers_certificate_is_verified(tmp_path):
+    words = "req -x509 -newkey ed25519 -nodes -keyout key -out pem -subj /CN=s3 -addext subjectAltName=IP:127.0.0.1"
+    subprocess.run([program("openssl", "openssl"), *words.split()], cwd=tmp_path, check=True, capture_output=True)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(tmp_path / "pem", tmp_path / "key")
+    with simulated_bucket(tls) as bucket:
+        with Store(bucket.access("https"), tmp_path) as store, pytest.raises(StoreFailed, match="check ca_file"):
+            list(store.versions())
+        with Store(bucket.access("https", (tmp_path / "pem").read_bytes()), tmp_path) as store:
+            assert list(store.versions()) == []
+
+
+def test_only_a_backup_of_this_cluster_shows_that_a_kit_can_read(bucket, store, tmp_path):
+    Folder(tmp_path, bucket, identity=replace(IDENTITY, cluster_id="b2" * 16)).backup(10).copy()
+    assert not store.try_reading(IDENTITY.cluster_id)
+    Folder(tmp_path, bucket).backup(10).copy()
+    assert store.try_reading(IDENTITY.cluster_id)
+
+
+def test_old_bundles_take_no_memory(tmp_path):
+    store, peaks = LocalStore(tmp_path / "store"), []
+    node = Folder(tmp_path, store).backup(10).archive(11, 12).copy()
+    present = store.versions()
+    old = replace(described_by(present[0].name), first=1, last=1, created_s=0, is_backup=False)
+    for count in (0, 5_000):
+
+        def versions(count=count):
+            yield from (Stored(old.name(os.urandom(8)), 99, 0) for _ in range(count))
+            yield from present
+
+        store.versions = versions
+        tracemalloc.start()
+        assert fetch(store, tmp_path)[0] == node.contents()
+        peaks.append(tracemalloc.get_traced_memory()[1])
+        tracemalloc.stop()
+    assert peaks[1] < peaks[0] + 100 * count

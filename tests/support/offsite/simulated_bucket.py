@@ -1,0 +1,78 @@
+"""An S3 bucket in this process, for what no real server here can show: a month of files, and providers' faults."""
+
+import threading
+from bisect import bisect, insort
+from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import parse_qsl, urlsplit
+
+from agent.offsite.access import Access
+from frontends.site.offsite import OffsiteOptions
+
+
+class SimulatedBucket(ThreadingHTTPServer):
+    """`names` is sorted, and may have names without contents. Each file has one version."""
+
+    page_size = 1_000
+    gives_version_markers = True  # Google Cloud Storage gives none
+    obeys_markers = True
+    broken_transfers = 0
+    request_queue_size = 64
+
+    def __init__(self):
+        super().__init__(("127.0.0.1", 0), _Handler)
+        self.names, self.contents, self.signers = [], {}, set()
+
+    def put(self, file, name, _timeout_s=0):
+        self.contents[name] = file.read_bytes()
+        insort(self.names, name)
+
+    def access(self, scheme="http", ca=b""):
+        url = f"{scheme}://127.0.0.1:{self.server_port}/bucket"
+        options = OffsiteOptions(url=url, account="reader", secret="file:x", allow_plain=True, proxy="none")
+        return Access(options, "the-secret", ca)
+
+    def page(self, query):
+        top, row = ("ListVersionsResult", "Version") if "versions" in query else ("ListBucketResult", "Contents")
+        first = bisect(self.names, query.get("key-marker") or query.get("marker", "")) if self.obeys_markers else 0
+        names, has_more = self.names[first : first + self.page_size], first + self.page_size < len(self.names)
+        parts = [f"<IsTruncated>{str(has_more).lower()}</IsTruncated>"]
+        if has_more and row == "Version" and self.gives_version_markers:
+            parts.append(f"<NextKeyMarker>{names[-1]}</NextKeyMarker><NextVersionIdMarker>1</NextVersionIdMarker>")
+        parts += (
+            f"<{row}><Key>{each}</Key><VersionId>1</VersionId><IsLatest>true</IsLatest>"
+            f"<LastModified>2026-01-01T00:00:00.000Z</LastModified><Size>{len(self.contents.get(each, b''))}</Size></{row}>"
+            for each in names
+        )
+        return f"<{top}>{''.join(parts)}</{top}>".encode()
+
+
+class _Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        bucket, url = self.server, urlsplit(self.path)
+        bucket.signers.add(self.headers["Authorization"].partition("Credential=")[2].partition("/")[0])
+        name = url.path[len("/bucket/") :]
+        body = bucket.contents[name] if name else bucket.page(dict(parse_qsl(url.query, keep_blank_values=True)))
+        self.send_response(200)
+        self.send_header("Content-Length", str(len(body)))
+        self.send_header("Last-Modified", "Thu, 01 Jan 2026 00:00:00 GMT")
+        self.end_headers()
+        if name and bucket.broken_transfers:
+            bucket.broken_transfers -= 1
+            body = body[:-1]
+        self.wfile.write(body)
+
+    def log_message(self, *_):
+        pass
+
+
+@contextmanager
+def simulated_bucket(tls=None):
+    with SimulatedBucket() as bucket:
+        if tls:
+            bucket.socket = tls.wrap_socket(bucket.socket, server_side=True)
+        threading.Thread(target=bucket.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            yield bucket
+        finally:
+            bucket.shutdown()
