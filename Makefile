@@ -1,5 +1,5 @@
 # The commands of a developer. All of them run in .venv, which is made when it is first needed. Outside .venv, only root
-# on Debian gets anything installed: Python's venv package, and the programs that the tests need.
+# on Debian gets anything installed: Python's venv package, and the programs that the slow and long tests need.
 
 # The system's Python is preferred, because the Debian package runs on it. A Python that was built without optimizations,
 # which is pyenv's default, also needs about 20% more processor time.
@@ -22,14 +22,15 @@ ARGS ?=
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help install demo up quick quick-tests test test-long flakes test-install test-site docs pictures deb image all-tests audit lint format proto soak power-cuts faults fuzz mutants bench clean
+.PHONY: help install demo up quick quick-tests test test-all test-slow test-long flakes test-install test-site docs pictures deb image audit lint format proto soak power-cuts faults fuzz mutants bench clean
 
 help:
 	@echo "make demo                    run the demo: a cluster with sample applications, users and a simulated phone"
 	@echo "make up [ARGS=...]           run a three-node cluster on this machine, in the foreground"
 	@echo "make install                 make .venv for development, with .venv/bin/watchword"
-	@echo "make quick                   run all checks, and the tests that are new or were quick in the last make test"
-	@echo "make test [TESTS=PATH]       run all checks and tests, or only the tests at PATH"
+	@echo "make test [TESTS=PATH]       run the linters and the quick tests, or all tests at PATH; make quick is an alias"
+	@echo "make test-slow               run the tests in tests/slow.txt; as root, this installs Debian packages"
+	@echo "make test-all                run both"
 	@echo "make test-long [TESTS=PATH]  run the scenarios that take over 10 s, and further cases of costly tests"
 	@echo "make test-install            install the package on machines with a real systemd, and test it (as root)"
 	@echo "make flakes [TESTS=PATH]     repeat the tests that changed since BASE=$(BASE), for ROUNDS=$(ROUNDS), beside BUSY=$(BUSY) processes;"
@@ -66,29 +67,42 @@ up: $(if $(wildcard .venv/.installed),.venv/.installed,.venv/.server)
 demo:
 	@$(MAKE) --no-print-directory up ARGS="--web --phones --dir .watchword-demo --port 7500 $(ARGS)"
 
-ifeq ($(strip $(TESTS)),)
-# The types are checked while the tests are collected, which keeps one core busy each.
-test: install
-	@$(MAKE) --no-print-directory -j 2 lint all-tests
+# The types are checked beside the tests.
+LINT_AND_QUICK_TESTS = $(MAKE) --no-print-directory -j 2 lint quick-tests
 
-all-tests:
-	.venv/bin/python -m tests.run --copies $(COPIES) -p tests.quick --record-durations tests
+ifeq ($(strip $(TESTS)),)
+test: install
+	+@$(LINT_AND_QUICK_TESTS)
+	@echo
+	@echo "The linters and the quick tests have passed. These commands run the others:"
+	@echo "  make test-all    also the slow tests, and those with Samba, Chromium and other"
+	@echo "                   real programs, which it installs if you are root"
+	@echo "  make test-long   the scenarios that take over 10 s each"
+	@echo "  make help        lists the tests of installed sites, faults and fuzzing"
 else
 test: install
 	.venv/bin/python -m pytest -q -p tests.side_by_side --copies $(COPIES) $(TESTS)
 endif
 
-quick: install
-	@$(MAKE) --no-print-directory -j 2 lint quick-tests
+quick: test
 
 quick-tests:
-	.venv/bin/python -m tests.run --copies $(COPIES) -p tests.quick --quick tests
+	.venv/bin/python -m tests.run --copies $(COPIES) -p tests.parts --part quick tests
+
+test-slow: install
+	@.venv/bin/python -m tests.support.debian_packages
+	.venv/bin/python -m tests.run --copies $(COPIES) -p tests.parts --part slow tests
+
+test-all: install
+	+@$(LINT_AND_QUICK_TESTS)
+	@$(MAKE) --no-print-directory test-slow
 
 flakes: install
 	.venv/bin/python -m tests.run --copies $(COPIES) -o console_output_style=classic -p tests.flakes \
 		--base $(BASE) --rounds $(ROUNDS) --busy $(BUSY) $(ARGS) $(or $(strip $(TESTS)),tests)
 
 test-long: install
+	@.venv/bin/python -m tests.support.debian_packages
 	.venv/bin/python -m tests.run --copies 2 -m long $(or $(strip $(TESTS)),tests)
 
 test-install: install

@@ -3,7 +3,8 @@
 Otherwise a promise could stay untested without notice. A skip stays a skip if its reason begins with "machine:": then
 this machine lacks something that a test can't install, such as a kernel module.
 
-Set WATCHWORD_SKIPS=fail on a machine that has root, FUSE and loop devices. Then these skips fail as well.
+Set WATCHWORD_SKIPS=fail on a machine that has root, FUSE and loop devices. Then these skips fail as well, as they
+always do in `make test`.
 """
 
 import gc
@@ -17,6 +18,8 @@ from functools import lru_cache
 import pytest
 from cryptography.hazmat.primitives import serialization
 from hypothesis import HealthCheck, settings
+
+from tests.parts import is_quick_part
 
 MACHINE = "machine:"
 SKIPS = "WATCHWORD_SKIPS"
@@ -93,7 +96,7 @@ def fail_unless_excused(report: pytest.TestReport | pytest.CollectReport) -> Non
     reason = skip_reason(report)
     if reason is None:
         return
-    if not is_whole_machine() and (reason.startswith(MACHINE) or not is_continuous_integration()):
+    if not (is_whole_machine() or is_quick_part()) and (reason.startswith(MACHINE) or not is_continuous_integration()):
         return
     report.outcome = "failed"
     report.longrepr = f"this test must not be skipped here: {reason}"

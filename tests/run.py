@@ -13,7 +13,6 @@ import os
 import shutil
 import signal
 import socket
-import subprocess
 import sys
 import tempfile
 from contextlib import suppress
@@ -74,7 +73,6 @@ def serve(tests: list[str]) -> int:
     listener.listen(64)
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # as tools.main does, also in tests that import it
     environment = {**os.environ, ADDRESS: address, LIKE: likeness(dict(os.environ))}
-    subprocess.Popen([sys.executable, "-m", "tests.support.debian_packages"])  # meanwhile, the tests are collected
     import_all()
     command = [sys.executable, "-m", "pytest", "-q", "-p", "tests.side_by_side", *tests]
     pytest = os.spawnve(os.P_NOWAIT, sys.executable, command, environment)
@@ -112,23 +110,27 @@ def start_copies(listener: socket.socket, ended: int) -> None:
             del copies[connection]
         if listener in readable:
             connection, _ = listener.accept()
-            copy = copy_for(connection)
-            copies[connection] = copy, pidfd_open(copy.pid or 0)
+            if copy := copy_for(connection):
+                copies[connection] = copy, pidfd_open(copy.pid or 0)
+            else:
+                connection.close()
 
 
-def copy_for(connection: socket.socket) -> BaseProcess:
-    """Start the copy that is asked for, and tell its number."""
+def copy_for(connection: socket.socket) -> BaseProcess | None:
+    """Start the copy that is asked for, and tell its number. A test may kill the asking process at any moment."""
     _, files, _, _ = socket.recv_fds(connection, 1, 4)
     length = int.from_bytes(connection.recv(LENGTH_BYTES, socket.MSG_WAITALL), "big")
-    asked = ast.literal_eval(connection.recv(length, socket.MSG_WAITALL).decode())
-    # It ends without freeing all objects, which would take most of its time.
-    copy = get_context("fork").Process(target=run, args=(files, *asked))
-    signal.pthread_sigmask(signal.SIG_BLOCK, ENDING)
-    copy.start()
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, ENDING)
+    asked, copy = connection.recv(length, socket.MSG_WAITALL), None
+    if asked and len(asked) == length:
+        # It ends without freeing all objects, which would take most of its time.
+        copy = get_context("fork").Process(target=run, args=(files, *ast.literal_eval(asked.decode())))
+        signal.pthread_sigmask(signal.SIG_BLOCK, ENDING)
+        copy.start()
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, ENDING)
+        with suppress(ConnectionError):  # `start_copies` then kills the copy
+            connection.sendall((copy.pid or 0).to_bytes(LENGTH_BYTES, "big"))
     for file in files:
         os.close(file)
-    connection.sendall((copy.pid or 0).to_bytes(LENGTH_BYTES, "big"))
     return copy
 
 

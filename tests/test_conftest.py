@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.parts import PART
+
 CONFTEST = Path(__file__).with_name("conftest.py")
 
 SKIPS = {
@@ -33,7 +35,7 @@ def test_which_skips_fail(tmp_path: Path, environment: dict[str, str], failed: s
     (tmp_path / "pytest.ini").write_text("[pytest]\n")
     for name, source in SKIPS.items():
         (tmp_path / f"test_{name}.py").write_text(source)
-    inherited = {name: value for name, value in os.environ.items() if not name.startswith(("CI", "PYTEST_"))}
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith(("CI", "PYTEST_", PART))}
     ended = subprocess.run(
         [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "--continue-on-collection-errors", "-rfE"],
         env={**inherited, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "WATCHWORD_SKIPS": "", **environment},

@@ -394,7 +394,7 @@ def test_with_a_static_password_nothing_else_starts_a_sign_in(tmp_path: Path) ->
 
 def test_a_static_password_must_withstand_guessing(tmp_path: Path) -> None:
     with pytest.raises(Exception, match="static_password must consist of at least 32"):
-        with_static_password(tmp_path, "code")
+        with_static_password(tmp_path, "code" * 7)
 
 
 @pytest.mark.parametrize("call", ["validate/check", "validate/triggerchallenge"])

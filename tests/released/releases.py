@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import gzip
 import json
+import lzma
 import os
 import subprocess
 import sys
@@ -13,7 +15,6 @@ from pathlib import Path
 from typing import Any
 
 from cluster.state.core.commands import VERSION
-from tests.support.debian_packages import program
 from tests.support.end_to_end.fake_time import faketime
 from tests.support.end_to_end.running import COMMAND, WAIT_S, Process
 
@@ -43,9 +44,9 @@ PORT = 17900  # the stored cluster's first port; `running.free_ports` gives it t
 
 def extract(archive: Path, directory: Path) -> None:
     """Private files keep their modes. In Debian 12, `tarfile` has no filters, and later versions ask for one."""
-    program("xz", "xz-utils")
+    unpacked = (lzma if archive.suffix == ".xz" else gzip).decompress(archive.read_bytes())
     directory.mkdir(parents=True, exist_ok=True)
-    subprocess.run(["tar", "--no-same-owner", "-xpf", archive, "-C", directory], check=True)
+    subprocess.run(["tar", "--no-same-owner", "-xpf", "-", "-C", directory], input=unpacked, check=True)
 
 
 def old_program(version: str, directory: Path) -> list[str]:

@@ -72,8 +72,8 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
         assert (new["entity_id"], new["certificate"]) == (old["entity_id"], old["certificate"])
         assert stored.answer("user", "show", "hanna")["scope"] == ["local:Berlin"]
 
-    if has_wiki:
-        old, new = stored.stored("wiki"), stored.answer("application", "show", "wiki")
+    for name in (each for each in ("wiki", "notes") if (stored.directory / f"{each}.json").exists()):
+        old, new = stored.stored(name), stored.answer("application", "show", name)
         assert (new["issuer"], new["client_id"]) == (old["issuer"], old["client_id"])
 
     added = stored.answer("events", "search", "--user", "anna", "--kind", "user_added")["events"]
@@ -88,7 +88,7 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
     assert stored.verify("dora", PIN + code(1)) == "ACCEPT"
 
     if COMMAND_VERSIONS[version] >= 10:  # the program's certificate still stands for its application
-        kiosk = ("--profile", str(stored.directory / "kiosk" / "client.toml"))
+        kiosk = ("--profile", str(stored.directory / ("till" if has_wiki else "kiosk") / "client.toml"))
         assert stored.verify("anna", PIN + code(5), *kiosk) == "ACCEPT"
         assert stored.verify("dora", PIN + code(2), *kiosk) == "REJECT"  # she is not in its permitted group
         assert stored.verify("dora", PIN + code(3)) == "ACCEPT"
@@ -164,7 +164,7 @@ def test_a_folder_that_an_early_release_writes_is_restored(stored: StoredCluster
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("version", "archive"), [("0.5.0", "cluster-oidc")])
+@pytest.mark.parametrize(("version", "archive"), [("0.5.0", "cluster-oidc"), ("0.6.0", "cluster-program")])
 def test_a_released_backup_folder_is_restored_with_its_archive(stored: StoredCluster, tmp_path: Path) -> None:
     cluster, node = stored.directory / "cluster", tmp_path / "restored"
     stored.answer(

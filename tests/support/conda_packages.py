@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.parts import needs
 from tests.support.kept_files import kept_path
 
 INSTALL_S = 300
@@ -14,6 +15,7 @@ INSTALL_S = 300
 
 def conda_program(name: str, version: str, program: str = "") -> str:
     """The path of a package's program, by default that of the same name. It is installed once for all tests."""
+    needs(name)
     directory = kept_path(f"{name}-{version}")
     installed = directory / "bin" / (program or name)
     with Path(f"{directory}.lock").open("w") as lock:

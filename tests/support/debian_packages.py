@@ -1,6 +1,6 @@
 """Installs Debian packages that tests need. Without root, the test is skipped if a package is missing.
 
-`tests.run` runs this file before all tests, since one installation is quicker than twenty. The tests start their own
+`make test-slow` runs this file first, since one installation is quicker than twenty. The tests start their own
 servers, so the packages' services are neither started nor enabled: Debian would let them listen on all addresses.
 """
 
@@ -8,16 +8,18 @@ import fcntl
 import os
 import shutil
 import subprocess
+import textwrap
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import pytest
 
+from tests.parts import needs
 from tests.support.kept_files import kept_path
 
 INSTALL_S = 600
 LOCK = kept_path("apt.lock")
-# What `make test` needs. The long tests install the rest when they come to it.
+# What `make test-slow` needs. The long tests install the rest when they come to it.
 OFTEN_NEEDED = (
     *("apache2-bin", "chromium-headless-shell", "curl", "eapoltest", "freeradius", "freeradius-common"),
     *("freeradius-utils", "fuse3", "haproxy", "iproute2", "iptables", "jq", "kamailio", "kamailio-tls-modules"),
@@ -33,6 +35,7 @@ SEARCHED = os.pathsep.join([os.environ.get("PATH", ""), "/usr/sbin", "/usr/bin"]
 
 def program(name: str, package: str) -> str:
     """The path of a program. Installs its package if it is missing; skips the test if that fails."""
+    needs(package)
     with LOCK.open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_SH)  # a package that is being installed has its program, but is not ready
         found = _found(name)
@@ -46,6 +49,7 @@ def program(name: str, package: str) -> str:
 
 def packages(*names: str) -> None:
     """Installs the missing ones of these packages. Skips the test if that fails."""
+    needs(", ".join(names))
     if _missing(names):
         _install(names, lambda: bool(_missing(names)))
     if left := _missing(names):
@@ -67,8 +71,12 @@ def _enabled() -> set[Path]:
     return {*Path("/etc").glob("systemd/system/*.wants/*"), *Path("/etc").glob("rc[2-5].d/S*")}
 
 
+def _can_install() -> bool:
+    return os.geteuid() == 0 and bool(shutil.which("apt-get"))
+
+
 def _install(names: Sequence[str], is_wanted: Callable[[], bool]) -> None:
-    if os.geteuid() != 0 or not shutil.which("apt-get"):
+    if not _can_install():
         return
     quiet = {**os.environ, "DEBIAN_FRONTEND": "noninteractive", "SYSTEMD_OFFLINE": "1"}
     options = ("-o", "DPkg::Lock::Timeout=120", "-o", "Dpkg::Options::=--force-unsafe-io", "--no-install-recommends")
@@ -89,4 +97,9 @@ def _install(names: Sequence[str], is_wanted: Callable[[], bool]) -> None:
 
 if __name__ == "__main__":
     if missing := _missing(OFTEN_NEEDED):
+        heading = "Installing these Debian packages and their dependencies; no service is started:"
+        if not _can_install():
+            heading = "Tests that need these packages are skipped; only root on Debian installs them:"
+        names = textwrap.fill(" ".join(sorted(missing)), 78, break_on_hyphens=False)
+        print(heading, textwrap.indent(names, "  "), sep="\n", flush=True)  # noqa: T201
         _install(missing, lambda: bool(_missing(missing)))

@@ -1,4 +1,4 @@
-"""Divides a test's cases between `make test` and `make test-long`."""
+"""Divides a test's cases between `make test-all` and `make test-long`."""
 
 from collections.abc import Iterable
 

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.parts import needs
 from tests.warm_start import ADDRESS, LIKE, likeness
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -22,6 +23,7 @@ def faketime(offset: str) -> dict[str, str]:
     """The environment in which a process has another wall clock; its monotonic clock stays right."""
     import libfaketime
 
+    needs("libfaketime, which not every platform has")
     library = next(Path(libfaketime.__file__).parent.rglob("libfaketime.so*"), None)
     if library is None:
         pytest.skip("machine: the package libfaketime has no library for it")

@@ -41,7 +41,8 @@ class SimulatedBucket(ThreadingHTTPServer):
             parts.append(f"<NextKeyMarker>{names[-1]}</NextKeyMarker><NextVersionIdMarker>1</NextVersionIdMarker>")
         parts += (
             f"<{row}><Key>{each}</Key><VersionId>1</VersionId><IsLatest>true</IsLatest>"
-            f"<LastModified>2026-01-01T00:00:00.000Z</LastModified><Size>{len(self.contents.get(each, b''))}</Size></{row}>"
+            "<LastModified>2026-01-01T00:00:00.000Z</LastModified>"
+            f"<Size>{len(self.contents.get(each, b''))}</Size></{row}>"
             for each in names
         )
         return f"<{top}>{''.join(parts)}</{top}>".encode()

@@ -1,0 +1,47 @@
+# The tests use Debian's packages, and need a privileged container for network namespaces, FUSE and loop devices.
+name: Tests
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: "17 2 * * 6"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  tests:
+    runs-on: ubuntu-latest
+    timeout-minutes: 100
+    container:
+      image: debian:12
+      options: --privileged --init
+    steps:
+      - run: apt-get update && apt-get install -y build-essential bzip2 ca-certificates git procps python3-venv
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+      - run: bash .ci/run
+
+  long:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    container:
+      image: debian:12
+      options: --privileged --init
+    steps:
+      - run: apt-get update && apt-get install -y build-essential bzip2 ca-certificates git procps python3-venv
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+      - run: make test-long
