@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from cluster.services.core.ports import Cause, Unavailable
+from frontends.plugins.transactions import REFUSED
 from tests.support.radius import freeradius, manual
 from tests.support.radius.asking import ACCEPT, CHALLENGE, REJECT
 from tests.support.radius.in_process import client
@@ -56,7 +57,7 @@ async def test_a_plugin_says_why_only_if_it_has_checked_the_password(org: Organi
     trusted, other = Plugin(org.frontend, tmp_path, "password_checked = true"), Plugin(org.frontend, tmp_path)
     for user, words in TOLD.items():
         outcome, details = await trusted.check(user)
-        assert outcome == "REJECT"
+        assert (outcome, details["transaction_id"]) == ("CHALLENGE", REFUSED)
         assert re.fullmatch(words, details["message"])
         assert (await other.check(user))[0] == "CHALLENGE"
         assert await other.check(user, WRONG) == await other.check("someone", WRONG)
@@ -68,7 +69,8 @@ async def test_another_spelling_at_a_plugin_does_not_avoid_the_second_factor(org
         await org.add(name, token=False)
     await org.apply(rule('unenrolled = "allow"'))
     plugin = Plugin(org.frontend, tmp_path, "password_checked = true", "[plugins.domains]", 'corp = "corp.example"')
-    assert [(await plugin.check(f"CORP\\{each}"))[0] for each in ("anna", "new")] == ["REJECT", "ACCEPT"]
+    assert (await plugin.check("CORP\\anna"))[1].get("transaction_id") == REFUSED
+    assert (await plugin.check("CORP\\new"))[0] == "ACCEPT"
 
 
 async def test_an_address_counts_only_if_the_application_trusts_it(org: Organization, tmp_path: Path) -> None:

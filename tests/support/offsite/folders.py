@@ -33,12 +33,12 @@ PUBLIC = replace(STRANGE, recipients=(RECOVERY.recipient,))  # anyone who has se
 class Folder:
     """A node's folder with its copier. Entry N is stamped N seconds after `start_ms`."""
 
-    def __init__(self, parent, store, keys=RING, identity=IDENTITY, start_ms=START_MS):
+    def __init__(self, parent: Path, store, keys=RING, identity=IDENTITY, start_ms=START_MS):
         self.path, self.keys, self.identity = Path(tempfile.mkdtemp(dir=parent)), keys, identity
         self.start_ms = start_ms
         self.copier = Copier(self.path, incarnation_of(identity), store.put)
 
-    def backup(self, index, later_s=0):
+    def backup(self, index: int, later_s=0):
         at_ms = self.start_ms + 1000 * index
         path = self.path / backup_name(self.identity, index, at_ms + 1000 * later_s)
         place = Position(index, 1, at_ms, self._digest(index))
@@ -74,7 +74,7 @@ def contents_of(folder):
 class LocalStore:
     """Has the methods of `Store` that copying and fetching use. `now_s` is the server's clock."""
 
-    def __init__(self, path):
+    def __init__(self, path: Path):
         self.path, self.now_s = path, 1000
         path.mkdir()
 
@@ -89,7 +89,7 @@ class LocalStore:
             shutil.copy2(self.path / each.name, folder)
 
 
-def fetch(store, parent, incarnation="", **wanted):
+def fetch(store, parent: Path, incarnation="", **wanted):
     """The files that a restore would get, by name, and the result."""
     incoming, target = (Path(tempfile.mkdtemp(dir=parent)) for _ in range(2))
     result = Fetching(store, KIT_KEYS, Wanted(choice=Choice(incarnation), **wanted), incoming, target).fetch(
