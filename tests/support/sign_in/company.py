@@ -96,7 +96,7 @@ class Company:
         plugins = {name: {"kind": "plugin", **own} for name, own in APPLICATIONS["plugins"].items()}
         programs = {name: {"kind": "program", **own} for name, own in PROGRAMS.items()}
         shared = {
-            name: {"kind": kind, "single_sign_on": True}
+            name: {"kind": kind, **own}
             for kind in ("oidc", "saml")
             for name, own in APPLICATIONS[kind].items()
             if own.get("single_sign_on")
