@@ -2,6 +2,9 @@
 
 Archive files may overlap, since a replaced leader finishes the file that it is writing. Entries that two files hold
 must be equal. Listing reads names and headers only, which needs no key and authenticates nothing.
+
+A file is ours if it has an automatic name, or if it ends in `.backup` and begins like a Watchword file. Any other file
+is merely not recognized, and fails nothing.
 """
 
 import os
@@ -10,6 +13,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 
 from datastore.archive import ArchiveReader, parse_archive_name, read_archive
+from datastore.backup_names import parse_backup_name
 from datastore.errors import (
     ArchiveGap,
     ArchivesDiffer,
@@ -20,9 +24,9 @@ from datastore.errors import (
     NotFound,
     StorageFailed,
 )
-from datastore.files import Files
-from datastore.generations import data_file_place
-from datastore.header import Identity, incarnation_name
+from datastore.files import Files, read_file
+from datastore.generations import place_in
+from datastore.header import MAGIC, Identity, header_of, incarnation_name
 from datastore.segment import JournalEntry
 from datastore.wrapping import Opens
 
@@ -44,6 +48,7 @@ class BackupFile:
 
     index: int
     path: str
+    key_ids: tuple[str, ...] = field(default=(), compare=False)
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -85,12 +90,13 @@ class _Found:
 class Listing:
     """The contents of a directory.
 
-    `holdings` lists the oldest incarnation first. `unreadable` lists files that are named like backups but cannot be
-    read, each with its error.
+    `holdings` lists the oldest incarnation first. `unreadable` lists our backups that cannot be read, each with its
+    error. `others` has the names of all that is neither a backup nor an archive file.
     """
 
     holdings: tuple[Holding, ...]
     unreadable: tuple[tuple[str, DatastoreError], ...] = ()
+    others: tuple[str, ...] = ()
 
     def of(self, identity: Identity) -> Holding:
         """The files of that incarnation, if there are any."""
@@ -113,6 +119,7 @@ def list_directory(files: Files, directory: str, cluster_id: str | None = None) 
     """All files, by incarnation. With `cluster_id`, only the backups of that cluster; archive names don't state it."""
     found: dict[tuple[int, str], _Found] = {}
     unreadable: list[tuple[str, DatastoreError]] = []
+    others: list[str] = []
     for file_name in files.list(directory):
         path = os.path.join(directory, file_name)
         name = parse_archive_name(file_name)
@@ -121,20 +128,33 @@ def list_directory(files: Files, directory: str, cluster_id: str | None = None) 
             found.setdefault(key, _Found()).archives.append(ArchiveFile(name.first_index, name.last_index, path))
         elif file_name.endswith(BACKUP_SUFFIX):
             try:
-                identity, index = data_file_place(files, path)
+                header = header_of(files, path)
+                identity, index = place_in(header, path)
             except NotFound:
                 continue  # a node has removed it meanwhile
             except (Damaged, NewerFormat, InsecurePermissions, StorageFailed) as error:
-                unreadable.append((path, error))
+                if parse_backup_name(file_name) or _begins_like_ours(files, path):
+                    unreadable.append((path, error))
+                else:
+                    others.append(file_name)
                 continue
             if cluster_id in (None, identity.cluster_id):
                 key = identity.incarnation_counter, identity.incarnation_id[:8]
-                found.setdefault(key, _Found()).backups.append(BackupFile(index, path))
+                found.setdefault(key, _Found()).backups.append(BackupFile(index, path, header.kek_ids))
+        else:
+            others.append(file_name)
     holdings = (
         Holding(counter, prefix, tuple(sorted(one.archives)), tuple(sorted(one.backups)))
         for (counter, prefix), one in sorted(found.items())
     )
-    return Listing(tuple(holdings), tuple(unreadable))
+    return Listing(tuple(holdings), tuple(unreadable), tuple(others))
+
+
+def _begins_like_ours(files: Files, path: str) -> bool:
+    try:
+        return read_file(files, path, len(MAGIC)) == MAGIC
+    except DatastoreError:
+        return False
 
 
 def reach(archives: Sequence[ArchiveFile], after_index: int) -> int:

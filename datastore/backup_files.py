@@ -4,16 +4,20 @@ These files are encrypted, so any file mode is allowed; many mounts do not suppo
 of file, but only regular files are read: a pipe would block, and a device would never end.
 """
 
+import errno
 import os
 import stat
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import closing, suppress
+from functools import partial
+from pathlib import Path
 from typing import TypeVar
 
-from datastore.errors import Damaged, InsecurePermissions, NotFound, StorageFailed
-from datastore.files import FILE_MODE, RealFile, RealFiles
+from datastore.errors import Damaged, DatastoreError, InsecurePermissions, NotFound, StorageFailed
+from datastore.files import FILE_MODE, RealFile, RealFiles, Stamp, stamp_of
+from datastore.folder_owner import at, in_folder, mode_of
 
-__all__ = ["BackupFiles", "GroupReadableFiles", "retry_if_removed"]
+__all__ = ["BackupFiles", "retry_if_removed"]
 
 T = TypeVar("T")
 READS_MAX = 3
@@ -21,14 +25,20 @@ OTHERS_WRITE = stat.S_IWGRP | stat.S_IWOTH
 
 
 class BackupFiles(RealFiles):
-    """Like `RealFiles`, but reads regular files of any mode.
+    """Like `RealFiles`, with the rules of a backup folder. Nodes and commands use the same ones.
 
-    Other users may read the directory, since its files are sealed. They may not write to it.
+    - Other users may read the folder, since its files are sealed. They may not write to it.
+    - The group may read new files, because the service that copies them off site has a user of its own.
+    - What root creates belongs to the folder's owner, and root acts as that owner if a share refuses it.
+    - No link in the place of a file is followed, except for the path that the operator has `named`.
     """
+
+    def __init__(self, named: str | Path | None = None) -> None:
+        self._named = named and Path(named)
 
     def check_directory(self, path: str) -> None:
         try:
-            status = os.stat(path)
+            status = at(path, os.stat)
         except FileNotFoundError as error:
             raise NotFound(path, "mount or create it") from error
         except OSError as error:
@@ -40,28 +50,62 @@ class BackupFiles(RealFiles):
             raise InsecurePermissions(path, mode, mode & ~OTHERS_WRITE)
 
     def open(self, path: str, *, writable: bool = True) -> RealFile:
-        if writable:
-            return super().open(path, writable=True)
+        flags = (os.O_RDWR | os.O_APPEND if writable else os.O_RDONLY) | os.O_CLOEXEC | os.O_NONBLOCK | os.O_NOCTTY
         try:
-            descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK | os.O_NOCTTY)
+            descriptor = at(path, lambda it: os.open(it, flags if self._is_named(it) else flags | os.O_NOFOLLOW))
         except FileNotFoundError as error:
             raise NotFound(path) from error
         except OSError as error:
+            if error.errno == errno.ELOOP:
+                raise Damaged(path, 0, "it is a symbolic link", "name the file itself") from error
             raise StorageFailed(path, "open", error) from error
         if not stat.S_ISREG(os.fstat(descriptor).st_mode):
             os.close(descriptor)
             raise Damaged(path, 0, "it is not a regular file")
         return RealFile(path, descriptor)
 
-
-class GroupReadableFiles(BackupFiles):
-    """Creates files that the owner's group may read. The service that copies them off site has a user of its own."""
+    def _is_named(self, path: str) -> bool:
+        return self._named is not None and Path(path) == self._named
 
     def create(self, path: str) -> RealFile:
+        return at(path, self._create)
+
+    def _create(self, path: str) -> RealFile:
         file = super().create(path)
         with suppress(OSError):  # the mount may not support modes
-            os.chmod(path, FILE_MODE | stat.S_IRGRP)
+            os.fchmod(file.fileno(), FILE_MODE | stat.S_IRGRP)
+        with suppress(OSError):  # a share may decide the owner itself
+            if os.geteuid() == 0:
+                folder = os.stat(os.path.dirname(path) or ".")
+                os.fchown(file.fileno(), folder.st_uid, folder.st_gid)
         return file
+
+    def stamp(self, path: str) -> Stamp | None:
+        try:
+            return stamp_of(at(path, os.stat if self._is_named(path) else os.lstat))
+        except (FileNotFoundError, NotADirectoryError):
+            return None
+        except OSError as error:
+            raise StorageFailed(path, "stat", error) from error
+
+    def exists(self, path: str) -> bool:
+        return bool(mode_of(path, follow=False))
+
+    def forget_cached(self, path: str) -> None:
+        with suppress(OSError, DatastoreError), closing(self.open(path, writable=False)) as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+    def list(self, directory: str) -> list[str]:
+        return in_folder(directory, partial(super().list, directory))
+
+    def replace(self, source: str, target: str) -> None:
+        at(target, partial(super().replace, source))
+
+    def remove(self, path: str) -> None:
+        at(path, super().remove)
+
+    def sync_directory(self, path: str) -> None:
+        in_folder(path, partial(super().sync_directory, path))
 
 
 def retry_if_removed(read: Callable[[], T]) -> T:

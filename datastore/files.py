@@ -129,7 +129,7 @@ def _failure(path: str, action: str, error: OSError) -> NotFound | AlreadyExists
     return StorageFailed(path, action, error)
 
 
-def _stamp(status: os.stat_result) -> Stamp:
+def stamp_of(status: os.stat_result) -> Stamp:
     return Stamp(status.st_dev, status.st_ino, status.st_mode, status.st_size, status.st_mtime_ns)
 
 
@@ -140,6 +140,9 @@ class RealFile:
 
     def __init__(self, path: str, descriptor: int) -> None:
         self._path, self._descriptor = path, descriptor
+
+    def fileno(self) -> int:
+        return self._descriptor
 
     def append(self, data: bytes) -> None:
         rest = memoryview(data)
@@ -162,7 +165,7 @@ class RealFile:
         return os.fstat(self._descriptor).st_size
 
     def stamp(self) -> Stamp:
-        return _stamp(os.fstat(self._descriptor))
+        return stamp_of(os.fstat(self._descriptor))
 
     def truncate(self, size: int) -> None:
         try:
@@ -234,7 +237,7 @@ class RealFiles:
 
     def stamp(self, path: str) -> Stamp | None:
         try:
-            return _stamp(os.stat(path))
+            return stamp_of(os.stat(path))
         except (FileNotFoundError, NotADirectoryError):
             return None
         except OSError as error:

@@ -9,7 +9,7 @@ import msgpack
 
 from datastore.errors import Damaged, NotFound, OlderThanCurrent
 from datastore.files import Files
-from datastore.header import KIND_DATA, UNPACK_LIMITS, Identity, header_of
+from datastore.header import KIND_DATA, UNPACK_LIMITS, Header, Identity, header_of
 
 TEMPORARY_SUFFIX = ".tmp"
 
@@ -132,7 +132,11 @@ class Generations:
 
 def data_file_place(files: Files, path: str) -> tuple[Identity, int]:
     """The cluster and the log index in the header of a data file. Needs no key, and authenticates nothing."""
-    header = header_of(files, path)
+    return place_in(header_of(files, path), path)
+
+
+def place_in(header: Header, path: str) -> tuple[Identity, int]:
+    """Like `data_file_place`, for a header that was read already."""
     try:
         index, _term = msgpack.unpackb(header.attributes, **UNPACK_LIMITS)
         if header.kind == KIND_DATA and isinstance(index, int):

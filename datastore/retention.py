@@ -1,21 +1,18 @@
-"""The names of backups, and which backups are kept. Pure.
+"""Decides which backups are kept. It is pure.
 
 The newest backup of each of the latest hours, days, weeks and months (UTC) is kept. `KeepNumbers` says how many of
 each. The newest verified backup is always kept. So are the backups on either side of the beginning of the longest of
 these periods, since a restore to any later time needs an earlier backup.
 """
 
-import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import NamedTuple
 
-from datastore.archive_directory import ArchiveFile, Holding
-from datastore.header import Identity
+from datastore.archive_directory import ArchiveFile, BackupFile, Holding
+from datastore.backup_names import backup_name, parse_backup_name
 
 __all__ = [
-    "BackupName",
     "DatedBackup",
     "KeepNumbers",
     "backup_name",
@@ -25,37 +22,6 @@ __all__ = [
     "surplus_by_incarnation",
     "unneeded_archives",
 ]
-
-SUFFIX = ".backup"
-_TIME = "%Y%m%dT%H%M%SZ"
-_NAME = re.compile(r"watchword-([0-9a-f]{8})-([1-9][0-9]{0,9})-([0-9]{1,16})-([0-9]{8}T[0-9]{6}Z)\.backup")
-
-
-class BackupName(NamedTuple):
-    """The fields of a backup's name. They are not authenticated: the file's header and contents are."""
-
-    cluster_prefix: str  # the first 8 characters of the cluster's id
-    incarnation_counter: int
-    index: int  # type: ignore[assignment]  # hides tuple.index
-    created_ms: int
-
-
-def backup_name(identity: Identity, index: int, created_ms: int) -> str:
-    """The default name of a backup."""
-    moment = datetime.fromtimestamp(created_ms // 1000, UTC).strftime(_TIME)
-    return f"watchword-{identity.cluster_id[:8]}-{identity.incarnation_counter}-{index}-{moment}{SUFFIX}"
-
-
-def parse_backup_name(name: str) -> BackupName | None:
-    """Parse a default backup name. Returns None for any other name."""
-    match = _NAME.fullmatch(name)
-    if match is None:
-        return None
-    try:
-        moment = datetime.strptime(match[4], _TIME).replace(tzinfo=UTC)
-    except ValueError:
-        return None
-    return BackupName(match[1], int(match[2]), int(match[3]), int(moment.timestamp()) * 1000)
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +69,7 @@ def surplus(backups: Iterable[DatedBackup], keep: KeepNumbers, newest_verified: 
 
 def _at_the_horizon(newest_first: Sequence[DatedBackup], keep: KeepNumbers) -> Sequence[DatedBackup]:
     """The newest backup that is older than the retention, and the next one, which will take its place."""
-    within = sum(newest_first[0].created_ms - each.created_ms < _horizon_ms(keep) for each in newest_first)
+    within = sum(newest_first[0].created_ms - each.created_ms < horizon_ms(keep) for each in newest_first)
     return newest_first[within - 1 : within + 1] if within else ()
 
 
@@ -129,12 +95,31 @@ def surplus_by_incarnation(
 
 def have_expired(backups: Sequence[DatedBackup], keep: KeepNumbers, newest_verified: DatedBackup) -> bool:
     """Whether there are backups, and all of them are older than the longest retention period."""
-    return bool(backups) and newest_verified.created_ms - max(backups).created_ms > _horizon_ms(keep)
+    return bool(backups) and newest_verified.created_ms - max(backups).created_ms > horizon_ms(keep)
 
 
-def _horizon_ms(keep: KeepNumbers) -> int:
+def horizon_ms(keep: KeepNumbers) -> int:
+    """How far back pruning leaves every time restorable."""
     hours = max(keep.hourly, keep.daily * 24, keep.weekly * 7 * 24, keep.monthly * 31 * 24)
     return hours * 3_600_000
+
+
+def irreplaceable(holding: Holding, removed: Collection[str]) -> set[str]:
+    """The backups among `removed` that must stay, because no earlier one leads to the archive files after them.
+
+    These are the first backup after a gap, and the first one after all keys have changed.
+    """
+    found: set[str] = set()
+    kept: BackupFile | None = None
+    for backup in holding.backups:
+        if backup.path not in removed:
+            kept = backup
+        elif kept is not None and holding.reach(backup.index) > backup.index:
+            is_reached = holding.reach(kept.index) >= backup.index
+            if not is_reached or {*kept.key_ids}.isdisjoint(backup.key_ids):
+                found.add(backup.path)
+                kept = backup
+    return found
 
 
 def unneeded_archives(holding: Holding, removed: Sequence[str] = ()) -> list[ArchiveFile]:

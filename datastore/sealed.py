@@ -128,6 +128,7 @@ class SealedWriter:
         self._file.append(self._sealing.end())
         self._file.sync()
         self._file.close()
+        self._files.forget_cached(self._path)  # so that it is read back from the disk
 
     def abandon(self) -> None:
         """Closes and removes the file. Errors are ignored, since a start removes unfinished files too."""

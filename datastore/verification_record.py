@@ -34,6 +34,7 @@ class VerificationRecord(msgspec.Struct, frozen=True):
     size_bytes: int
     verified_ms: int
     opened: bool
+    scheduled: bool = False  # a node made it by its schedule, which no other backup postpones
 
 
 def record_path(path: str) -> str:
@@ -69,7 +70,8 @@ def remove_record(files: Files, path: str) -> None:
 
 
 def sha256_of(files: Files, path: str) -> str:
-    """Compute the SHA-256 of a file, in hex."""
+    """Compute the SHA-256 of a file on the disk, in hex."""
+    files.forget_cached(path)
     sha256, offset = hashlib.sha256(), 0
     with contextlib.closing(files.open(path, writable=False)) as file:
         while data := file.read_at(offset, _READ_BYTES):

@@ -3,10 +3,10 @@
 import inspect
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Final, TypeVar
 
 import typer
 from typer.core import TyperCommand, TyperGroup, TyperOption
@@ -64,7 +64,22 @@ class _Help:
 
 
 class _Command(_Help, TyperCommand):
-    pass
+    option_groups: ClassVar[Mapping[str, str]] = {}
+
+    def format_options(self, ctx: Any, formatter: Any) -> None:
+        headings = {option: heading for heading, options in self.option_groups.items() for option in options.split()}
+        sections: dict[str, list[tuple[str, str]]] = {
+            each: [] for each in ("Arguments", *self.option_groups, "Options")
+        }
+        for each in self.get_params(ctx):
+            if row := each.get_help_record(ctx):
+                sections[headings.get(each.opts[0], "Options") if isinstance(each, TyperOption) else "Arguments"] += [
+                    row
+                ]
+        for heading, rows in sections.items():
+            if rows:
+                with formatter.section(heading):
+                    formatter.write_dl(rows)
 
 
 class _Decision(_Command):
@@ -227,6 +242,7 @@ def command(
     is_decision: bool = False,
     hidden: bool = False,
     short_names: ShortNames = "confirm",
+    option_groups: Mapping[str, str] | None = None,
 ) -> Callable[[Function], Function]:
     """Register a function or coroutine function as the command `name` of `app`.
 
@@ -234,6 +250,7 @@ def command(
     --wide if `has_table`. `tools.main` prints any exception. `is_decision` means that exit code 0 grants access, so
     only the function's own result may exit with 0 or 1. `short_names` applies to the parameter `user`, unless the
     command is a decision: "accept" suits commands that only read, and "never" those for users who don't exist.
+    `option_groups` has headings for the help, each with its options.
     """
 
     def register(function: Function) -> Function:
@@ -285,6 +302,8 @@ def command(
         run.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
         run.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
         kind = _Decision if is_decision else _Command
+        if option_groups:
+            kind = type(kind.__name__, (kind,), {"option_groups": option_groups})
         app.command(name, help=paragraphs(inspect.getdoc(function) or ""), cls=kind, hidden=hidden)(run)
         return function
 

@@ -8,7 +8,7 @@ import grpc
 import grpc.aio
 
 from watchword import errors
-from watchword.calls import Calls, Request, Response
+from watchword.calls import Calls, Request, Response, newer_call
 from watchword.grpc_errors import RETRIED, preferred
 from watchword.incarnation import checked_error
 from watchword.v1 import backup_pb2 as backup
@@ -24,16 +24,24 @@ class BackupCalls(Calls):
     """A part of `watchword.client.Client`."""
 
     async def create_backup(
-        self, recipients: Sequence[str] = (), *, request_id: str | None = None
+        self, recipients: Sequence[str] = (), *, request_id: str | None = None, needs_confirmation: bool = False
     ) -> AsyncGenerator[backup.CreateBackupResponse, None]:
         """Back up the cluster. Yields progress reports, a description, the bytes of the backup, and an end message.
 
         The first available node makes the backup. proto/watchword/v1/backup.proto describes the messages. The call has
         no time limit, but fails if the node sends nothing for a minute.
         """
-        request = backup.CreateBackupRequest(request_id=self._request_id(request_id), recipients=recipients)
+        request = backup.CreateBackupRequest(
+            request_id=self._request_id(request_id), recipients=recipients, needs_confirmation=needs_confirmation
+        )
         async for response in self._streamed(lambda stubs: stubs.backup.Create, request):
             yield response
+
+    async def confirm_backup(self, index: int, digest: bytes, *, request_id: str | None = None) -> None:
+        """Report that a backup with `needs_confirmation` is stored. The values are those of its description."""
+        request = backup.ConfirmBackupRequest(request_id=self._request_id(request_id), index=index, digest=digest)
+        with newer_call():
+            await self._call(lambda stubs: stubs.backup.Confirm, request)
 
     async def export_tokens(
         self, recipients: Sequence[str], *, request_id: str | None = None

@@ -92,6 +92,11 @@ class Host:
         marker = self.etc / "unfinished"
         return marker.read_text().strip() if marker.exists() else ""
 
+    @property
+    def unfinished_details(self) -> Path:
+        """A file in which that command may keep what it needs to continue."""
+        return self.etc / "unfinished.json"
+
     def begin(self, command: str) -> None:
         """Note that `command` changes this machine from now on, so that it continues if it is run again."""
         self.etc.mkdir(mode=0o711, parents=True, exist_ok=True)
@@ -104,6 +109,7 @@ class Host:
 
     def finish(self) -> None:
         (self.etc / "unfinished").unlink(missing_ok=True)
+        self.unfinished_details.unlink(missing_ok=True)
 
     def check_installed(self) -> None:
         """Raises NotAllowed or FailedPrecondition."""

@@ -5,6 +5,7 @@ shared or not. It remembers in memory how far it is, and starts over with the ne
 archive files have a thread each, since the upload of a large backup takes longer than the archive may lag.
 """
 
+import errno
 import os
 import signal
 import sys
@@ -25,14 +26,15 @@ from agent.offsite.access import Access, StoreFailed
 from agent.offsite.progress import Progress
 from agent.offsite.store import LONG_S, SECRET_BYTES_MAX, Store, rclone_path, secret_in
 from cluster.node.backup.directory import CLOCK_DIFFERENCE_MS_MAX
+from cluster.node.backup.pieces import UNREADABLE
 from cluster.node.logs import make_logger
 from cluster.node.service_manager import ServiceManager
 from connectors.configuration import load_options, read_private
 from datastore.archive_directory import ArchiveFile, list_archives, reach
 from datastore.backup_files import BackupFiles, retry_if_removed
-from datastore.errors import DatastoreError, NotFound
+from datastore.errors import DatastoreError, NotFound, StorageFailed
 from datastore.generations import data_file_place
-from datastore.header import Identity
+from datastore.header import Identity, header_of
 from datastore.retention import parse_backup_name
 from frontends.site.offsite import OffsiteOptions
 
@@ -109,8 +111,7 @@ class Copier:
             return False
         _, backup, sent = newest
         archives = list_archives(self._files, str(self._folder), sent.identity)
-        # The node bridges a gap in its archive with a backup.
-        waiting = following(archives, sent.after) or following(archives, max(sent.after, backup.last))
+        waiting = self._readable_after(archives, sent.after, backup.last)
         if not waiting:
             return False
         with tempfile.NamedTemporaryFile(suffix=".tar") as file:
@@ -124,19 +125,39 @@ class Copier:
         sent.archives, sent.after = [*before, ArchiveFile(first, last, "")], last
         return len(packed) < len(waiting)
 
+    def _readable_after(self, archives: Sequence[ArchiveFile], after: int, backup_index: int) -> list[ArchiveFile]:
+        """The next files. The node bridges a gap or an unreadable file with a backup, from which the copy goes on."""
+        readable, refusal = [], None
+        for each in (it for it in archives if it.last_index > after):
+            try:
+                header_of(self._files, each.path)
+                readable.append(each)
+            except UNREADABLE as error:
+                refusal = error if each.last_index > backup_index else refusal
+        waiting = following(readable, after) or following(readable, max(after, backup_index))
+        if refusal is not None and not waiting:
+            raise refusal
+        return waiting
+
     def _newest(self) -> tuple[Path, names.Described, _Sent] | None:
-        """The incarnation's newest backup. One that a wrong clock has dated ahead does not count."""
+        """The incarnation's newest readable backup. One that a wrong clock has dated ahead does not count."""
         until_ms = time.time() * 1000 + CLOCK_DIFFERENCE_MS_MAX
+        refusal: DatastoreError | None = None
         named = ((parse_backup_name(each), each) for each in os.listdir(self._folder))
         for name, file in sorted(((it, each) for it, each in named if it), key=lambda it: -it[0].created_ms):
             is_named = self._incarnation.startswith(f"{name.cluster_prefix}-{name.incarnation_counter}-")
             if is_named and name.created_ms <= until_ms:
-                (self._folder / file).open("rb").close()  # a refusal has its own advice
-                identity, index = data_file_place(self._files, str(self._folder / file))
+                try:
+                    identity, index = data_file_place(self._files, str(self._folder / file))
+                except UNREADABLE as error:
+                    refusal = refusal or error
+                    continue
                 if incarnation_of(identity) == self._incarnation:
                     with self._lock:
                         self._sent = self._sent or _Sent(identity, index)
                         return self._folder / file, names.of_backup(identity, index, name.created_ms), self._sent
+        if refusal is not None:
+            raise refusal
         return None
 
 
@@ -158,7 +179,7 @@ def _pack(archives: Sequence[ArchiveFile], path: Path) -> Sequence[ArchiveFile]:
 
 
 def problem_in(error: StoreFailed | DatastoreError | OSError, folder: Path) -> str:
-    if isinstance(error, PermissionError):
+    if isinstance(error, OSError | StorageFailed) and error.errno in {errno.EACCES, errno.EPERM}:
         return f"it may not read the backups; run: chgrp -R watchword {folder}; chmod -R g+rX {folder}"
     if isinstance(error, OSError):
         return f"the backups can't be read or packed ({error.strerror})"

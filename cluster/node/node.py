@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections import deque
+from collections.abc import Sequence
 from contextlib import suppress
 from random import SystemRandom
 from typing import Any, NamedTuple
@@ -19,7 +20,7 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node import fencing, interpreter
 from cluster.node.backup.automatic_backups import AutomaticBackups
-from cluster.node.backup.on_demand_backups import backups_of, free_bytes
+from cluster.node.backup.on_demand_backups import backups_of, free_bytes, recipients_in
 from cluster.node.bootstrap_port import BootstrapPort
 from cluster.node.certificates.authority import IssuingAuthority
 from cluster.node.certificates.client_port import ClientPort
@@ -76,6 +77,7 @@ from cluster.services.members.cluster import ClusterService
 from cluster.services.members.membership import Hosting
 from cluster.services.members.redemption import Redemption
 from cluster.services.problems.calls import SiteWithProblems
+from cluster.services.rules.policies import site_file
 from cluster.services.rules.rules import RulesService
 from cluster.services.server import HEALTH_NAMES, PhoneServicers, build_server
 from cluster.services.sessions.self_service import SelfService
@@ -233,7 +235,7 @@ class Node:
         self._policy = SnapshotPolicy(
             self._consensus.journal, self._options.snapshots, prepared.opened.data_file.position.index
         )
-        self._backups = backups_of(self._consensus, log)
+        self._backups = backups_of(self._consensus, log, self._backup_recipients)
         self._trail = self._trail_reader()
         self._site = SiteWithProblems(self._gateway, IssuingAuthority(), self._status, self._clock.wall_ms)
         self._views.offsite = self._site.offsite_copy
@@ -304,6 +306,12 @@ class Node:
         parts = (beginner, challenges)
         portal = SelfService(self._gateway, self._sign_ins, passkeys, parts, os.urandom)
         return AuthenticationService(self._gateway, self._sign_ins, passkeys), phones, portal
+
+    def _backup_recipients(self) -> Sequence[str]:
+        """Those of the scheduled backups. A node that makes none takes those in the site file."""
+        if self._automatic_backups is not None:
+            return self._automatic_backups.options.recipients
+        return self._options.backups.recipients or recipients_in(site_file(self._consensus.state))
 
     def _follow_backups(self, options: BackupOptions) -> None:
         """Start, replace or end the archive and the scheduled backups."""

@@ -69,6 +69,7 @@ from cluster.state.mail.commands import FinishMail, RetryMail, TakeMail
 from cluster.state.members.commands import (
     AcceptClock,
     AddNodeOperator,
+    ConfirmBackup,
     CreateJoinCode,
     Invite,
     Join,
@@ -457,6 +458,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
     },
     "Backup": {
         "Create": RecordBackup.ACCESS,
+        "Confirm": ConfirmBackup.ACCESS,
         "ExportTokens": RecordTokenExport.ACCESS,
     },
 }

@@ -16,8 +16,8 @@ from cluster.state.site.acknowledgments import in_effect
 from connectors.outgoing import Failover
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
-from tools.restore.drill_memory import check_fits
 from tools.restore.drill_stored import recovered_from, stored_in
+from tools.restore.memory import check_fits
 from watchword.causes import mark_consequences
 from watchword.problems import listed, outage_of_nodes
 

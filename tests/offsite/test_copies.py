@@ -14,7 +14,7 @@ from agent.offsite.names import described_by
 from agent.offsite.progress import Freshness, Progress, progress_in
 from cluster.node.errors import DataRefusedError
 from cluster.node.storage.replay import Until
-from datastore.backup_files import GroupReadableFiles
+from datastore.backup_files import BackupFiles
 from tests.support.offsite.folders import IDENTITY, PUBLIC, START_MS, STRANGE, Folder, LocalStore, fetch
 
 
@@ -79,7 +79,7 @@ def test_neither_another_incarnation_nor_a_backup_from_the_future_is_copied(stor
 
 
 def test_the_nodes_group_may_read_its_files_and_no_others(tmp_path):
-    GroupReadableFiles().create(str(tmp_path / "it")).close()
+    BackupFiles().create(str(tmp_path / "it")).close()
     assert stat.S_IMODE((tmp_path / "it").stat().st_mode) == 0o640
 
 

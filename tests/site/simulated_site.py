@@ -185,7 +185,7 @@ class SimulatedSite:
         for module in (alerts, run, automatic_backups):
             monkeypatch.setattr(module, "time", own_time)
         monkeypatch.setattr(automatic_backups, "WorkerThread", lambda _: Worker())
-        monkeypatch.setattr(automatic_backups, "GroupReadableFiles", lambda: files)
+        monkeypatch.setattr(automatic_backups, "BackupFiles", lambda: files)
         monkeypatch.setattr(alerts, "reporting", nullcontext)
         for module in (alerts, daemon):
             monkeypatch.setattr(module, "cluster_client", lambda name, **_: nullcontext(self._program(name)))

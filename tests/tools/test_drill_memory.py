@@ -12,9 +12,9 @@ from tests.support.end_to_end.running import Cluster
 from tests.support.node.stopped import Stopped
 from tests.tools.drills import Run, node, place, reached, watchword
 from tools.main import run
-from tools.restore import drill_memory
-from tools.restore.drill_memory import FIXED_BYTES, MIB, available_bytes, needed_bytes
+from tools.restore import memory
 from tools.restore.drill_stored import Stored, backup_bytes
+from tools.restore.memory import FIXED_BYTES, MIB, available_bytes, needed_bytes
 from watchword.v1.cluster_pb2 import Incarnation
 
 __all__ = ["node", "place", "start", "watchword"]  # fixtures
@@ -83,7 +83,7 @@ def test_the_newest_backup_of_the_running_incarnation_decides(node: Stopped, tmp
 @pytest.fixture
 def little_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     """It would be enough for an empty backup."""
-    monkeypatch.setattr(drill_memory, "available_bytes", lambda: FIXED_BYTES)
+    monkeypatch.setattr(memory, "available_bytes", lambda: FIXED_BYTES)
     monkeypatch.setattr(State, "load", lambda *_: pytest.fail("the backup was loaded"))
 
 

@@ -55,14 +55,16 @@ def print_archives(session: Session, found: list[dict[str, Any]]) -> None:
 def verify(session: Session, directory: Directory, kek: KekOption = None) -> int:
     """Check that the cluster can be restored from a directory.
 
-    Reads all files, checks for gaps between them, and applies the archives to the newest backup.
+    Reads all files, checks for gaps between them, and applies the archives to the newest backup. Older files that
+    need a former key are only counted.
 
     Exit codes: 0 if the files are intact and a backup covers any gap; 1 if a file is damaged or missing; 2 for a usage
     error; 3 for a wrong key; 4 if the files are from a newer release.
 
     With --json: {"ok", "incarnations": [{"incarnation", "ok", "backups", "archives", "first_index", "last_index",
-    "oldest_backup", "newest_backup", "reach", "gaps": [{"first_index", "last_index", "bridged_at"}], "problems"}]};
-    "reach" is the last entry that a restore would have; with exit code 3 or 4, also "error" and "message"
+    "oldest_backup", "newest_backup", "reach", "gaps": [{"first_index", "last_index", "bridged_at"}], "problems",
+    "with_former_key"}]}; "reach" is the last entry that a restore would have; with exit code 3 or 4, also "error" and
+    "message"
     """
     return verify_directory(session, directory, kek)
 
@@ -111,6 +113,10 @@ def _lines(directory: Path, checked: "list[CheckedIncarnation]") -> list[str]:
         name = f"incarnation {each.incarnation}"
         reach = f", up to entry {each.reach}" if each.reach is not None else ""
         lines.append(f"{name}: {each.backups} backups and {each.archives} archive files{reach}")
+        if each.with_former_key:
+            lines.append(
+                f"{name}: {each.with_former_key} older files were not checked; add their former key with --kek"
+            )
         for gap in each.gaps:
             missing = f"{name}: no file has the entries from {gap.first_index} to {gap.last_index}"
             after = "no backup bridges this" if gap.bridged_at is None else f"a backup bridges them at {gap.bridged_at}"

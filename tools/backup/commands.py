@@ -28,7 +28,7 @@ async def create(
         str,
         typer.Argument(
             metavar="FILE|DIR",
-            help="A new file, or an existing directory in which the file is named automatically.",
+            help="A new file, an existing directory in which it is named automatically, or - for standard output.",
             show_default=False,
         ),
     ],
@@ -55,7 +55,7 @@ async def create(
     """Back up the running cluster and verify the backup.
 
     The backup contains the whole state of the cluster, but not the audit trail. It is encrypted with the key-encryption
-    key, which is not included: keep a copy of that key elsewhere, or use a recovery key.
+    key, which is not included: keep a copy of that key elsewhere. The site's recovery keys open it too.
 
     The saved file is compared with what the node sent, and is decrypted if a key is available. A failed backup leaves
     no file behind.
@@ -73,22 +73,14 @@ async def create(
 
     if without_key and kek:
         raise InvalidArgument("--without-key and --kek cannot be combined", field="kek", advice="use one of them")
-    place = target_of(target, replace=replace)
+    if target == "-" and (is_terminal() or session.output.as_json):
+        what = "a backup can't be written to a terminal, or mixed with --json"
+        raise InvalidArgument(what, field="FILE|DIR", advice="pipe it to a program without --json, or name a file")
+    place = None if target == "-" else target_of(target, replace=replace)
     recipients = creation.recipient_texts(recipient or [])
     keys = None if without_key else found_keys(session, kek)
     async with session.client(endpoint=endpoint) as client:
-        if keys is not None:
-            await creation.check_keys(client, recipients, keys)
-        document = await creation.create(client, place, recipients, keys)
-    session.output.answer(
-        document,
-        f"{document['file']}: {document['users']} users, {document['tokens']} tokens, up to entry {document['index']}",
-        f"verified: {'opened, and all records are readable' if keys else 'it has the same bytes as on the node'}",
-    )
-    if keys is None:
-        session.output.note(
-            f"to test decryption too, name a file with the key: watchword backup verify {document['file']} --kek KEY"
-        )
+        await creation.back_up(client, place, recipients, keys, session.output)
     return ExitCode.OK
 
 
@@ -117,12 +109,13 @@ def verify(
     and "error" (DAMAGED, FOREIGN_FILE, DATA_REFUSED, WRONG_KEY or NEWER_FORMAT) and "message" if it is not good
     """
     from datastore.errors import DatastoreError
+    from datastore.folder_owner import is_folder
     from tools.backup.archives import verify_directory
     from tools.backup.verification import note_verification, verdict_of
     from tools.kek_source import required_keys
     from tools.times import moment
 
-    if file.is_dir():
+    if is_folder(file):
         return verify_directory(session, file, kek)
     keys = required_keys(session, kek)
     try:
@@ -228,11 +221,13 @@ def prune(
     period. The newest intact backup is always kept. It is verified first, by its checksum or with --kek by all its
     records. If no backup is known to be intact, none is deleted.
 
-    Unneeded archive files and partial files more than a day old are also deleted. Other files are left alone.
+    Unneeded archive files and partial files more than a day old are also deleted. Other files are left alone, and
+    so are backups that you have named yourself.
 
     With --json: {"directory", "dry_run", "kept": [FILE], "removed": [FILE], "newest_verified": [FILE], "unverified":
     [CLUSTER_ID], "archives_removed": [FILE]}
     """
+    from datastore.archive_directory import list_directory
     from datastore.errors import DatastoreError
     from datastore.retention import KeepNumbers
     from tools.backup import directory as backup_directory
@@ -244,7 +239,8 @@ def prune(
     keep = KeepNumbers() if given == (None,) * 4 else KeepNumbers(*(number or 0 for number in given))
     keys = required_keys(session, kek) if kek else None
     files = _files_of(directory)
-    plan = backup_directory.plan(files, backup_directory.list_backups(files, directory), keep, keys)
+    holdings = list_directory(files, str(directory)).holdings
+    plan = backup_directory.plan(files, backup_directory.list_backups(files, directory), keep, keys, holdings)
     archives = backup_directory.archives_without(files, directory, plan.removed)
     if not dry_run:
         try:
@@ -278,7 +274,13 @@ def prune(
 def _files_of(directory: Path) -> "BackupFiles":
     """Access to the files of a directory. Raises InvalidArgument if there is no such directory."""
     from datastore.backup_files import BackupFiles
+    from datastore.errors import DatastoreError
+    from datastore.folder_owner import is_folder
 
-    if not directory.is_dir():
+    if not is_folder(directory):
         raise InvalidArgument(f"{directory} is not a directory", field="DIR", advice="name a directory with backups")
+    try:
+        BackupFiles().list(str(directory))
+    except DatastoreError as error:
+        raise InvalidArgument(error.problem, field="DIR", advice="check its mount, owner and mode") from error
     return BackupFiles()

@@ -1,20 +1,25 @@
 """Creates a backup: receives it from a node, verifies it, and moves it into place."""
 
+import errno
 import os
+import shutil
+import stat
+import sys
+import tempfile
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-from agent.machine.ownership import hand_over
 from datastore.backup_files import BackupFiles
 from datastore.errors import DatastoreError, NotFound, StorageFailed
-from datastore.recipients import load_recipient, parse_recipient, recipient_text
+from datastore.recipients import OpeningKeys, load_recipient, parse_recipient, recipient_text
 from datastore.wrapping import Opens
 from tools.backup.receiving import NotStored, Receiving, Target
 from tools.backup.verification import note_verification
+from tools.output import Output
 from tools.progress import Progress
 from watchword.client import Client
-from watchword.errors import InvalidArgument, Unexpected, one_line
+from watchword.errors import InvalidArgument, Unexpected, WatchwordError, one_line
 from watchword.v1 import backup_pb2 as messages
 
 
@@ -25,7 +30,7 @@ def recipient_texts(given: Sequence[str]) -> list[str]:
 
 def _recipient_text(given: str) -> str:
     try:
-        return recipient_text(load_recipient(BackupFiles(), given))
+        return recipient_text(load_recipient(BackupFiles(given), given))
     except NotFound as error:
         raise InvalidArgument(
             f"--recipient {one_line(given)}: this is neither a file nor a recipient's key",
@@ -39,7 +44,7 @@ def _recipient_text(given: str) -> str:
         raise InvalidArgument(f"--recipient: {error.problem}", field="recipient", advice=error.advice) from error
 
 
-async def check_keys(client: Client, recipients: Sequence[str], keys: Opens) -> None:
+async def check_keys(client: Client, recipients: Sequence[str], keys: OpeningKeys) -> None:
     """Check that the keys can decrypt the backup, before a node creates and records one.
 
     Raises:
@@ -51,13 +56,38 @@ async def check_keys(client: Client, recipients: Sequence[str], keys: Opens) -> 
         return  # older releases lack this call; the backup is still decrypted later
     needed = [kek_id for kek_id in (cluster.kek_id, cluster.previous_kek_id) if kek_id]
     recipient_ids = {parse_recipient("the recipient", word).id for word in recipients}
-    if needed and not {*needed, *recipient_ids} & set(keys.ids):
+    may_be_of_site = len(keys.keks) < len(keys.keys)  # only the node knows its recipients
+    if needed and not may_be_of_site and not {*needed, *recipient_ids} & set(keys.ids):
         raise InvalidArgument(
             f"no backup was made: the cluster's key-encryption key is {' or '.join(needed)}, the keys given are"
             f" {' and '.join(keys.ids)}",
             field="kek",
             advice="name the cluster's key with --kek, or add --without-key to compare only the bytes",
             reason="WRONG_KEY",
+        )
+
+
+async def back_up(
+    client: Client, target: Target | None, recipients: Sequence[str], keys: OpeningKeys | None, output: Output
+) -> None:
+    """The work of `watchword backup create`. Without a target, the backup goes to standard output."""
+    if keys is not None:
+        await check_keys(client, recipients, keys)
+    document = await (
+        create(client, target, recipients, keys) if target else _to_standard_output(client, recipients, keys)
+    )
+    await _confirm(client, document, output)
+    lines = (
+        f"{document['file']}: {document['users']} users, {document['tokens']} tokens, up to entry {document['index']}",
+        f"verified: {'opened, and all records are readable' if keys else 'it has the same bytes as on the node'}",
+    )
+    if target is None:
+        output.note("; ".join(lines))
+        return
+    output.answer(document, *lines)
+    if keys is None:
+        output.note(
+            f"to test decryption too, name a file with the key: watchword backup verify {document['file']} --kek KEY"
         )
 
 
@@ -70,7 +100,7 @@ async def create(
 ) -> dict[str, Any]:
     """Make a backup, and return the document of `backup create --json`. Raises NotStored if the disk fails.
 
-    `check_size` may refuse the backup by its size, before its data arrives.
+    `check_size` may refuse the backup by its size, before its data arrives. The cluster does not count this backup.
     """
     try:
         receiving = Receiving(BackupFiles(), target, os.urandom(8).hex())
@@ -80,9 +110,39 @@ async def create(
             receiving.close()
     except StorageFailed as error:
         what = f"the backup cannot be stored: {os.strerror(error.errno) if error.errno else error.action}"
-        raise NotStored(what, advice="free space there, or use another directory; no part of it is left") from error
+        remedy = "check the folder's owner and mode" if error.errno == errno.EACCES else "free space there"
+        raise NotStored(what, advice=f"{remedy}, or use another directory; no part of it is left") from error
     except DatastoreError as error:
         raise NotStored(str(error)) from error
+
+
+async def _to_standard_output(client: Client, recipients: Sequence[str], keys: Opens | None) -> dict[str, Any]:
+    """Like `create`. The backup is verified in a temporary folder first, so a reader gets no byte of a bad one."""
+    with tempfile.TemporaryDirectory(prefix="watchword-backup-") as folder:
+        document = await create(client, Target(Path(folder), None), recipients, keys)
+        _write_out(Path(document["file"]))
+    return document | {"file": "standard output"}
+
+
+def _write_out(path: Path) -> None:
+    try:
+        with path.open("rb") as file, open(sys.stdout.fileno(), "wb", closefd=False) as out:
+            shutil.copyfileobj(file, out)
+            out.flush()
+            if stat.S_ISREG(os.fstat(out.fileno()).st_mode):
+                os.fsync(out.fileno())
+    except OSError as error:
+        what = f"the backup was not written completely: {error.strerror}"
+        raise NotStored(what, advice="discard it, and check the program or the disk that receives it") from error
+
+
+async def _confirm(client: Client, document: dict[str, Any], output: Output) -> None:
+    """Tell the cluster that the backup is stored. The backup is good even if that fails."""
+    try:
+        await client.confirm_backup(document["index"], bytes.fromhex(document["digest"]))
+    except WatchwordError as error:
+        if error.reason != "CLUSTER_VERSION":  # an older node has counted it already
+            output.note(f"warning: the backup is stored, but `watchword status` won't count it: {error}")
 
 
 async def _receive(
@@ -93,14 +153,13 @@ async def _receive(
     check_size: Callable[[int], None],
 ) -> dict[str, Any]:
     with Progress("backup") as progress:
-        async for part in client.create_backup(recipients):
+        async for part in client.create_backup(recipients, needs_confirmation=True):
             receiving.take(part)
             if part.HasField("description"):
                 check_size(part.description.size_bytes)
             _show_progress(part, receiving, progress)
         receiving.verify(keys, progress.count)
     path = receiving.give_name()
-    hand_over(path, path.parent)
     described = receiving.description
     assert described is not None, "the backup was received"
     note_verification(path, described.digest.hex(), opened=keys is not None, sha256=described.sha256.hex())

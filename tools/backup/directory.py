@@ -13,12 +13,20 @@ from typing import Any
 
 from cluster.node.backup.file_check import check_backup
 from cluster.node.errors import NodeError
-from datastore.archive_directory import list_directory
-from datastore.errors import Damaged, DatastoreError, NewerFormat, NotFound
+from datastore.archive_directory import Holding, list_directory
+from datastore.errors import DatastoreError
 from datastore.files import Files
+from datastore.folder_owner import at
 from datastore.generations import data_file_place
 from datastore.header import Identity
-from datastore.retention import DatedBackup, KeepNumbers, parse_backup_name, surplus_by_incarnation, unneeded_archives
+from datastore.retention import (
+    DatedBackup,
+    KeepNumbers,
+    irreplaceable,
+    parse_backup_name,
+    surplus_by_incarnation,
+    unneeded_archives,
+)
 from datastore.verification_record import SUFFIX, VerificationRecord, read_record, record_path, remove_record, sha256_of
 from datastore.wrapping import Opens
 from tools.backup.receiving import TEMPORARY_PREFIX, TEMPORARY_SUFFIX
@@ -84,11 +92,11 @@ def list_backups(files: Files, directory: Path) -> list[Listed]:
 
 def _listed(files: Files, path: Path) -> Listed | None:
     try:
-        status = path.lstat()
+        status = at(path, os.lstat)
         if not stat.S_ISREG(status.st_mode):
             return None
         identity, index = data_file_place(files, str(path))
-    except (OSError, Damaged, NewerFormat, NotFound):
+    except (OSError, DatastoreError):
         return None  # not a backup
     name, record = parse_backup_name(path.name), read_record(files, str(path))
     changed = record is not None and record.size_bytes != status.st_size
@@ -107,22 +115,31 @@ class Plan:
     unverified: tuple[str, ...] = ()  # clusters with no backup known to be intact; all their backups are kept
 
 
-def plan(files: Files, listed: Sequence[Listed], keep: KeepNumbers, keys: Opens | None) -> Plan:
-    """Apply the retention policy. The newest intact backup of each cluster is always kept."""
+def plan(
+    files: Files, listed: Sequence[Listed], keep: KeepNumbers, keys: Opens | None, holdings: Sequence[Holding] = ()
+) -> Plan:
+    """Apply the retention policy. The newest intact backup of each cluster is always kept.
+
+    So is every file that the operator has named.
+    """
     kept: list[Listed] = []
     removed: list[Listed] = []
     newest: list[str] = []
     unverified: list[str] = []
     for cluster_id in dict.fromkeys(each.identity.cluster_id for each in listed):
         own = [each for each in listed if each.identity.cluster_id == cluster_id]
-        good = next((each for each in own if is_good(files, each, keys)), None)
+        automatic = [each for each in own if each.named]
+        good = next((each for each in automatic or own if is_good(files, each, keys)), None)
         if good is None:
             unverified.append(cluster_id)
         else:
             newest.append(good.path)
         gone = (
-            {each.path for each in surplus_by_incarnation(_by_incarnation(own), keep, _dated(good))} if good else set()
+            {each.path for each in surplus_by_incarnation(_by_incarnation(automatic), keep, _dated(good))}
+            if good
+            else set()
         )
+        gone -= {path for each in holdings for path in irreplaceable(each, gone)}
         kept += [each for each in own if each.path not in gone]
         removed += [each for each in reversed(own) if each.path in gone]
     return Plan(tuple(kept), tuple(removed), tuple(newest), tuple(unverified))
@@ -179,7 +196,7 @@ def left_overs(files: Files, directory: Path, now_ms: int) -> list[str]:
     for name in files.list(str(directory)):
         path = str(directory / name)
         unfinished = name.startswith(TEMPORARY_PREFIX) and name.endswith(TEMPORARY_SUFFIX)
-        if unfinished and now_ms - os.lstat(path).st_mtime_ns // 1_000_000 >= LEFT_OVER_MS:
+        if unfinished and now_ms - at(path, os.lstat).st_mtime_ns // 1_000_000 >= LEFT_OVER_MS:
             found.append(path)
         elif name.endswith(f".backup{SUFFIX}") and not files.exists(path.removesuffix(SUFFIX)):
             found.append(record_path(path.removesuffix(SUFFIX)))

@@ -123,7 +123,7 @@ def open_(
 
     size = 0
     try:
-        with SealedReader(BackupFiles(), str(file), required_keys(session, kek), None, KIND, SCHEMA) as reader:
+        with SealedReader(BackupFiles(file), str(file), required_keys(session, kek), None, KIND, SCHEMA) as reader:
             descriptor = os.open(out, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
             try:
                 with os.fdopen(descriptor, "wb") as written:

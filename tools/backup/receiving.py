@@ -12,6 +12,7 @@ from cluster.node.backup.file_check import check_backup
 from cluster.node.errors import NodeError
 from datastore.errors import DatastoreError, StorageFailed, WrongKey
 from datastore.files import File, Files
+from datastore.folder_owner import at, mode_of
 from datastore.header import Identity
 from datastore.retention import backup_name
 from datastore.verification_record import remove_record, sha256_of
@@ -52,13 +53,13 @@ def target_of(named: str, *, replace: bool = False) -> Target:
     def wrong(what: str, advice: str) -> InvalidArgument:
         return InvalidArgument(f"{given} {what}", field="FILE|DIR", advice=advice)
 
-    if given.is_symlink():
+    if stat.S_ISLNK(found := mode_of(given, follow=False)):
         raise wrong("is a symbolic link", "name the file or directory itself")
-    if named.endswith("/") and not given.is_dir():
+    if named.endswith("/") and not stat.S_ISDIR(found):
         raise wrong("is not an existing directory", f"make it first: mkdir {given}")
-    target = Target(given, None, replace) if given.is_dir() else Target(given.parent, given.name, replace)
+    target = Target(given, None, replace) if stat.S_ISDIR(found) else Target(given.parent, given.name, replace)
     try:
-        mode = target.directory.stat().st_mode
+        mode = at(target.directory, os.stat).st_mode
     except OSError as error:
         raise wrong("is in a directory that does not exist or cannot be used", "make the directory first") from error
     if not stat.S_ISDIR(mode):
@@ -66,8 +67,8 @@ def target_of(named: str, *, replace: bool = False) -> Target:
     if mode & stat.S_IWOTH and not mode & stat.S_ISVTX:
         advice = f"run: chmod o-w {target.directory}, or name another place"
         raise wrong("is in a directory where every user of this machine could replace it", advice)
-    if target.name is not None and os.path.lexists(given):
-        if not given.is_file():
+    if target.name is not None and found:
+        if not stat.S_ISREG(found):
             raise wrong("is not a regular file", "name another")
         if not replace:
             raise AlreadyExists(f"{given} exists already", advice="name another file, or add --replace")
@@ -130,7 +131,6 @@ class Receiving:
         self._file.sync()
         self._file.close()
         self._file = None
-        self._files.forget_cached(self._path)  # so that the next read comes from the disk
         if sha256_of(self._files, self._path) != self.description.sha256.hex():
             raise _incomplete("the data read back from the disk differs from what was written; check this disk")
         if keys is not None:

@@ -6,12 +6,12 @@ from enum import IntEnum
 from pathlib import Path
 from typing import Any
 
-from agent.machine.ownership import hand_over
 from cluster.node.backup.file_check import CheckedBackup, check_backup
 from cluster.node.errors import DataRefusedError, NewerDataError
 from datastore.backup_files import BackupFiles
 from datastore.errors import DatastoreError, NewerFormat, NotFound, StorageFailed, WrongKey
-from datastore.verification_record import VerificationRecord, record_path, sha256_of, write_record
+from datastore.folder_owner import at
+from datastore.verification_record import VerificationRecord, read_record, record_path, sha256_of, write_record
 from datastore.wrapping import Opens
 from tools.backup.copy_summary import advised, file_reason_of
 from tools.progress import Progress
@@ -71,7 +71,7 @@ def verdict_of(path: Path, keys: Opens) -> Verdict:
     """
     with Progress(f"verifying {path.name}") as progress:
         try:
-            checked = check_backup(BackupFiles(), str(path), keys, progress.count)
+            checked = check_backup(BackupFiles(path), str(path), keys, progress.count)
         except (NotFound, StorageFailed):
             raise
         except WrongKey as error:
@@ -87,15 +87,14 @@ def verdict_of(path: Path, keys: Opens) -> Verdict:
 
 def note_verification(path: Path, digest: str, *, opened: bool, sha256: str | None = None) -> bool:
     """Write FILE.verified beside a backup, but not beside a node's own file. Returns False if it cannot be written."""
-    files = BackupFiles()
+    files = BackupFiles(path)
     if path.suffix != BACKUP_SUFFIX and not files.exists(record_path(str(path))) and sha256 is None:
         return True
     try:
-        record = VerificationRecord(
-            digest, sha256 or sha256_of(files, str(path)), path.stat().st_size, now_ms(), opened
-        )
+        sha256, before = sha256 or sha256_of(files, str(path)), read_record(files, str(path))
+        is_scheduled = before is not None and before.scheduled
+        record = VerificationRecord(digest, sha256, at(path, os.stat).st_size, now_ms(), opened, is_scheduled)
         write_record(files, str(path), record, os.urandom(8).hex())
-        hand_over(Path(record_path(str(path))), path.parent)
     except (DatastoreError, OSError):
         return False
     return True

@@ -18,6 +18,7 @@ from cluster.state.site.records import FLOATING_ADDRESSES_MAX
 from connectors.configuration import client_context
 from connectors.outgoing import HttpAccess, http_client, problem_of
 from datastore.backup_files import BackupFiles
+from datastore.folder_owner import at, is_folder
 from frontends.addresses import parse_network
 from frontends.errors import ConfigurationError
 from frontends.site.keepalived import parse_addresses
@@ -231,9 +232,10 @@ async def prepare_folder(host: Host, given: str) -> None:
         folder = backups.allowed_folder(given, directory.load_options(host.agent).backup_folders)
         if point := mounts_for(folder, host.root).missing_for(folder):
             raise InvalidArgument(f"{point} is in /etc/fstab, but is not mounted", advice=f"run: mount {point}")
-        folder.mkdir(mode=0o700, exist_ok=True)
+        if not is_folder(folder):
+            at(folder, lambda it: os.mkdir(it, 0o750))
         # A folder with files keeps its owner, since others may need them. A new file system has only lost+found.
-        if folder.stat().st_uid == 0 and {each.name for each in folder.iterdir()} <= {"lost+found"}:
+        if at(folder, os.stat).st_uid == 0 and {each.name for each in folder.iterdir()} <= {"lost+found"}:
             with contextlib.suppress(PermissionError):  # a share may decide this itself
                 os.chown(folder, *host.owner())
                 folder.chmod(0o750)  # the service for off-site copies reads it as a member of the group

@@ -44,3 +44,11 @@ class RestoreArguments:
     stored_before_ms: int | None = None
     from_incarnation: str = ""
     recovery_key_files: str = ""
+    kit: Path | None = None
+    own_key: bool = False
+    dry_run: bool = False
+
+    @property
+    def is_packaged(self) -> bool:
+        """Whether it sets up this machine with the package's directories and services."""
+        return self.kit is not None or self.own_key

@@ -162,8 +162,6 @@ def lines_of(report: Report) -> list[str]:
         f"  Removed backup recipients: {len(report.removed_recipients)}",
         f"  Revoked API keys: {', '.join(report.revoked_api_keys) or 'none'}",
         "",
-        STILL_OPEN,
-        "",
         "What remains to be done; docs/ransomware.md has the details:",
     ]
     for number, (step, rows) in enumerate((each for each in _steps(report) if each[1] != []), 1):

@@ -47,6 +47,17 @@ KitOption = Annotated[
         show_default=False,
     ),
 ]
+OwnKeyOption = Annotated[
+    bool,
+    typer.Option(
+        "--own-key",
+        help="Like --kit, but with the key and the CA certificate of this machine's node. Never after a break-in.",
+    ),
+]
+DryRunOption = Annotated[
+    bool,
+    typer.Option("--dry-run", help="Only show what would be restored, undone and skipped. The site may keep running."),
+]
 BreakInOption = Annotated[
     bool,
     typer.Option(
@@ -197,8 +208,17 @@ RecoveryKeyFilesOption = Annotated[
 ]
 
 
+OPTION_GROUPS = {
+    "Kind of restore": "--dry-run --trial --allow --after-break-in --although-running",
+    "Keys": "--kit --own-key --kek --recovery-key --write-kek",
+    "Data to restore": "--at --index --from-incarnation --stored-before --recovery-key-files",
+    "Protection against reused codes": "--counter-jump --accept-earlier-clock --unsafe-keep-one-time-codes",
+    "New node": "--dir --name --address --peer-address --metrics-address --host --location --operator --incarnation",
+}
+
+
 def register(app: typer.Typer) -> None:
-    command(app, "restore")(restore)
+    command(app, "restore", option_groups=OPTION_GROUPS)(restore)
 
 
 def restore(
@@ -206,6 +226,8 @@ def restore(
     source: SourceArgument = None,
     directory: DirectoryOption = None,
     kit: KitOption = None,
+    own_key: OwnKeyOption = False,
+    dry_run: DryRunOption = False,
     after_break_in: BreakInOption = False,
     although_running: AlthoughRunningOption = False,
     trial: TrialOption = False,
@@ -232,12 +254,14 @@ def restore(
 ) -> int:
     """Restore the cluster from a backup, as its first node.
 
+    Begin with --dry-run, before you stop anything. It reads and checks the same data, and changes nothing.
+
     With --kit, on a machine that has the package, it also starts the node and all services, and prints the command for
     the other machines. With --dir, start the node yourself, and add the others with `watchword node invite`. Clients
     keep their certificates. The former nodes are refused, since the restored cluster is a new incarnation.
 
     With --kit, it stops if the old site is still running. If the source has several histories, it lists them, and you
-    choose one with --from-incarnation.
+    choose one with --from-incarnation. If it was interrupted, the same command continues it.
 
     With --after-break-in, the former machines, certificates, API keys and backup recipients lose their access, and the
     command lists what remains to be done. docs/ransomware.md has the steps.
@@ -287,5 +311,8 @@ def restore(
         stored_before_ms=None if stored_before is None else moment_ms("stored-before", stored_before, zone=True),
         from_incarnation=from_incarnation,
         recovery_key_files=recovery_key_files or "",
+        kit=kit,
+        own_key=own_key,
+        dry_run=dry_run,
     )
-    return restore_command(session, asked, kit)
+    return restore_command(session, asked)

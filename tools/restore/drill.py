@@ -18,7 +18,12 @@ def drill(
     session: Session,
     source: Annotated[
         Path | None,
-        typer.Option("--from", metavar="FILE", help="Test this backup, or copy of mfa.data.", show_default=False),
+        typer.Option(
+            "--from",
+            metavar="FILE|DIR",
+            help="Test this backup or copy of mfa.data; with --stored or --kit, this folder.",
+            show_default=False,
+        ),
     ] = None,
     live: Annotated[
         bool, typer.Option("--live", help="Make a new backup of the cluster first. This is the default without --from.")
@@ -28,7 +33,9 @@ def drill(
     ] = False,
     kit: Annotated[
         Path | None,
-        typer.Option(metavar="FILE", help="Test the off-site copies, with this recovery kit.", show_default=False),
+        typer.Option(
+            metavar="FILE", help="Test this recovery kit, with the off-site copies or with --from.", show_default=False
+        ),
     ] = None,
     kek: KekOption = None,
     endpoint: EndpointOption = None,
@@ -40,6 +47,7 @@ def drill(
 
     With --stored or --kit, it restores the newest stored backup and the archive after it, as you would after a
     disaster, and `watchword status` reports a failure. If the site file has no [backups], --stored works like --live.
+    It fails if a restore would refuse the data or skip a damaged copy, or if renamed files hide later changes.
 
     If the backup has a site file, the step "site" checks that it is valid and that all its secrets are there.
 
@@ -53,21 +61,19 @@ def drill(
 
     For example: watchword drill --stored --json
     """
+    from datastore.folder_owner import is_folder
+    from tools.install import kits
     from tools.kek_source import required_keys
     from tools.restore.drill_run import Asked, drill_command
+    from tools.restore.keys import Keys, of_kit
 
     if source is not None and (live or endpoint):
         raise InvalidArgument(
             "--from cannot be combined with --live or --endpoint", field="from", advice="use one of them"
         )
-    if live + stored + bool(kit) > 1 or (kit and source):
+    if live + stored + bool(kit) > 1:
         raise InvalidArgument("the options name more than one backup to test", advice="use --live, --stored or --kit")
     if kit is not None:
-        from datastore.keys import parse_kek
-        from datastore.recipients import OpeningKeys
-        from tools.install import kit_file, kits
-
-        opened = kits.read(kit, session.output)
-        keys = OpeningKeys((parse_kek(kit_file.KEK, opened.files[kit_file.KEK]),))
-        return drill_command(session, Asked(None, keys, endpoint, is_stored=True, kit=opened))
-    return drill_command(session, Asked(source, required_keys(session, kek), endpoint, stored))
+        is_stored = source is None or is_folder(source)
+        return drill_command(session, Asked(source, of_kit(kits.read(kit, session.output)), endpoint, is_stored))
+    return drill_command(session, Asked(source, Keys(required_keys(session, kek)), endpoint, stored))

@@ -1,21 +1,20 @@
 """Signs in a test user that exists only on the restored node.
 
-The restored certificate authority issues the certificates for this, which also tests the authority. The real cluster
-would accept them, so they are valid for only an hour and never leave this process's memory.
+The restored certificate authority issues the certificates for this, which also tests the authority. They name a node
+and clients that the real cluster does not have, and never leave this process's memory.
 """
 
 from __future__ import annotations
 
 import secrets
 
-from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from agent.machine.client_files import key_pem, signed_request
-from cluster.node.certificates.x509 import Credential, sign_client
+from cluster.node.certificates.x509 import Credential, issue_node, node_identity
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
-from cluster.state.clients.reads import operators
+from cluster.state.members.reads import members
 from cluster.state.settings.records import OathPin
 from factors.otp import Algorithm, Otp, code_at
 from tools.restore.drill_node import IsolatedNode
@@ -24,27 +23,24 @@ from watchword.client import Client
 from watchword.credentials import Credentials
 from watchword.v1 import administration_pb2 as administration
 
-VALID_MS = 3_600_000
 SECRET_BYTES = 20
 FIRST_COUNTER = 0
 
 
-def operator_of(state: State, now_ms: int) -> Credentials:
-    """Issue a certificate for an operator of the restored cluster. Raises RestoreDiffers if it has no operator."""
-    identity = next(iter(operators(state).values()), None)
-    if identity is None:
-        raise RestoreDiffers("the restored cluster has no operator")
-    issuing = client_reads.issuing_key(state)
+def node_credentials(state: State, now_ms: int) -> Credentials:
+    """Issue a certificate for the restored cluster's node."""
+    issuing, node = client_reads.issuing_key(state), node_identity(state.identity.cluster_id, min(members(state)))
+    own = issue_node(Credential(issuing.certificate, issuing.private_key), node, ("localhost",), now_ms)
+    return Credentials(issuing.root_certificate, own.chain_pem, own.key_pem)
+
+
+async def operator_at(node: IsolatedNode, own: Credentials) -> Credentials:
+    """Get an operator's certificate with the node's own, as root does after a real restore."""
     key = ec.generate_private_key(ec.SECP256R1())
-    chain = sign_client(
-        Credential(issuing.certificate, issuing.private_key),
-        key.public_key(),
-        identity=identity,
-        serial=x509.random_serial_number(),
-        issued_ms=now_ms,
-        until_ms=now_ms + VALID_MS,
-    )
-    return Credentials(issuing.root_certificate, chain, key_pem(key))
+    async with node.client(own) as client:
+        return Credentials(
+            own.ca, (await client.add_node_operator(signed_request(key))).certificate_chain, key_pem(key)
+        )
 
 
 async def sign_in(node: IsolatedNode, operator: Credentials, state: State) -> None:

@@ -56,7 +56,7 @@ class IsolatedNode:
         self.plan = Plan(directory, node, new_kek(os.urandom), f"environment:{KEK_VARIABLE}", seals_key=True)
         self._process: subprocess.Popen[bytes] | None = None
 
-    def start(self, operator: Credentials) -> None:
+    def start(self, credentials: Credentials) -> None:
         """Start the node and wait until it serves clients. Raises RestoreDiffers if it does not."""
         environment = {name: value for name, value in os.environ.items() if not name.startswith(_NOT_PASSED_ON)}
         environment[KEK_VARIABLE] = key_text(self.plan.kek)
@@ -70,16 +70,16 @@ class IsolatedNode:
                 start_new_session=True,  # Ctrl-C must reach only the drill, which then stops the node
                 umask=0o077,
             )
-        awaited(self._until_serving(operator))
+        awaited(self._until_serving(credentials))
 
     @property
     def _configuration(self) -> Path:
         return self._directory / "watchword.toml"
 
-    async def _until_serving(self, operator: Credentials) -> None:
+    async def _until_serving(self, credentials: Credentials) -> None:
         assert self._process is not None, "it was started"
         deadline = time.monotonic() + READY_S
-        async with self.client(operator) as client:
+        async with self.client(credentials) as client:
             while not await _serves(client):
                 code = self._process.poll()
                 if code is not None:

@@ -18,14 +18,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from agent.directory import IN_MEMORY, file_system_of
-from agent.machine import host as hosts
 from cluster.node.backup.file_check import check_backup
 from cluster.node.clock import system_wall_ms
 from cluster.node.directory import DATA_FILE
 from cluster.node.interpreter import release_memory
 from cluster.node.restore.restored_node import restore
-from cluster.node.restore.source import recover_source
 from cluster.node.restore.state_copy import Recovered
 from cluster.services.problems.site import DRILL_LACKS_MEMORY
 from cluster.state.app.records import APP_DEVICES
@@ -34,7 +31,6 @@ from cluster.state.core import digest
 from cluster.state.core.records import SCHEMA_VERSION
 from cluster.state.core.store import LARGE_IN_ORDER, OF_A_USER, TABLES
 from cluster.state.tokens.records import PASSKEYS, TOKENS
-from datastore.backup_files import BackupFiles
 from datastore.datafile import DataFileSummary, Identity, state_digest
 from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys, RecoveryKey, recipient_text
@@ -43,14 +39,15 @@ from tools.backup.receiving import target_of
 from tools.install import kit_offsite
 from tools.install.kit_file import Kit
 from tools.output import ExitCode, is_terminal
-from tools.progress import Progress
-from tools.restore import drill_memory, drill_stored, from_offsite
-from tools.restore.drill_canary import operator_of, sign_in
+from tools.restore import drill_stored, memory
+from tools.restore.drill_canary import node_credentials, operator_at, sign_in
 from tools.restore.drill_node import IsolatedNode, new_node
 from tools.restore.drill_place import awaited, ended_in_order, new_place, uninterrupted
 from tools.restore.drill_site import check_site, has_site
 from tools.restore.drill_steps import RestoreDiffers, StepFailed, Steps
 from tools.restore.fetching import Wanted
+from tools.restore.keys import Keys
+from tools.restore.preparation import Request
 from tools.session import Session
 from watchword.errors import WatchwordError
 from watchword.v1.cluster_pb2 import GetStatusResponse
@@ -69,15 +66,30 @@ BACKUP, VERIFY, RESTORE, COMPARE, START, SIGN_IN, SITE, TEAR_DOWN = (
 )
 
 
+_BEGINNINGS = {
+    BACKUP: "Asking the cluster for the backup to test.",
+    RESTORE: "Restoring a temporary node.",
+    COMPARE: "Comparing its data with the source.",
+    START: "Starting the node.",
+    SIGN_IN: "Signing in a test user.",
+    SITE: "Checking the site file and its secrets.",
+    TEAR_DOWN: "Removing the temporary files.",
+}
+
+
 @dataclass(frozen=True, slots=True)
 class Asked:
     """The command's arguments. Without `source` or `is_stored`, a backup of the running cluster is made."""
 
     source: Path | None
-    keys: OpeningKeys
+    keys: Keys
     endpoint: str | None
     is_stored: bool = False
-    kit: Kit | None = None  # for the off-site copies
+
+    @property
+    def offsite_kit(self) -> Kit | None:
+        """The kit, if its off-site copies are tested."""
+        return self.keys.kit if self.source is None else None
 
 
 @dataclass(slots=True)
@@ -103,7 +115,7 @@ class Restored:
 def drill_command(session: Session, asked: Asked) -> ExitCode:
     names = [VERIFY, RESTORE, COMPARE, START, SIGN_IN, TEAR_DOWN]
     asks_cluster = asked.is_stored or asked.source is None
-    steps = Steps([BACKUP, *names] if asks_cluster else names, time.monotonic)
+    steps = Steps([BACKUP, *names] if asks_cluster else names, time.monotonic, lambda name: _announce(name, session))
     findings = Findings()
     with ended_in_order(), new_place() as place:
         _run_steps(session, asked, place, steps, findings)
@@ -114,13 +126,18 @@ def drill_command(session: Session, asked: Asked) -> ExitCode:
     return ExitCode.OK if steps.ok else ExitCode.REJECTED
 
 
+def _announce(step: str, session: Session) -> None:
+    if step in _BEGINNINGS:  # the preparation prints its own steps
+        session.output.note(_BEGINNINGS[step])
+
+
 async def _record(session: Session, asked: Asked, document: dict[str, Any]) -> None:
     """Tell the cluster the result, for its list of problems. The result stands even if that is not possible."""
     failed = next((each["name"] for each in document["steps"] if each["ok"] is False), "")
     result = DrillResult(failed_step=failed, recovery_ms=round(1000 * (document["recovery_time_seconds"] or 0)))
     if _lacked_memory(document):
         result.failed_step, failed = DRILL_LACKS_MEMORY, ""  # it has found nothing wrong with a backup
-    if asked.kit is not None and (reader := kit_offsite.reader_in(asked.kit)):
+    if asked.offsite_kit is not None and (reader := kit_offsite.reader_in(asked.offsite_kit)):
         result.offsite_url = reader.access.options.url
     try:
         async with session.client(timeout_s=RECORD_S) as client:
@@ -135,7 +152,7 @@ async def _record(session: Session, asked: Asked, document: dict[str, Any]) -> N
 
 
 def _lacked_memory(document: dict[str, Any]) -> bool:
-    return document.get("error") == drill_memory.TooLittleMemory.reason
+    return document.get("error") == memory.TooLittleMemory.reason
 
 
 def _run_steps(session: Session, asked: Asked, place: Path, steps: Steps, findings: Findings) -> None:
@@ -178,11 +195,10 @@ class Drill:
         self._place = place
         self._backup = asked.source
         self._isolated: IsolatedNode | None = None
-        self._recovered: Recovered | None = None  # from the stored copies, until it is restored
+        self._recovered: Recovered | None = None  # until it is restored
         self._verified: tuple[Position, bytes] | None = None  # of a single file, with the digest of its records
         self._reported: bytes | None = None  # the digest that the node reported with the backup
         self._stored: drill_stored.Stored | None = None
-        self._downloads = contextlib.ExitStack()
 
     def take_backup(self) -> None:
         if self._asked.is_stored:
@@ -203,14 +219,8 @@ class Drill:
                 return asked.source or await drill_stored.site_folder(client), await drill_stored.statuses_of(client)
 
         folder, statuses = awaited(ask())
-        if asked.kit is not None:
-            wanted = Wanted(choice=drill_stored.running(statuses[0].incarnation))
-            fetching = from_offsite.fetched(hosts.this_host(), asked.kit, asked.keys, wanted, output)
-            folder, fetched = self._downloads.enter_context(fetching)
-            if fetched.skipped:
-                problem = f"the off-site file {fetched.skipped[0]} is incomplete, or was not sealed with this kit's key"
-                raise RestoreDiffers(problem, advice="check the storage, and that the kit is the latest one")
-            return drill_stored.Stored(folder, statuses[0].incarnation)
+        if asked.offsite_kit is not None:
+            return drill_stored.Stored(None, statuses[0].incarnation)
         if folder is None:
             return None
         stored = drill_stored.stored_in(folder, statuses)
@@ -219,36 +229,28 @@ class Drill:
         return stored
 
     async def _take_backup(self) -> dict[str, Any]:
-        keys = self._asked.keys
+        keys = self._asked.keys.opening
         recipients = [recipient_text(key.recipient) for key in keys.keys if isinstance(key, RecoveryKey)]
         async with self._session.client(endpoint=self._asked.endpoint) as client:
             target = target_of(str(self._place / "backup"))
-            return await creation.create(client, target, recipients, keys, self._check_memory)
-
-    def _check_memory(self, backup_bytes: int) -> None:
-        """Raises TooLittleMemory. Call it before the backup is loaded for the first time."""
-        if (available := drill_memory.available_bytes()) is None:
-            self._session.output.note("warning: the available memory is unknown, so the drill may not fit into it")
-        else:
-            in_memory = file_system_of(self._place) in IN_MEMORY
-            drill_memory.check_fits(drill_memory.needed_bytes(backup_bytes, has_files_in_memory=in_memory), available)
+            return await creation.create(
+                client, target, recipients, keys, lambda size: memory.check(size, self._session.output)
+            )
 
     def verify(self, began_ms: int) -> int:
         """Returns the time of the data."""
-        if self._stored is not None:
-            self._check_memory(drill_stored.backup_bytes(self._stored))
-            self._recovered = drill_stored.recovered_from(self._stored, self._asked.keys)
-            return self._recovered.state.position.stamp_ms
-        assert self._backup is not None, "it was named, or made"
-        if self._reported is None and self._backup.is_file():
-            self._check_memory(self._backup.stat().st_size)
-        with Progress("verifying") as progress:
-            checked = check_backup(BackupFiles(), str(self._backup), self._asked.keys, progress.count)
-        summary = checked.summary
+        request, stored = Request(self._backup, self._asked.keys), self._stored
+        if stored is not None:
+            request = Request(stored.folder, self._asked.keys, Wanted(choice=drill_stored.running(stored.incarnation)))
+        release_memory()
+        self._recovered = drill_stored.drilled(request, self._session.output, began_ms, stored.index if stored else 0)
+        state, summary = self._recovered.state, self._recovered.summary
+        if summary is None:
+            return state.position.stamp_ms
         if self._reported is not None and summary.digest != self._reported:
             raise RestoreDiffers("the backup differs from what the node reported")
         # A backup with an older schema is converted while it is read, after its own digest was checked.
-        records = summary.digest if summary.schema == SCHEMA_VERSION else state_digest(checked.state.records())
+        records = summary.digest if summary.schema == SCHEMA_VERSION else state_digest(state.records())
         at = summary.position
         self._verified = Position(at.index, at.term, at.stamp_ms, at.running_digest), records
         # Changes made during a new backup may be missing from it, so measure from its start.
@@ -256,10 +258,7 @@ class Drill:
 
     def restore(self) -> Restored:
         recovered, self._recovered = self._recovered, None
-        if recovered is None:
-            assert self._backup is not None, "it was verified"
-            release_memory()
-            recovered = recover_source(BackupFiles(), self._backup, self._asked.keys)
+        assert recovered is not None, "it was verified"
         self._isolated = IsolatedNode(self._place / "node", new_node(), self._place / "output")
         made = restore(RealFiles(), recovered, self._isolated.plan, os.urandom, system_wall_ms())
         source, state = recovered.state, made.state
@@ -297,11 +296,12 @@ class Drill:
     def start(self, state: State) -> None:
         assert self._isolated is not None, "it was restored"
         release_memory()
-        self._isolated.start(operator_of(state, system_wall_ms()))
+        self._isolated.start(node_credentials(state, system_wall_ms()))
 
     def sign_in(self, state: State) -> None:
         assert self._isolated is not None, "it was started"
-        awaited(sign_in(self._isolated, operator_of(state, system_wall_ms()), state))
+        operator = awaited(operator_at(self._isolated, node_credentials(state, system_wall_ms())))
+        awaited(sign_in(self._isolated, operator, state))
 
     def tear_down(self) -> None:
         try:
@@ -309,7 +309,6 @@ class Drill:
                 self._isolated.stop()
         finally:
             shutil.rmtree(self._place)
-            self._downloads.close()
 
 
 def _goes_on_from(restored: Restored, written: DataFileSummary) -> None:

@@ -34,10 +34,12 @@ class Step:
 class Steps:
     """The ordered steps of a drill. `failure` holds the first failure: the step, the reason code, and a message."""
 
-    def __init__(self, names: Sequence[str], monotonic: Callable[[], float]) -> None:
+    def __init__(
+        self, names: Sequence[str], monotonic: Callable[[], float], on_begin: Callable[[str], None] = lambda _name: None
+    ) -> None:
         self.all = {name: Step(name) for name in names}
         self.failure: tuple[str, str, str] | None = None
-        self._monotonic = monotonic
+        self._monotonic, self._on_begin = monotonic, on_begin
 
     def add_before_last(self, name: str) -> None:
         """Add a step that only some backups need."""
@@ -46,6 +48,7 @@ class Steps:
 
     def run(self, name: str, action: Callable[[], Result]) -> Result:
         """Run one step, and return the result of `action`. Raises StepFailed if it raises an error."""
+        self._on_begin(name)
         step, began = self.all[name], self._monotonic()
         try:
             result = action()

@@ -1,10 +1,9 @@
-"""Finds and reads the stored copies for a drill, in the way that a restore after a disaster would."""
+"""Finds the stored copies for a drill, and what the running cluster expects of them."""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Collection
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -12,16 +11,13 @@ from cluster.node.backup.mounts import mounts_for
 from cluster.node.backup.sharing import Folder, has_mark
 from cluster.node.errors import DirectoryError
 from cluster.node.restore.histories import Choice
-from cluster.node.restore.source import recover_source
 from cluster.node.restore.state_copy import Recovered
 from cluster.services.problems.comparisons import AHEAD
-from datastore.archive_directory import list_directory
-from datastore.backup_files import BackupFiles
-from datastore.errors import DatastoreError
 from datastore.header import incarnation_name
-from datastore.recipients import OpeningKeys
 from frontends.site import reading
+from tools.output import Output
 from tools.restore.drill_steps import RestoreDiffers
+from tools.restore.preparation import Purpose, Request, prepare
 from watchword.client import Client
 from watchword.errors import FailedPrecondition
 from watchword.problems import current_statuses
@@ -30,9 +26,9 @@ from watchword.v1.cluster_pb2 import GetStatusResponse, Incarnation
 
 @dataclass(frozen=True, slots=True)
 class Stored:
-    """A folder of backups. A restore from it must give this incarnation, and reach this entry."""
+    """A folder, or None for the off-site copies. A restore must give this incarnation, and reach this entry."""
 
-    folder: Path
+    folder: Path | None
     incarnation: Incarnation
     index: int = 0
     is_shared: bool = True
@@ -76,26 +72,17 @@ def stored_in(given: Path, statuses: Collection[GetStatusResponse]) -> Stored:
     return Stored(folder, next(iter(statuses)).incarnation, index, is_shared)
 
 
-def backup_bytes(stored: Stored) -> int:
-    """The size of the backup that a restore would begin with; 0 if there is none, which the restore reports."""
-    name, sizes = running(stored.incarnation).incarnation, list[int]()
-    with suppress(OSError, DatastoreError):
-        holdings = (each for each in list_directory(BackupFiles(), str(stored.folder)).holdings if each.name == name)
-        sizes = [os.stat(each.backups[-1].path).st_size for each in holdings if each.backups]
-    return max(sizes, default=0)
-
-
-def recovered_from(stored: Stored, keys: OpeningKeys) -> Recovered:
-    """A restore would skip a damaged backup and use an older one. A drill reports it, while it can be replaced."""
+def drilled(request: Request, output: Output, now_ms: int, stored_index: int = 0) -> Recovered:
+    """The data for a drill. Raises what a restore would raise, and RestoreDiffers for what it would only warn of."""
     try:
-        found = recover_source(BackupFiles(), stored.folder, keys, choice=running(stored.incarnation))
+        prepared = prepare(request, Purpose.DRILL, output, now_ms)
     except DirectoryError as error:
         raise RestoreDiffers(error.problem, advice="check `watchword status`") from error
-    if found.passed_over:
-        raise RestoreDiffers(found.passed_over[0], advice="move that file elsewhere, and check the storage")
-    if (reached := found.state.position.index) < stored.index:
+    if prepared.failures:
+        raise RestoreDiffers(prepared.failures[0], advice="")
+    if (reached := prepared.recovered.state.position.index) < stored_index:
         raise RestoreDiffers(
-            f"the copies end at entry {reached}, but the nodes have stored entry {stored.index}",
+            f"the copies end at entry {reached}, but the nodes have stored entry {stored_index}",
             advice="check the mount, and whether another program deletes files",
         )
-    return found
+    return prepared.recovered

@@ -5,7 +5,6 @@ backup folder. A fenced node does not listen for clients, so it gives no such pr
 """
 
 import asyncio
-import os
 import socket
 import ssl
 import tempfile
@@ -21,16 +20,14 @@ from typing import Any, Final
 from cluster.node.certificates.tls_files import node_of_certificate
 from cluster.node.restore.archive_source import ARCHIVE
 from cluster.node.restore.state_copy import Recovered
-from cluster.state.apply import State
 from cluster.state.core.names import parse_address
 from cluster.state.members import reads as member_reads
 from datastore.backup_files import BackupFiles
 from datastore.errors import DatastoreError
 from datastore.header import header_of
-from frontends.site import reading
 from tools.install import kits
-from tools.install.kit_file import Kit
-from tools.restore.addresses import site_file_of
+from tools.restore.keys import Keys
+from tools.restore.site_folder import folder_of
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, WatchwordError
 from watchword.profile import Profile, load_profile
@@ -62,21 +59,23 @@ class Checked:
         )
 
 
-def check_stopped(kit: Kit, recovered: Recovered, source: Path | None, memory: Path) -> Checked:
+def check_stopped(keys: Keys, recovered: Recovered, source: Path | None, memory: Path) -> Checked:
     """Raises FailedPrecondition if the old site runs. `memory` is a private folder for the kit's certificate."""
     states = [each for each in (recovered.state, recovered.later.state) if each is not None]
-    folder = source if source is not None and recovered.kind == ARCHIVE else _backup_folder(states[-1])
+    folder = source if source is not None and recovered.kind == ARCHIVE else folder_of(states[-1])
     cluster_id = recovered.identity.cluster_id
     with tempfile.TemporaryDirectory(dir=memory) as temporary:
-        kits.unpack(kit, Path(temporary, "kit"))
-        profile = replace(load_profile(Path(temporary, "kit", "client.toml")), incarnation_file=None)
+        profile = None
+        if keys.kit is not None:
+            kits.unpack(keys.kit, Path(temporary, "kit"))
+            profile = replace(load_profile(Path(temporary, "kit", "client.toml")), incarnation_file=None)
         members = (each.client_address for state in states for each in member_reads.members(state).values())
-        addresses = tuple(sorted({*profile.endpoints, *members}))
+        addresses = tuple(sorted({*(profile.endpoints if profile else ()), *members}))
         answered, watch = list[str](), _Watch(folder, cluster_id)
-        tries = (partial(_try_node, each, _tls_of(profile), cluster_id, answered.append) for each in addresses)
+        tries = (partial(_try_node, each, _tls_of(keys, profile), cluster_id, answered.append) for each in addresses)
         _run_for(LOOK_S, [watch.run, *tries], until=lambda: bool(answered or watch.added))
         if answered:
-            has_quorum = asyncio.run(_has_quorum(replace(profile, endpoints=addresses)))
+            has_quorum = asyncio.run(_has_quorum(replace(profile, endpoints=addresses))) if profile else None
             raise _still_runs(f"its node at {answered[0]} answers", has_quorum=has_quorum)
     if watch.added:
         raise _still_runs(f"it has just written {watch.added}", has_quorum=True)
@@ -97,13 +96,6 @@ def _still_runs(proof: str, *, has_quorum: bool | None) -> FailedPrecondition:
     )
 
 
-def _backup_folder(state: State) -> Path | None:
-    with suppress(reading.SiteError):
-        if folder := reading.parsed(site_file_of(state)).get("backups", {}).get("directory"):
-            return Path(folder)
-    return None
-
-
 def _run_for(seconds: float, works: Iterable[Callable[[], None]], until: Callable[[], bool]) -> None:
     """Each work gets a thread that may be left behind, since a name server or a mount can hang."""
     threads = [threading.Thread(target=each, daemon=True) for each in works]
@@ -114,18 +106,19 @@ def _run_for(seconds: float, works: Iterable[Callable[[], None]], until: Callabl
         time.sleep(POLL_S / 5)
 
 
-def _tls_of(profile: Profile) -> ssl.SSLContext:
+def _tls_of(keys: Keys, profile: Profile | None) -> ssl.SSLContext:
     """A node's certificate proves enough under any host name."""
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.check_hostname = False
     tls.set_alpn_protocols(["h2"])
-    tls.load_verify_locations(profile.ca_file)
-    tls.load_cert_chain(profile.certificate_file, profile.key_file)
+    tls.load_verify_locations(cadata=(keys.roots or b"").decode())
+    if profile is not None:
+        tls.load_cert_chain(profile.certificate_file, profile.key_file)
     return tls
 
 
 def _try_node(address: str, tls: ssl.SSLContext, cluster_id: str, found: Callable[[str], None]) -> None:
-    """The node shows its certificate even if the kit's has expired or was revoked."""
+    """The node shows its certificate even if ours is missing, has expired or was revoked."""
     with (
         suppress(OSError, ValueError),
         socket.create_connection(parse_address(address), LOOK_S) as plain,
@@ -157,11 +150,11 @@ class _Watch:
         if self._folder is None:
             return
         deadline = time.monotonic() + LOOK_S
-        with suppress(OSError):
-            known = {*os.listdir(self._folder)}
+        with suppress(DatastoreError):
+            known = {*BackupFiles().list(str(self._folder))}
             while time.monotonic() < deadline and not self.added:
                 time.sleep(POLL_S)
-                new = (str(self._folder / each) for each in os.listdir(self._folder) if each not in known)
+                new = (str(self._folder / each) for each in BackupFiles().list(str(self._folder)) if each not in known)
                 self.added, self.is_listed = next(filter(self._is_own, new), ""), True
 
     def _is_own(self, path: str) -> bool:

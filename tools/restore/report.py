@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from typing import Any
 
 from agent.machine.service import join_line, start_command
@@ -12,11 +14,15 @@ from cluster.node.restore.plan import Plan
 from cluster.node.restore.restored_node import KEK_FILE, PROFILE_FILE, Restoration
 from cluster.node.restore.state_copy import Recovered
 from cluster.services.site.node_names import file_with_names, site_names_in
+from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import operators
 from cluster.state.codes_used_later import progress_of
+from cluster.state.tokens.records import TOKENS
 from cluster.state.users import reads as user_reads
-from tools.output import command_line, program
+from frontends.site import reading
+from tools.output import Output, command_line, program
+from tools.restore.addresses import site_file_of
 from tools.restore.differences import differences
 from tools.times import duration, moment
 from watchword.errors import one_line
@@ -50,6 +56,7 @@ def document_of(recovered: Recovered, plan: Plan, made: Restoration, now_ms: int
         "recovery_point_seconds": lost_s,
         "entries_lost": recovered.entries_left_out,
         "users": user_reads.user_count(made.state),
+        "counts": _counts(made.state),
         "counter_jump": closed.counter_jump,
         "hotp_tokens": [{"user": user, "token": token} for user, token in closed.jumped],
         "totp_from": closed.totp_from_ms,
@@ -64,6 +71,18 @@ def document_of(recovered: Recovered, plan: Plan, made: Restoration, now_ms: int
         "root_sha256": fingerprint(client_reads.issuing_key(made.state).root_certificate),
         **_undone(recovered, made, now_ms),
     }
+
+
+def _counts(state: State) -> dict[str, int]:
+    applications = {}
+    with suppress(reading.SiteError):  # an intruder may have stored any site file
+        applications = reading.parsed(site_file_of(state)).get("applications", {})
+    count = len(applications) if isinstance(applications, dict) else 0
+    return {"users": user_reads.user_count(state), "tokens": state.count(TOKENS), "applications": count}
+
+
+def counted(counts: dict[str, int]) -> str:
+    return ", ".join(f"{count:,} {what.removesuffix('s' * (count == 1))}" for what, count in counts.items())
 
 
 def _undone(recovered: Recovered, made: Restoration, now_ms: int) -> dict[str, Any]:
@@ -93,9 +112,35 @@ def summary_of(document: dict[str, Any], recovered: Recovered, *, with_recovery_
     """What was restored, lost and closed."""
     return [
         f"{document['name']} is the first node of incarnation {document['incarnation']},",
-        f"with {document['users']} users, from {recovered.file}.",
+        f"with {counted(document['counts'])}, from {recovered.file}.",
         "",
         *(_authenticity_check(document) if with_recovery_key else ()),
+        *_effects(document, recovered),
+    ]
+
+
+def dry_run_lines(document: dict[str, Any], recovered: Recovered) -> list[str]:
+    return [
+        (
+            f"A restore would bring back {counted(document['counts'])} as incarnation {document['incarnation']}, from"
+            f" {recovered.file}. It would report:"
+        ),
+        "",
+        *_effects(document, recovered),
+        "",
+        "This was a dry run, so nothing was changed.",
+    ]
+
+
+def print_warnings(document: dict[str, Any], output: Output) -> None:
+    """Call it last, so that the warnings stay on the screen."""
+    sys.stdout.flush()
+    for each in document["warnings"]:
+        output.note(f"warning: {each}")
+
+
+def _effects(document: dict[str, Any], recovered: Recovered) -> list[str]:
+    return [
         *_lost(document, recovered),
         *(f"Skipped: {problem}" for problem in recovered.passed_over),
         *_unrecognized(recovered.unrecognized),

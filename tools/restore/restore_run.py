@@ -1,7 +1,4 @@
-"""The steps of `watchword restore`: find the keys, read the source, make the node, and print a report.
-
-`cluster.node.restore.checks` has the checks that come before the first written file.
-"""
+"""`watchword restore`: checks the arguments, and chooses the variant. It also has the variant with --dir."""
 
 from __future__ import annotations
 
@@ -17,15 +14,10 @@ from cluster.node.bootstrap import NewNode
 from cluster.node.clock import system_wall_ms
 from cluster.node.errors import DataRefusedError, NewerDataError, NodeError
 from cluster.node.restore.checks import check_free
-from cluster.node.restore.histories import Choice
 from cluster.node.restore.plan import Plan
-from cluster.node.restore.restored_node import KEK_FILE, restore
-from cluster.node.restore.source import recover_source
+from cluster.node.restore.restored_node import KEK_FILE, write_restored
 from cluster.node.restore.state_copy import Recovered
-from cluster.node.storage.replay import Until
 from cluster.state.members import reads as member_reads
-from cluster.state.restored_state import Options
-from datastore.backup_files import BackupFiles
 from datastore.errors import DatastoreError, NewerFormat, UnusableKey, WrongKey
 from datastore.files import RealFiles
 from datastore.keys import KeyEncryptionKey, key_text, new_kek, write_kek_file
@@ -35,10 +27,10 @@ from tools.kek_source import CREDENTIAL, KEK_VARIABLE, required_keys, sources
 from tools.nodes import development_layout
 from tools.nodes.errors import print_node_error
 from tools.nodes.joining import check_kek_place, checked_hosts, checked_location, options_of
-from tools.progress import Progress
-from tools.restore import addresses
+from tools.restore import addresses, steps
 from tools.restore.arguments import RestoreArguments, RestoreExit
-from tools.restore.report import document_of, lines_of
+from tools.restore.keys import Keys
+from tools.restore.report import lines_of, print_warnings
 from tools.restore.trails import carry_over
 from tools.session import Session
 from watchword.errors import InvalidArgument, ProfileError
@@ -68,53 +60,62 @@ def restore_exit_code_of(error: NodeError | DatastoreError) -> RestoreExit:
             return RestoreExit.NOT_GOOD
 
 
-def restore_command(session: Session, asked: RestoreArguments, kit: Path | None = None) -> int:
+def restore_command(session: Session, asked: RestoreArguments) -> int:
     """Restore, and return the exit code."""
-    has_kit = kit is not None
-    if conflict := _conflict_in_real_restore(asked, has_kit=has_kit) or _conflict_in(asked, has_kit=has_kit):
+    if conflict := _conflict_in_real_restore(asked) or _conflict_in_rehearsal(asked) or _conflict_in(asked):
         return session.output.wrong_use(*conflict)
     checked_location(asked.location)
     try:
-        if kit is not None and asked.trial:
+        if asked.kit is not None and asked.trial:
             from tools.restore.trial import rehearse
 
-            return rehearse(session, asked, kit)
-        if kit is not None:
-            from tools.restore.with_kit import restore_with_kit
+            return rehearse(session, asked, asked.kit)
+        if asked.is_packaged:
+            from tools.restore.packaged import restore_machine
 
-            return restore_with_kit(session, asked, kit)
+            return restore_machine(session, asked)
         return _restore(session, asked)
     except (NodeError, DatastoreError) as error:
         error.args = (advised(error),)
         return print_node_error(error, session.output, restore_exit_code_of(error))
 
 
-def _conflict_in(asked: RestoreArguments, *, has_kit: bool) -> tuple[str, str] | None:
-    """What is wrong with the combination of arguments, and what to do."""
-    if asked.trial and not has_kit:
+def _conflict_in_rehearsal(asked: RestoreArguments) -> tuple[str, str] | None:
+    if asked.trial and asked.dry_run:
+        return "a dry run starts no rehearsal", "leave out --trial or --dry-run"
+    if asked.trial and asked.kit is None:
         return "--trial needs the recovery kit", "add --kit FILE"
     if asked.allowed and not asked.trial:
         return "--allow is only for a trial", "add --trial, or leave it out"
     if asked.trial and (asked.address or asked.peer_address or asked.metrics_address or asked.hosts):
         advice = "leave out --address, --peer-address, --metrics-address and --host"
         return "a trial's node listens only on loopback", advice
-    if not has_kit and asked.directory is None:
-        return "--dir is missing", "add --dir NODE_DIR, or --kit FILE"
-    if not has_kit and asked.source is None:
-        return "SOURCE is missing", "name a backup, or a directory of backups"
-    if asked.source and (asked.stored_before_ms is not None or asked.recovery_key_files):
-        return "an option for off-site copies is given with SOURCE", "leave out one of them"
-    if has_kit and (asked.directory or asked.keks or asked.recovery_key or asked.write_kek or asked.operator):
-        advice = "leave out --dir, --kek, --recovery-key, --write-kek and --operator"
-        return "--kit has the keys, and uses the package's directories", advice
     return None
 
 
-def _conflict_in_real_restore(asked: RestoreArguments, *, has_kit: bool) -> tuple[str, str] | None:
+def _conflict_in(asked: RestoreArguments) -> tuple[str, str] | None:
+    """What is wrong with the combination of arguments, and what to do."""
+    if asked.own_key and asked.kit is not None:
+        return "--own-key takes the place of the recovery kit", "leave out --own-key or --kit"
+    if not (asked.is_packaged or asked.dry_run) and asked.directory is None:
+        return "--dir is missing", "add --dir NODE_DIR, or --kit FILE"
+    if asked.kit is None and asked.source is None:
+        return "SOURCE is missing", "name a backup, or a directory of backups"
+    if asked.source and (asked.stored_before_ms is not None or asked.recovery_key_files):
+        return "an option for off-site copies is given with SOURCE", "leave out one of them"
+    if asked.is_packaged and (asked.directory or asked.keks or asked.recovery_key or asked.write_kek or asked.operator):
+        advice = "leave out --dir, --kek, --recovery-key, --write-kek and --operator"
+        return f"{'--own-key' if asked.own_key else '--kit'} has the keys, and uses the package's directories", advice
+    return None
+
+
+def _conflict_in_real_restore(asked: RestoreArguments) -> tuple[str, str] | None:
     """The conflicts of the options that only a real restore with the kit has."""
-    if asked.although_running and (asked.trial or not has_kit):
+    if asked.although_running and (asked.trial or not asked.is_packaged):
         return "--although-running is only for a real restore with --kit", "leave it out"
-    if asked.after_break_in and not has_kit:
+    if asked.after_break_in and asked.own_key:
+        return "after a break-in, nothing on a former machine can be trusted", "use --kit FILE on a new machine"
+    if asked.after_break_in and asked.kit is None:
         return "--after-break-in needs the recovery kit", "add --kit FILE"
     if asked.after_break_in and asked.trial:
         return "a trial replaces no keys", "leave out --trial or --after-break-in"
@@ -124,24 +125,20 @@ def _conflict_in_real_restore(asked: RestoreArguments, *, has_kit: bool) -> tupl
 
 
 def _restore(session: Session, asked: RestoreArguments) -> int:
-    assert asked.source is not None, "only a kit can fetch the off-site copies"
-    assert asked.directory is not None, "only a kit has a default"
-    directory = Path(os.path.abspath(asked.directory))
-    check_free(RealFiles(), directory)
+    directory = Path(os.path.abspath(asked.directory or "node"))
+    if not asked.dry_run:
+        check_free(RealFiles(), directory)
     layout = development_layout.layout_of(directory.parent)
     if asked.write_kek is not None:
         if asked.recovery_key is None:
             raise InvalidArgument("--write-kek needs --recovery-key", field="write-kek", advice="give the key by --kek")
         check_kek_place(asked.write_kek.absolute(), next(iter(asked.keks), None))
     keys = _keys(session, asked, directory, in_development=layout is not None)
-    until = Until(index=asked.index, stamp_ms=asked.at_ms)
-    with Progress("reading") as progress:
-        choice = Choice(asked.from_incarnation)
-        recovered = recover_source(BackupFiles(), asked.source, keys.opening, until, progress.count, choice)
-    now_ms = system_wall_ms()
+    prepared = steps.prepared_for(asked, Keys(keys.opening), session.output, system_wall_ms())
+    recovered, now_ms = prepared.recovered, system_wall_ms()
+    if asked.directory is None and not asked.name:  # for a dry run, any former node will do
+        asked = replace(asked, name=min(each.name for each in member_reads.members(recovered.state).values()))
     node = replace(_node(asked, directory, layout, recovered), location=asked.location)
-    if asked.at_ms is not None and asked.at_ms > now_ms:
-        session.output.note("--at is in the future, so nothing is taken back; is its time zone right? Z means UTC")
     if not asked.name and node.name not in {each.name for each in member_reads.members(recovered.state).values()}:
         session.output.note(f"no former node had this address, so this one is called {node.name}; --name gives another")
     kek = keys.opening.keks[0] if keys.kek_spec is not None else new_kek(os.urandom)
@@ -156,14 +153,17 @@ def _restore(session: Session, asked: RestoreArguments) -> int:
         writes_kek=kek_spec is None,
         operator=asked.operator,
         incarnation=max(asked.incarnation, seen_by_clients(session, directory) + 1),
-        options=Options(asked.counter_jump, asked.accept_earlier_clock, asked.keep_one_time_codes),
+        options=steps.options_in(asked),
         tables={} if layout is None else {"log": {"file": development_layout.LOG_FILE}},
     )
+    made, document = steps.restored(prepared, plan, session.output, now_ms)
+    if asked.dry_run:
+        return steps.end_dry_run(prepared, document, session.output)
+    session.output.note("Writing the node's files.")
     with _written(kek, asked.write_kek):
-        made = restore(RealFiles(), recovered, plan, os.urandom, now_ms)
+        write_restored(RealFiles(), plan, made, os.urandom, now_ms)
     trails = carry_over(directory, asked.source, made.state)
     hand_over(directory, directory.parent)
-    document = document_of(recovered, plan, made, now_ms)
     lines = lines_of(document, recovered, plan, with_recovery_key=asked.recovery_key is not None)
     moved = addresses.changes_for(addresses.site_file_of(made.state), str(node.client))
     session.output.answer(document | {"address_changes": moved}, *lines, *trails, "", *addresses.lines_of(moved))
@@ -172,6 +172,7 @@ def _restore(session: Session, asked: RestoreArguments) -> int:
             f"{document['kek']} is a new key-encryption key. It decrypts all data, and is on the same disk: move it to"
             " another one, and change kek in watchword.toml"
         )
+    print_warnings(document, session.output)
     return RestoreExit.OK
 
 

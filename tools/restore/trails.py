@@ -3,6 +3,7 @@
 import glob
 import os
 import shutil
+import stat
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,6 +12,7 @@ from cluster.node.events.lines import LINE_BYTES_MAX, peek
 from cluster.node.events.trail import DIRECTORY, number_of
 from cluster.state.apply import State
 from cluster.state.members.origins import origins_of
+from datastore.folder_owner import mode_of
 
 
 def carry_over(directory: Path, source: Path | None, restored: State) -> list[str]:
@@ -20,7 +22,7 @@ def carry_over(directory: Path, source: Path | None, restored: State) -> list[st
     """
     lines = []
     for former in (
-        *filter(None, [source]),
+        *([source] if source and stat.S_ISDIR(mode_of(source / DIRECTORY, follow=False)) else []),
         *sorted(directory.parent.glob(f"{glob.escape(directory.name)}.*"), reverse=True),
     ):
         try:

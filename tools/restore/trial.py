@@ -9,6 +9,7 @@ import socket
 import time
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 from ipaddress import ip_network
 from pathlib import Path
 from typing import Final
@@ -20,19 +21,18 @@ from agent.machine.ownership import hand_over
 from agent.trial import machine
 from cluster.node.clock import system_wall_ms
 from cluster.node.restore.plan import Plan
-from cluster.node.restore.restored_node import restore
+from cluster.node.restore.restored_node import write_restored
 from cluster.state.members.records import Trial
-from cluster.state.restored_state import Options
 from datastore.files import RealFiles
 from datastore.keys import key_text, new_kek
 from frontends.addresses import parse_network
 from frontends.errors import ConfigurationError
 from tools.install import kits, nodes, starting
 from tools.output import Output
-from tools.restore import trial_record
+from tools.restore import steps, trial_record
 from tools.restore.arguments import RestoreArguments, RestoreExit
-from tools.restore.report import document_of
-from tools.restore.with_kit import read_source
+from tools.restore.keys import of_kit
+from tools.restore.report import print_warnings
 from tools.session import Session
 from tools.site.check import checked
 from watchword.errors import InvalidArgument
@@ -51,29 +51,31 @@ def rehearse(session: Session, asked: RestoreArguments, kit_file: Path) -> int:
             machine.erase(host)
         trial, began_s = Trial(system_wall_ms(), networks), time.monotonic()
         node = nodes.planned(host, asked.name or host.name(), "127.0.0.1", asked.location)
-        recovered, _ = read_source(host, asked, kit, output)
+        prepared = steps.prepared_for(asked, of_kit(kit), output, trial.began_ms)
         # With a key of its own, the trial's disk opens none of the live site's files.
-        options = Options(asked.counter_jump, asked.accept_earlier_clock, asked.keep_one_time_codes, trial=trial)
+        options = replace(steps.options_in(asked), trial=trial)
         plan = Plan(
             host.node, node, new_kek(os.urandom), sealing.SOURCE, incarnation=asked.incarnation, options=options
         )
+        now_ms = system_wall_ms()
+        made, document = steps.restored(prepared, plan, output, now_ms)
+        output.note("Writing the node's files.")
         host.begin(COMMAND)
         sealing.store(host, key_text(plan.kek).encode())
         machine.mark(host)
-        now_ms = system_wall_ms()
         try:
-            made = restore(RealFiles(), recovered, plan, os.urandom, now_ms)
+            write_restored(RealFiles(), plan, made, os.urandom, now_ms)
         except BaseException:
             machine.erase(host)
             raise
         output.note("Starting the node and the services.")
         observed = asyncio.run(_start(host, node.name, began_s, output))
         host.finish()
-    document = document_of(recovered, plan, made, now_ms)
-    record = trial_record.record_of(trial, document, made.state, observed)
-    steps = trial_record.next_steps(observed, document, _address_towards(networks[0]) if networks else None)
-    lines = (*trial_record.lines_of(record), "", *steps)
+    record = trial_record.record_of(trial, document, made.state, observed, prepared.failures)
+    to_do = trial_record.next_steps(observed, document, _address_towards(networks[0]) if networks else None)
+    lines = (*trial_record.lines_of(record), "", *to_do)
     output.answer(document | {"services": observed.running, "join": None, "trial": record}, *lines)
+    print_warnings(document, output)
     return RestoreExit.OK if record["ok"] else RestoreExit.NOT_GOOD
 
 

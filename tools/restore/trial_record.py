@@ -1,6 +1,6 @@
 """The record of a trial for an auditor, and what the operator does next. It is pure."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -8,12 +8,9 @@ from cluster.state.apply import State
 from cluster.state.members.records import Trial
 from cluster.state.site.declarations import IN_TRIAL
 from cluster.state.site.records import NEEDS
-from cluster.state.tokens.records import TOKENS
-from frontends.site import reading
 from frontends.site.running import services_of
 from tools.output import indented
-from tools.restore.addresses import site_file_of
-from tools.restore.report import LISTED_MAX
+from tools.restore.report import LISTED_MAX, counted
 from tools.times import duration, moment
 from watchword.machines import web_certificates
 from watchword.v1.site_pb2 import ListMachinesResponse
@@ -36,10 +33,13 @@ class Observed:
         return [each["service"] for each in services_of(self.machines) if each["state"] == "running"]
 
 
-def record_of(trial: Trial, document: dict[str, Any], state: State, observed: Observed) -> dict[str, Any]:
-    """The record as --json has it. `document` is the report of the restore."""
+def record_of(
+    trial: Trial, document: dict[str, Any], state: State, observed: Observed, failures: Sequence[str]
+) -> dict[str, Any]:
+    """The record for --json. `document` is the restore's report, and `failures` are its preparation's."""
     checks = [
-        {"name": name, "state": found, "detail": detail} for name, found, detail in _checks(document, state, observed)
+        {"name": name, "state": found, "detail": detail}
+        for name, found, detail in _checks(document, state, observed, failures)
     ]
     return {
         "ok": all(each["state"] != FAILED for each in checks),
@@ -51,23 +51,24 @@ def record_of(trial: Trial, document: dict[str, Any], state: State, observed: Ob
         "recovery_point": document["recovery_point"],
         "recovery_point_seconds": max(0, trial.began_ms - document["recovery_point"]) // 1000,
         "recovery_time_seconds": round(observed.seconds, 1),
-        "counts": {
-            "users": document["users"],
-            "tokens": state.count(TOKENS),
-            "applications": len(reading.parsed(site_file_of(state)).get("applications", {})),
-        },
+        "counts": document["counts"],
         "checks": checks,
         "networks": [*trial.networks],
     }
 
 
-def _checks(document: dict[str, Any], state: State, observed: Observed) -> Iterator[tuple[str, str, str]]:
+def _checks(
+    document: dict[str, Any], state: State, observed: Observed, failures: Sequence[str]
+) -> Iterator[tuple[str, str, str]]:
     """The first three have succeeded, since the command would have ended otherwise."""
     yield "recovery kit", OK, "its passphrase opens it, and it belongs to this cluster"
     yield "backup", OK, f"it is decrypted and verified up to entry {document['index']}"
     yield "node", OK, "it serves the restored data"
+    yield from (("recovery point", FAILED, each) for each in failures)
     yield from (("skipped file", NOT_CHECKED, each) for each in document["source"]["passed_over"])
     yield from (("unrecognized file", NOT_CHECKED, each) for each in document["source"]["unrecognized"][:LISTED_MAX])
+    if more := len(document["source"]["unrecognized"][LISTED_MAX:]):
+        yield "unrecognized file", NOT_CHECKED, f"and {more:,} more"
     for each in services_of(observed.machines):
         is_running = each["state"] == "running"
         detail = "it is running" if is_running else each["problem"] or "it does not run; see `watchword status`"
@@ -91,7 +92,7 @@ def lines_of(record: dict[str, Any]) -> Iterator[str]:
         ("Source", record["source"]),
         ("Recovery point", f"{moment(record['recovery_point'])}, {age} before the trial"),
         ("Time taken", f"{record['recovery_time_seconds']:.0f} s, until the services had started"),
-        ("Restored", ", ".join(f"{count:,} {what.removesuffix('s' * (count == 1))}" for what, count in counts.items())),
+        ("Restored", counted(counts)),
         ("Answers only", ", ".join(("loopback", *record["networks"]))),
     ):
         yield f"  {name + ':':<16}{value}"

@@ -105,7 +105,7 @@ def sealed_lines(path: Path, keys: "OpeningKeys") -> Iterator[str]:
     from datastore.sealed import SealedReader
 
     try:
-        with SealedReader(BackupFiles(), str(path), keys, None, KIND, SCHEMA) as reader:
+        with SealedReader(BackupFiles(path), str(path), keys, None, KIND, SCHEMA) as reader:
             yield from _lines(reader.chunks())
     except DatastoreError as error:
         raise Unexpected(str(error)) from error

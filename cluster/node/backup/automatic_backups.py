@@ -28,7 +28,7 @@ from cluster.state.apply import Snapshot, State
 from cluster.state.clients.commands import HoldNodeLease
 from cluster.state.core.commands import Command
 from cluster.state.core.results import Code, Result
-from datastore.backup_files import GroupReadableFiles
+from datastore.backup_files import BackupFiles
 from datastore.recipients import parse_recipient
 from datastore.retention import KeepNumbers
 from datastore.segment import JournalEntry
@@ -157,7 +157,7 @@ class AutomaticBackups:
         self._archive_work, self._backup_work = (SingleTaskWorker(each, self._monotonic) for each in self._workers[:2])
         self._sharing = Sharing(consensus, path, self._workers[2])
         directory = BackupDirectory(
-            GroupReadableFiles(),
+            BackupFiles(),
             path,
             consensus.opened.identity,
             consensus.opened.member_id,

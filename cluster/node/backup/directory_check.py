@@ -18,7 +18,7 @@ from cluster.node.errors import DataRefusedError
 from cluster.node.storage.replay import replay
 from datastore.archive import ArchiveReader, verify_archive
 from datastore.archive_directory import ArchiveFile, Gap, Holding, bridged_at, find_gaps, list_directory, read_entries
-from datastore.errors import ArchiveGap, ArchivesDiffer, Damaged, ForeignFile, NotFound
+from datastore.errors import ArchiveGap, ArchivesDiffer, Damaged, ForeignFile, NotFound, WrongKey
 from datastore.files import Files
 from datastore.header import Identity, header_of
 from datastore.wrapping import Opens
@@ -53,6 +53,7 @@ class CheckedIncarnation:
     reach: int | None
     gaps: tuple[FoundGap, ...]
     problems: tuple[str, ...]
+    with_former_key: int = 0  # older files that were not checked
 
     @property
     def ok(self) -> bool:
@@ -67,7 +68,7 @@ def check_directory(
     `on_file` is called with the number of files that were read, and of all files.
 
     Raises:
-        WrongKey, NewerFormat, NewerDataError: a file needs another key, or a newer release.
+        WrongKey, NewerFormat, NewerDataError: the latest state needs another key, or a file a newer release.
         DatastoreError: the directory can't be read.
     """
     listing = list_directory(files, directory)
@@ -79,7 +80,10 @@ def check_directory(
         done += 1
         on_file(done, total)
 
-    checked = [_Incarnation(files, directory, keys, holding, count).check() for holding in listing.holdings]
+    checked = [
+        _Incarnation(files, directory, keys, holding, count).check(is_latest=holding is listing.holdings[-1])
+        for holding in listing.holdings
+    ]
     unreadable = tuple(error.problem for _, error in listing.unreadable)
     if unreadable and not checked:
         return [CheckedIncarnation(0, "", 0, 0, None, None, None, None, None, (), unreadable)]
@@ -93,14 +97,23 @@ class _Incarnation:
         self._files, self._directory, self._keys = files, directory, keys
         self._holding, self._count = holding, count
         self._problems: list[str] = []
+        self._locked: dict[str, WrongKey] = {}
 
-    def check(self) -> CheckedIncarnation:
+    def check(self, *, is_latest: bool) -> CheckedIncarnation:
         holding = self._holding
         archives, backups = holding.archives, holding.backups
         newest = self._check_backups()
         self._check_archives()
-        reach = self._follow(newest) if newest is not None else None
-        if newest is None:
+        after = newest.summary.position.index if newest is not None else -1
+        needed = [
+            *(it.path for it in backups if it.index > after),
+            *(it.path for it in archives if it.last_index > after),
+        ]
+        wrong_key = next(filter(None, map(self._locked.get, needed)), None)
+        if wrong_key is not None and is_latest:
+            raise wrong_key
+        reach = self._follow(newest) if newest is not None and wrong_key is None else None
+        if newest is None and wrong_key is None:
             which = f"incarnation {holding.incarnation_counter}"
             self._problems.append(f"{self._directory} holds no good backup of {which}: make one, or copy one there")
         oldest = backups[0].index if backups else None
@@ -118,6 +131,7 @@ class _Incarnation:
             reach,
             tuple(self._found(gap) for gap in gaps),
             tuple(self._problems),
+            len(self._locked),
         )
 
     def _found(self, gap: Gap) -> FoundGap:
@@ -132,6 +146,8 @@ class _Incarnation:
                 newest = check_backup(self._files, backup.path, self._keys)
             except NotFound:
                 continue  # a node has pruned it meanwhile
+            except WrongKey as error:
+                self._locked[error.path] = error
             except NOT_GOOD as error:
                 self._add(error)
         return newest
@@ -144,7 +160,7 @@ class _Incarnation:
             self._note(partial(verify_archive, self._files, archive.path, self._keys, identity))
         if self._problems or identity is None:
             return
-        for section in sections(self._holding.archives):
+        for section in sections([each for each in self._holding.archives if each.path not in self._locked]):
             before = section[0].first_index - 1
             self._note(partial(deque, read_entries(self._files, section, self._keys, identity, before), maxlen=0))
 
@@ -154,6 +170,8 @@ class _Incarnation:
             work()
         except NotFound:
             return  # a node has pruned or merged the file meanwhile
+        except WrongKey as error:
+            self._locked[error.path] = error
         except NOT_GOOD as error:
             self._add(error)
 

@@ -27,6 +27,7 @@ class DirectoryContents:
     suspect: tuple[str, ...] = ()  # one problem for each archive file whose contents differ from its name
     ends: frozenset[Point] = frozenset()
     other_writers: tuple[str, ...] = ()
+    scheduled: DatedBackup | None = None  # the latest backup that is not a manual one
 
     def with_entries(self, first_index: int, last_index: int) -> DirectoryContents:
         """Return the contents after adding an archive file with these entries."""
@@ -37,7 +38,7 @@ class DirectoryContents:
 
     def with_backup(self, backup: DatedBackup) -> DirectoryContents:
         """Return the contents after adding a backup. The next listing finds the archive files that follow it."""
-        return replace(self, newest=backup, covered=max(self.covered or 0, backup.index))
+        return replace(self, newest=backup, scheduled=backup, covered=max(self.covered or 0, backup.index))
 
     @property
     def reaches_tip(self) -> bool:

@@ -43,6 +43,7 @@ def check_backup(files: Files, path: str, keys: Opens, on_records: OnRecords = l
         NewerDataError: a newer version wrote the records.
         DataRefusedError: the records are not a valid state.
     """
+    files.forget_cached(path)
     state, _, reader = load_data_file(files, path, keys, None, on_records=on_records)
     violation = next(violations(state), None)
     if violation is not None:

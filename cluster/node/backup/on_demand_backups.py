@@ -18,6 +18,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, TypeVar
 
+import msgspec
 from structlog.typing import FilteringBoundLogger
 
 from cluster.node.backup.token_export import KIND, SCHEMA, TokenExport
@@ -38,6 +39,8 @@ from datastore.recipients import Recipient, SealingKeys, parse_recipient
 from datastore.sealed import Sealing
 from datastore.verification_record import sha256_of
 from datastore.wrapping import KeyRing, new_data_key
+from watchword.text_files import UnusableFile
+from watchword.toml_files import settings_in
 
 T = TypeVar("T")
 
@@ -61,7 +64,9 @@ def free_bytes(directory: str) -> int:
     return shutil.disk_usage(directory).free
 
 
-def backups_of(consensus: Consensus, log: FilteringBoundLogger) -> OnDemandBackups:
+def backups_of(
+    consensus: Consensus, log: FilteringBoundLogger, recipients: Callable[[], Sequence[str]]
+) -> OnDemandBackups:
     return OnDemandBackups(
         files=RealFiles(),
         generations=consensus.opened.generations,
@@ -71,6 +76,7 @@ def backups_of(consensus: Consensus, log: FilteringBoundLogger) -> OnDemandBacku
         wall_ms=consensus.clock.wall_ms,
         log=log,
         data_file_bytes=lambda: consensus.data_files.current.size_bytes,
+        site_recipients=recipients,
     )
 
 
@@ -88,6 +94,7 @@ class OnDemandBackups:
         wall_ms: Callable[[], int],
         log: FilteringBoundLogger,
         data_file_bytes: Callable[[], int] = lambda: 0,
+        site_recipients: Callable[[], Sequence[str]] = tuple,
         free: Callable[[str], int] = free_bytes,
         pause: Callable[[float], None] = time.sleep,
     ) -> None:
@@ -100,6 +107,7 @@ class OnDemandBackups:
         self._wall_ms = wall_ms
         self._log = log
         self._data_file_bytes = data_file_bytes
+        self._site_recipients = site_recipients
         self._free = free
         self._pause = pause
         self._jobs: set[BackupJob] = set()
@@ -113,7 +121,7 @@ class OnDemandBackups:
 
     @contextmanager
     def make(self, snapshot: Snapshot, recipients: Sequence[str]) -> Iterator[BackupJob]:
-        parsed = _parse_recipients(recipients)
+        parsed = tuple(dict.fromkeys(_parse_recipients([*recipients, *self._site_recipients()])))
         if len(self._jobs) >= limits.BACKUPS_MAX:
             raise TooManyBackups
         expected = self._data_file_bytes() * 5 // 4
@@ -186,6 +194,16 @@ class OnDemandBackups:
         )
         self._log.info("backup_made", index=at.index, size_bytes=view.size_bytes, recipients=list(view.recipient_ids))
         return FinishedBackup(view, file)
+
+
+def recipients_in(site_file: bytes) -> list[str]:
+    """The site's recipients. If they are invalid, no machine has taken the file, and backups go on without them."""
+    try:
+        named = msgspec.convert(settings_in(site_file)["backups"]["recipients"], list[str])
+        _parse_recipients(named)
+    except (UnusableFile, KeyError, TypeError, msgspec.ValidationError, NoRecipient):
+        return []
+    return named[: limits.BACKUP_RECIPIENTS_MAX]
 
 
 def _parse_recipients(recipients: Sequence[str]) -> tuple[Recipient, ...]:

@@ -1,4 +1,4 @@
-"""Scheduled backups: writes the whole state to the directory when its newest backup is old enough.
+"""Scheduled backups: writes the whole state to the directory when the last one there is old enough.
 
 The node that holds the lease `node:backups` writes, verifies and prunes. The names of the files tell when the last
 backup was made, so no node has to remember it. If all nodes share one directory, one backup serves them all. If each
@@ -114,7 +114,7 @@ class BackupSchedule:
             return
         self._seen = seen
         self._check_overdue(seen)
-        if self._seen_at_failure is not None and seen.newest != self._seen_at_failure.newest:
+        if self._seen_at_failure is not None and seen.scheduled != self._seen_at_failure.scheduled:
             self._seen_at_failure = self._due_at = None  # another node has written a backup
             self._problems.clear(FAILING)
         if now < self._not_before:
@@ -128,10 +128,10 @@ class BackupSchedule:
             self._hold_lease(now)
 
     def _is_due(self, seen: DirectoryContents, now: float) -> bool:
-        age_s, grace_s = self.age_s(seen), 0.0 if self._source.leads else AFTER_THE_LEADER_S
-        if age_s is None:
+        grace_s = 0.0 if self._source.leads else AFTER_THE_LEADER_S
+        if seen.scheduled is None:
             return now - self._begun_at >= grace_s
-        return age_s >= self._every_s + grace_s
+        return (self._wall_ms() - seen.scheduled.created_ms) / 1000 >= self._every_s + grace_s
 
     def _check_overdue(self, seen: DirectoryContents) -> None:
         age_s = self.age_s(seen)

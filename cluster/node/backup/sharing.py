@@ -21,6 +21,7 @@ from cluster.node.backup.mounts import Mounts, mounts_for
 from cluster.node.offload import Offload, run_in
 from cluster.state.members import reads as member_reads
 from cluster.state.members.records import JOIN_CODES
+from datastore.folder_owner import at
 
 if TYPE_CHECKING:
     from cluster.node.consensus.consensus import Consensus
@@ -47,7 +48,7 @@ class Folder(StrEnum):
 def has_mark(folder: Path, member_id: str, now_ms: int, within_ms: float = RECENT_MS) -> bool:
     """Whether the member has recently written to the folder. Blocks on the disk."""
     with suppress(OSError, ValueError):
-        descriptor = os.open(_mark(folder, member_id), os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
+        descriptor = at(_mark(folder, member_id), lambda it: os.open(it, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK))
         try:
             return abs(now_ms - int(os.read(descriptor, 20))) < within_ms
         finally:

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from cluster.node.errors import DataRefusedError, DirectoryError, NodeError
+from cluster.node.restore import renamed
 from cluster.node.restore.histories import NO_CHOICE, Choice, History, Undecided, in_order, is_rival, moment, of_cluster
 from cluster.node.restore.state_copy import (
     COPY_ERRORS,
@@ -22,7 +23,7 @@ from cluster.node.storage.replay import EVERYTHING, Until, replay
 from cluster.node.storage.state_file import OnRecords
 from cluster.state.codes_used_later import LaterUse
 from datastore.archive import ArchiveReader
-from datastore.archive_directory import BackupFile, Holding, list_directory, read_entries
+from datastore.archive_directory import ArchiveFile, BackupFile, Holding, list_directory, reach, read_entries
 from datastore.errors import (
     ArchiveGap,
     ArchivesDiffer,
@@ -94,7 +95,7 @@ def _from_chosen(
                 if isinstance(error, WrongKey | StorageFailed):
                     unread = max(unread, (holding.incarnation_counter, backup.index, problems[-1]))
                 continue
-            _apply_archives(files, holding, copy, keys, directory, until)
+            problems += _apply_archives(files, holding, copy, keys, directory, until)
             if until.index is None:
                 _check_not_behind(holding, copy, unread)
             later = _LaterReader(files, keys, directory, problems)
@@ -104,7 +105,9 @@ def _from_chosen(
                 later.read(
                     holdings[other], is_successor=other.counter > history.counter and not is_rival(history, other)
                 )
-            return _recovered(holdings, holding, backup, copy, later.use, problems)
+            found = _recovered(holdings, holding, backup, copy, later.use, problems)
+            found = replace(found, unrecognized=tuple(renamed.unrecognized(files, directory, listing)))
+            return replace(found, hiding=tuple(renamed.hiding(files, directory, holding, found, until, choice)))
     if wrong_key is not None:
         raise wrong_key
     raise _no_good_backup(holdings, directory, until, problems)
@@ -132,7 +135,7 @@ def _recovered(
     later: LaterUse,
     problems: list[str],
 ) -> Recovered:
-    highest = _highest_incarnation(holdings.values(), copy.identity.incarnation_counter, problems)
+    highest = highest_incarnation(holdings.values(), copy.identity.incarnation_counter, problems)
     newest = max([*(each.index for each in holding.backups), *(each.last_index for each in holding.archives)])
     return Recovered(
         ARCHIVE,
@@ -178,7 +181,7 @@ def _check_not_behind(holding: Holding, copy: StateCopy, unread: tuple[int, int,
         )
 
 
-def _highest_incarnation(holdings: Iterable[Holding], used: int, problems: list[str]) -> int:
+def highest_incarnation(holdings: Iterable[Holding], used: int, problems: list[str]) -> int:
     """Return the highest incarnation number in the directory, which the new incarnation must exceed.
 
     The numbers in names and headers are not authenticated yet, so a number far above `used` is ignored.
@@ -247,8 +250,13 @@ def _read_backup(files: Files, backup: BackupFile, keys: Opens, until: Until, on
     return read_copy(files, backup.path, keys, until, on_records)
 
 
-def _apply_archives(files: Files, holding: Holding, copy: StateCopy, keys: Opens, directory: str, until: Until) -> None:
-    """Applies the archived entries after the backup. At the end of each file the running digest must match."""
+def _apply_archives(
+    files: Files, holding: Holding, copy: StateCopy, keys: Opens, directory: str, until: Until
+) -> list[str]:
+    """Applies the archived entries after the backup. At the end of each file the running digest must match.
+
+    A damaged file is skipped if others have its entries, as they do once a node has noticed it. Returns their problems.
+    """
     proven = copy.state.position
 
     def check(reader: ArchiveReader) -> None:
@@ -264,12 +272,27 @@ def _apply_archives(files: Files, holding: Holding, copy: StateCopy, keys: Opens
             )
         proven = at
 
-    entries = read_entries(files, holding.archives, keys, copy.identity, copy.state.position.index, check)
-    try:
-        replay(copy.state, entries, directory, until)
-    except (ArchiveGap, ArchivesDiffer, Damaged, ForeignFile) as error:
-        what, reached = error.problem, copy.state.position.index
+    archives, skipped = holding.archives, dict[ArchiveFile, DatastoreError]()
+    while True:
+        entries = read_entries(files, archives, keys, copy.identity, copy.state.position.index, check)
+        failure: DatastoreError | None = None
+        try:
+            replay(copy.state, entries, directory, until)
+        except (Damaged, ForeignFile, StorageFailed) as error:
+            if damaged := [each for each in archives if each.path == error.path]:
+                skipped[damaged[0]], archives = error, tuple(each for each in archives if each not in damaged)
+                continue
+            raise
+        except (ArchiveGap, ArchivesDiffer) as error:
+            failure = error
+        reached = copy.state.position.index
+        if reached != until.index and reach(archives, reached) == reached:
+            failure = next((error for each, error in skipped.items() if each.last_index > reached), failure)
+        if failure is None:
+            return [error.problem for error in skipped.values()]
+        if isinstance(failure, StorageFailed):
+            raise failure
         raise DataRefusedError(
-            f"{what}; replace the files with good copies, "
+            f"{failure.problem}; replace the files with good copies, "
             f"or restore only the entries before that with --index {reached}"
-        ) from error
+        ) from failure

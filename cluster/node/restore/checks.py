@@ -20,9 +20,8 @@ from cluster.state.members.trials import trial_of
 from datastore.files import Files
 
 
-def check_restore(files: Files, recovered: Recovered, plan: Plan, now_ms: int) -> None:
+def check_restore(recovered: Recovered, plan: Plan, now_ms: int) -> None:
     """Raises NodeError if the planned node can't be created from the recovered state."""
-    check_free(files, plan.directory)
     check_not_trial(recovered.state)
     _check_operator(recovered.state, plan.operator)
     _check_issuing_key(recovered.state, now_ms)

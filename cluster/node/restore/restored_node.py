@@ -21,7 +21,7 @@ from cluster.node import bootstrap
 from cluster.node.certificates.key_file import sealed_key
 from cluster.node.certificates.x509 import Credential, issue_client, issue_node, node_identity
 from cluster.node.errors import ClockError
-from cluster.node.restore.checks import check_restore
+from cluster.node.restore.checks import check_free, check_restore
 from cluster.node.restore.plan import Plan
 from cluster.node.restore.state_copy import Recovered
 from cluster.services.site.node_names import file_with_names, site_names_in
@@ -60,7 +60,14 @@ class Restoration:
 
 def restore(files: Files, recovered: Recovered, plan: Plan, random: Random, now_ms: int) -> Restoration:
     """Creates the node. If NodeError or DatastoreError is raised, the directory holds no node."""
-    check_restore(files, recovered, plan, now_ms)
+    made = restored_in_memory(recovered, plan, random, now_ms)
+    write_restored(files, plan, made, random, now_ms)
+    return made
+
+
+def restored_in_memory(recovered: Recovered, plan: Plan, random: Random, now_ms: int) -> Restoration:
+    """The first half of `restore`, with all its checks of the data. A dry run ends after it. Raises NodeError."""
+    check_restore(recovered, plan, now_ms)
     member = Member(plan.node.name, str(plan.node.peer), str(plan.node.client))
     operator = None
     if plan.operator is not None:
@@ -69,8 +76,6 @@ def restore(files: Files, recovered: Recovered, plan: Plan, random: Random, now_
     made = begin_incarnation(recovered, member, plan.incarnation, plan.options, random, now_ms, operator)
     if plan.new_keys is not None:
         made = replace(made, state=rekey(made.state, plan.new_keys), with_former_keys=made.state)
-    issuing = client_reads.issuing_key(made.state)
-    _write(files, plan, made, issuing, KeyRing.generate(plan.kek, random), random, now_ms)
     return made
 
 
@@ -101,9 +106,10 @@ def begin_incarnation(
     return Restoration(identity, member_id, state, closed)
 
 
-def _write(
-    files: Files, plan: Plan, made: Restoration, issuing: IssuingKey, keys: KeyRing, random: Random, now_ms: int
-) -> None:
+def write_restored(files: Files, plan: Plan, made: Restoration, random: Random, now_ms: int) -> None:
+    """The second half of `restore`."""
+    check_free(files, plan.directory)
+    issuing, keys = client_reads.issuing_key(made.state), KeyRing.generate(plan.kek, random)
     temporary = plan.directory.with_name(f".{plan.directory.name}.restoring")
     lock = _new_directory(files, temporary)
     try:

@@ -9,11 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from cluster.node.backup.directory import TEMPORARY_SUFFIX
 from cluster.node.directory import DATA_FILE, JOURNAL, holder_of, journal_directory, received_path
 from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError
 from cluster.node.restore.archive_source import ARCHIVE, from_archive
@@ -33,18 +31,16 @@ from cluster.raft.entries import stamp_of
 from cluster.raft.errors import FrameRefused
 from cluster.state.codes_used_later import LaterUse
 from datastore.archive import SUFFIX as ARCHIVE_SUFFIX
-from datastore.archive import parse_archive_name
 from datastore.archive_directory import BACKUP_SUFFIX
 from datastore.backup_files import retry_if_removed
 from datastore.datafile import Generations
 from datastore.errors import Damaged, NotFound, WrongKey
 from datastore.files import Files
+from datastore.folder_owner import is_folder
 from datastore.journal_recovery import RecoveredLog, read_log
-from datastore.verification_record import SUFFIX as RECORD_SUFFIX
 from datastore.wrapping import Opens
 
 NODE, BACKUP = "node", "backup"
-_OWN_SUFFIXES = (BACKUP_SUFFIX, BACKUP_SUFFIX + RECORD_SUFFIX, TEMPORARY_SUFFIX)
 
 
 def recover_source(
@@ -59,13 +55,14 @@ def recover_source(
 
     Raises NodeError or DatastoreError if the source has no such state. The message says what to do.
     """
-    if not source.is_dir():
+    if not is_folder(source):
         recovered = from_file(files, str(source), keys, until, on_records)
     elif _is_node(files, source):
         recovered = from_node(files, source, keys, until, on_records)
+    elif not _has_backups(files, source) and files.exists(str(source / NODE / DATA_FILE)):
+        raise DirectoryError(f"{source}: the node's files are in its subfolder; specify {source / NODE}")
     else:
         recovered = retry_if_removed(partial(from_archive, files, str(source), keys, until, on_records, choice))
-        recovered = replace(recovered, unrecognized=_unrecognized(files, source))
     own = recovered.identity.name
     if recovered.kind != ARCHIVE and choice.incarnation not in {"", own}:
         raise DirectoryError(f"{source}: is of incarnation {own}; leave out --from-incarnation, or specify a folder")
@@ -78,16 +75,6 @@ def recover_source(
     return recovered
 
 
-def _unrecognized(files: Files, directory: Path) -> tuple[str, ...]:
-    """The names of the files that no node has given, such as backups that ransomware has renamed."""
-    return tuple(
-        name
-        for name in files.list(str(directory))
-        if not (name.startswith(".") or name.endswith(_OWN_SUFFIXES) or parse_archive_name(name))
-        and not (directory / name).is_dir()
-    )
-
-
 def from_file(
     files: Files, path: str, keys: Opens, until: Until = EVERYTHING, on_records: OnRecords = ignore
 ) -> Recovered:
@@ -98,7 +85,7 @@ def from_file(
         raise DataRefusedError(
             f"{path}: was made after the recovery target; specify an older backup, or the directory of the archive"
         ) from None
-    return Recovered(BACKUP, path, copy.state, copy.identity, copy.identity.incarnation_counter)
+    return Recovered(BACKUP, path, copy.state, copy.identity, copy.identity.incarnation_counter, summary=copy.summary)
 
 
 # A stopped node
@@ -109,8 +96,11 @@ def _is_node(files: Files, directory: Path) -> bool:
     names = files.list(str(directory))
     journal = JOURNAL in names
     data_file = any(name == DATA_FILE or name.startswith(f"{DATA_FILE}.") for name in names)
-    backups = any(name.endswith((BACKUP_SUFFIX, ARCHIVE_SUFFIX)) for name in names)
-    return (journal and data_file) if backups else (journal or data_file)
+    return (journal and data_file) if _has_backups(files, directory) else (journal or data_file)
+
+
+def _has_backups(files: Files, directory: Path) -> bool:
+    return any(name.endswith((BACKUP_SUFFIX, ARCHIVE_SUFFIX)) for name in files.list(str(directory)))
 
 
 def from_node(

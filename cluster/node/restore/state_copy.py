@@ -11,7 +11,7 @@ from cluster.node.storage.replay import Until
 from cluster.node.storage.state_file import OnRecords
 from cluster.state.apply import State
 from cluster.state.codes_used_later import LaterUse
-from datastore.datafile import Identity, read_data_file
+from datastore.datafile import DataFileSummary, Identity, read_data_file
 from datastore.errors import Damaged, DatastoreError, NotFound, StorageFailed, WrongKey
 from datastore.files import Files
 from datastore.wrapping import Opens
@@ -33,6 +33,8 @@ class Recovered:
     - `passed_over` lists the damaged copies, with the reasons.
     - `later` has the use of tokens after the target, if the target is not the latest.
     - `unrecognized` names the files in a folder that are neither backups nor archive files.
+    - `hiding` names those of them that are renamed files of this cluster, with changes that the restore should have.
+    - `summary` is that of the file, if the source is a single one.
     """
 
     kind: str
@@ -45,6 +47,8 @@ class Recovered:
     passed_over: tuple[str, ...] = ()
     later: LaterUse = field(default_factory=LaterUse)
     unrecognized: tuple[str, ...] = ()
+    hiding: tuple[str, ...] = ()
+    summary: DataFileSummary | None = None
 
     @property
     def entries_left_out(self) -> int | None:
@@ -57,7 +61,11 @@ class StateCopy:
 
     path: str
     state: State
-    identity: Identity
+    summary: DataFileSummary
+
+    @property
+    def identity(self) -> Identity:
+        return self.summary.identity
 
 
 class AfterMomentError(Exception):
@@ -70,7 +78,7 @@ def read_copy(files: Files, path: str, keys: Opens, until: Until, on_records: On
         if not until.admits(reader.position.index, reader.position.stamp_ms):
             raise AfterMomentError
     checked = check_backup(files, path, keys, on_records)
-    return StateCopy(path, checked.state, checked.summary.identity)
+    return StateCopy(path, checked.state, checked.summary)
 
 
 def note_later_use(

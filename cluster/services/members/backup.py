@@ -1,6 +1,7 @@
 """The Backup service, with which operators get an encrypted copy of the state, or of all tokens, from any node."""
 
 import asyncio
+from contextlib import suppress
 from typing import Any, Final, TypeAlias
 
 import msgspec
@@ -22,7 +23,8 @@ from cluster.services.members.backup_source import (
     TooManyBackups,
 )
 from cluster.state.core.commands import Command
-from cluster.state.members.commands import BackupMade, RecordBackup, RecordTokenExport
+from cluster.state.members.commands import AnnounceBackup, BackupMade, ConfirmBackup, RecordBackup, RecordTokenExport
+from cluster.state.members.records import STATE_DIGEST_BYTES
 from cluster.state.tokens.records import TOKENS
 from watchword.v1 import backup_pb2, backup_pb2_grpc
 
@@ -61,6 +63,9 @@ class BackupService(backup_pb2_grpc.BackupServicer):
                     # backup.
                     await self._record(backup, request_id)
                     await self._send(making, backup, context)
+            if not request.needs_confirmation:
+                with suppress(CallError):  # the client has its backup, even if the cluster can't count it now
+                    await self._confirm(backup.index, backup.digest, f"sent-{backup.sha256[:16].hex()}")
         except TooManyBackups:
             raise CallError(ErrorKind.TOO_MANY_BACKUPS, f"writing {limits.BACKUPS_MAX} backups, the maximum") from None
         except NoRoom:
@@ -71,6 +76,25 @@ class BackupService(backup_pb2_grpc.BackupServicer):
             raise CallError(ErrorKind.BACKUP_FAILED) from None
         except TimeoutError:
             raise CallError(ErrorKind.ANSWERS_NOT_READ) from None
+
+    async def Confirm(  # noqa: N802 - as above
+        self, request: backup_pb2.ConfirmBackupRequest, context: Context
+    ) -> backup_pb2.ConfirmBackupResponse:
+        request_id = fields.request_id(request.request_id)
+        if len(request.digest) != STATE_DIGEST_BYTES:
+            raise invalid("digest", f"must have {STATE_DIGEST_BYTES} bytes")
+        index = fields.within("index", request.index, 1, (await self._gateway.fresh(context)).position.index)
+        await self._confirm(index, request.digest, request_id)
+        return backup_pb2.ConfirmBackupResponse()
+
+    @property
+    def _has_confirmations(self) -> bool:
+        """Until all nodes are upgraded, a backup counts as soon as it is recorded."""
+        return self._gateway.state.identity.command_version >= ConfirmBackup.SINCE
+
+    async def _confirm(self, index: int, digest: bytes, request_id: str) -> None:
+        if self._has_confirmations:
+            await self._propose(ConfirmBackup(index, digest), request_id)
 
     async def ExportTokens(  # type: ignore[override]  # noqa: N802 - as above
         self, request: backup_pb2.ExportTokensRequest, context: Context
@@ -108,7 +132,9 @@ class BackupService(backup_pb2_grpc.BackupServicer):
 
     async def _record(self, backup: BackupView, request_id: str) -> None:
         made = msgspec.msgpack.encode(BackupMade(backup.index, backup.digest))
-        await self._propose(RecordBackup(backup.recipient_ids), request_id, made)
+        ids = backup.recipient_ids
+        command = AnnounceBackup(ids) if self._has_confirmations else RecordBackup(ids[: limits.BACKUP_RECIPIENTS_MAX])
+        await self._propose(command, request_id, made)
 
     async def _propose(self, command: Command, request_id: str, generated: bytes = b"") -> None:
         """Propose with the default deadline: the call's own deadline covers the transfer of the whole file."""

@@ -6,14 +6,14 @@ from typing import Final
 from cluster.services.errors import CallError, ErrorKind
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Reads
-from cluster.state.members.commands import CreateJoinCode, Invite, Join, RecordBackup, RedeemJoinCode
+from cluster.state.members.commands import AnnounceBackup, CreateJoinCode, Invite, Join, RecordBackup, RedeemJoinCode
 from cluster.state.members.trials import trial_of
 from cluster.state.site.commands import RecordKit
 from watchword.v1 import members_pb2
 from watchword.v1.problems_pb2 import SiteProblem
 
 # These would spread a trial's data to other machines or to backups.
-_REFUSED: Final = frozenset({CreateJoinCode, Invite, Join, RecordBackup, RecordKit, RedeemJoinCode})
+_REFUSED: Final = frozenset({AnnounceBackup, CreateJoinCode, Invite, Join, RecordBackup, RecordKit, RedeemJoinCode})
 # How the names of the problems begin that only say what a trial leaves out on purpose.
 _EXPECTED: Final = (
     *("backups_off", "no_backup", "drill_", "offsite_", "kit_"),

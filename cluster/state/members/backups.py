@@ -6,10 +6,10 @@ import msgspec
 
 from cluster.state.core.context import Context
 from cluster.state.core.records import Role
-from cluster.state.core.results import Code, Refused, Result
+from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.members.commands import BackupMade, RecordBackup, RecordTokenExport
+from cluster.state.members.commands import AnnounceBackup, BackupMade, ConfirmBackup, RecordBackup, RecordTokenExport
 from cluster.state.members.membership import own_member
 from cluster.state.members.records import (
     BACKUP_RECIPIENTS_MAX,
@@ -27,18 +27,46 @@ def record_backup(transaction: Transaction, command: RecordBackup, context: Cont
     """Record the latest backup. The event names the recovery keys that can decrypt it."""
     if Role.OPERATOR not in context.roles:
         own_member(transaction, context)
+    made = _made(context)
+    _check_recipients(command.recipients)
+    _note_last(transaction, made, context)
+    return _created(made, command.recipients, context)
+
+
+@handles(AnnounceBackup)
+def announce_backup(_transaction: Transaction, command: AnnounceBackup, context: Context) -> Result:
+    _check_recipients(command.recipients, 2 * BACKUP_RECIPIENTS_MAX)  # the caller's and the site's
+    return _created(_made(context), command.recipients, context)
+
+
+@handles(ConfirmBackup)
+def confirm_backup(transaction: Transaction, command: ConfirmBackup, context: Context) -> Result:
+    _note_last(transaction, _checked(BackupMade(command.index, command.digest), "digest"), context)
+    return RESULT_OK
+
+
+def _made(context: Context) -> BackupMade:
     try:
-        made = _decode(context.generated)
+        return _checked(_decode(context.generated), "generated")
     except (msgspec.DecodeError, UnicodeDecodeError):
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None
+
+
+def _checked(made: BackupMade, field: str) -> BackupMade:
     if not 0 < made.index < 2**63 or len(made.digest) != STATE_DIGEST_BYTES:
-        raise Refused(Code.INVALID_ARGUMENT, "generated")
-    _check_recipients(command.recipients)
+        raise Refused(Code.INVALID_ARGUMENT, field)
+    return made
+
+
+def _note_last(transaction: Transaction, made: BackupMade, context: Context) -> None:
     before = transaction.read(LAST_BACKUP, SINGLE)
     if before is None or before.index <= made.index:
         record = LastBackup(context.now_ms, context.client_short, made.index, made.digest)
         transaction.write(LAST_BACKUP, SINGLE, record)
-    return context.changed("backup_created", " ".join((f"entry {made.index}", *command.recipients)))
+
+
+def _created(made: BackupMade, recipients: tuple[str, ...], context: Context) -> Result:
+    return context.changed("backup_created", " ".join((f"entry {made.index}", *recipients)))
 
 
 @handles(RecordTokenExport)
@@ -50,8 +78,8 @@ def record_token_export(_transaction: Transaction, command: RecordTokenExport, c
     return context.changed("tokens_exported", " ".join(command.recipients))
 
 
-def _check_recipients(recipients: tuple[str, ...]) -> None:
-    if len(recipients) > BACKUP_RECIPIENTS_MAX or any(
+def _check_recipients(recipients: tuple[str, ...], most: int = BACKUP_RECIPIENTS_MAX) -> None:
+    if len(recipients) > most or any(
         not 0 < len(each) <= RECIPIENT_ID_BYTES_MAX or not each.isascii() for each in recipients
     ):
         raise Refused(Code.INVALID_ARGUMENT, "recipients")

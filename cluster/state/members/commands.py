@@ -123,6 +123,25 @@ class RecordBackup(Command, frozen=True):
     recipients: tuple[str, ...] = ()  # the ids of the recovery keys that can decrypt it, besides the cluster's key
 
 
+class AnnounceBackup(Command, frozen=True):
+    """Records in the audit trail that a backup is being sent. It succeeds RecordBackup, together with ConfirmBackup."""
+
+    KIND = 1260
+    SINCE = 11
+    ACCESS = allow(Role.OPERATOR)
+    recipients: tuple[str, ...]
+
+
+class ConfirmBackup(Command, frozen=True):
+    """Records that a manual backup is stored. The fields are those of BackupMade."""
+
+    KIND = 1261
+    SINCE = 11
+    ACCESS = allow(Role.OPERATOR)
+    index: int
+    digest: bytes
+
+
 class RecordTokenExport(Command, frozen=True):
     """Records an export of all tokens with their secrets, before it is sent. `recipients` are the ids of its keys."""
 

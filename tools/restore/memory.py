@@ -1,13 +1,23 @@
-"""Refuses a drill that would not fit into the memory, where the kernel could end a node or a service to make room."""
+"""Refuses a drill or a dry run that would not fit into the memory, where the kernel could end a node to make room."""
 
 from __future__ import annotations
 
 import re
+import tempfile
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from agent.directory import IN_MEMORY, file_system_of
+from cluster.node.directory import DATA_FILE
+from cluster.node.restore.histories import Choice
+from cluster.node.storage.replay import EVERYTHING, Until
+from datastore.archive_directory import list_directory
+from datastore.backup_files import BackupFiles
+from datastore.errors import DatastoreError
+from datastore.folder_owner import is_folder
+from tools.output import Output
 from watchword.errors import FailedPrecondition
 
 MIB: Final = 1 << 20
@@ -18,7 +28,7 @@ DATA_FILES: Final = 2  # of the restored node
 
 
 class TooLittleMemory(FailedPrecondition):
-    """The drill was not started, so it says nothing about the backup."""
+    """The work was not started, so it says nothing about the backup."""
 
     reason = "NOT_ENOUGH_MEMORY"
 
@@ -76,5 +86,29 @@ def check_fits(needed: int, available: int) -> None:
     if needed > available:
         raise TooLittleMemory(
             f"it needs about {needed // MIB:,} MiB of memory, but only {available // MIB:,} MiB are available",
-            advice="add memory or raise the limit of its service or container, or run the drill on another machine",
+            advice="add memory or raise the limit of its service or container, or run it on another machine",
         )
+
+
+def check(size_bytes: int, output: Output, *, writes_node: bool = True) -> None:
+    """Raises TooLittleMemory. Call it before a backup of this size is loaded for the first time."""
+    if (available := available_bytes()) is None:
+        output.note("warning: the available memory is unknown, so the data may not fit into it")
+    else:
+        in_memory = writes_node and file_system_of(Path(tempfile.gettempdir())) in IN_MEMORY
+        check_fits(needed_bytes(size_bytes, has_files_in_memory=in_memory), available)
+
+
+def backup_bytes(source: Path, choice: Choice, until: Until = EVERYTHING) -> int:
+    """The size of the largest file that a restore may begin with; 0 if there is none, which the restore reports."""
+    files, paths = BackupFiles(source), [str(source)]
+    with suppress(DatastoreError):
+        if is_folder(source):
+            paths = [str(source / DATA_FILE)]
+            for each in list_directory(files, str(source), choice.cluster_id or None).holdings:
+                if until != EVERYTHING:
+                    paths += (backup.path for backup in each.backups)
+                elif choice.incarnation.startswith(each.name) or not choice.incarnation:
+                    paths += (backup.path for backup in each.backups[-1:])
+        return max((stamp.size_bytes for stamp in map(files.stamp, paths) if stamp), default=0)
+    return 0

@@ -1,0 +1,80 @@
+"""Finds this cluster's files among those that a restore does not recognize, as after ransomware has renamed them.
+
+Such a file is never restored. What is left of its name or its header only shows that the folder had later changes.
+"""
+
+import os
+import stat
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+import msgspec
+
+from cluster.node.backup.directory import TEMPORARY_SUFFIX
+from cluster.node.restore.histories import Choice
+from cluster.node.restore.state_copy import Recovered
+from cluster.node.storage.replay import EVERYTHING, Until
+from datastore.archive import KIND_ARCHIVE, archive_name_within, parse_archive_name
+from datastore.archive_directory import BACKUP_SUFFIX, Holding, Listing
+from datastore.backup_names import backup_name_within, parse_backup_name
+from datastore.errors import DatastoreError
+from datastore.files import Files
+from datastore.generations import place_in
+from datastore.header import Identity, header_of, incarnation_name
+from datastore.verification_record import SUFFIX as RECORD_SUFFIX
+
+_EXPECTED: Final = (BACKUP_SUFFIX + RECORD_SUFFIX, TEMPORARY_SUFFIX)
+
+
+class _Trace(NamedTuple):
+    """Where a file ended: its incarnation's number, and its last entry. Only a backup's name has a time."""
+
+    counter: int
+    last_index: int
+    is_archive: bool
+    created_ms: int | None = None
+
+
+def unrecognized(files: Files, directory: str, listing: Listing) -> Iterator[str]:
+    """The names of the files that no node has given."""
+    for name in listing.others:
+        if not name.startswith(".") and not name.endswith(_EXPECTED):
+            with suppress(DatastoreError):
+                if (stamp := files.stamp(os.path.join(directory, name))) and not stat.S_ISDIR(stamp.mode):
+                    yield name
+
+
+def hiding(
+    files: Files, directory: str, holding: Holding, recovered: Recovered, until: Until, choice: Choice
+) -> Iterator[str]:
+    """The unrecognized files with changes between the recovery point and the target. `holding` was restored."""
+    counter, index = recovered.identity.incarnation_counter, recovered.state.position.index
+    if index == until.index or holding.reach(index) > index:
+        return  # the target was reached
+    for name in recovered.unrecognized:
+        trace = _trace(files, directory, name, recovered.identity)
+        if trace is None or (trace.counter, trace.last_index) <= (counter, index):
+            continue
+        is_wanted = until == EVERYTHING or (trace.created_ms is not None and until.admits(0, trace.created_ms))
+        if (is_wanted or trace.is_archive) if trace.counter == counter else (is_wanted and not choice.incarnation):
+            yield name
+
+
+def _trace(files: Files, directory: str, name: str, own: Identity) -> _Trace | None:
+    """None unless the file is of this cluster."""
+    former = archive_name_within(name) or backup_name_within(name) or ""
+    if former and files.exists(os.path.join(directory, former)):
+        return None  # a copy, or another program's checksum
+    if (backup := parse_backup_name(former)) and backup.cluster_prefix == own.cluster_id[:8]:
+        return _Trace(backup.incarnation_counter, backup.index, is_archive=False, created_ms=backup.created_ms)
+    if (archive := parse_archive_name(former)) and incarnation_name(*archive[:2]) == own.name:
+        return _Trace(archive.incarnation_counter, archive.last_index, is_archive=True)
+    with suppress(DatastoreError, msgspec.DecodeError):
+        header = header_of(files, os.path.join(directory, name))
+        if header.identity.cluster_id == own.cluster_id:
+            if header.kind != KIND_ARCHIVE:
+                return _Trace(header.identity.incarnation_counter, place_in(header, name)[1], is_archive=False)
+            _, last_index = msgspec.msgpack.decode(header.attributes, type=tuple[int, int])
+            return _Trace(header.identity.incarnation_counter, last_index, is_archive=True)
+    return None

@@ -1,0 +1,60 @@
+"""Lets root use a share that treats it as a stranger, as an NFS export with `root_squash` does.
+
+Only this thread's identity for the file system changes, and only for one call. The process stays root's, so the owner
+of the folder can neither signal it nor read its memory, and no key file is opened meanwhile.
+"""
+
+import ctypes
+import errno
+import os
+import stat
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import TypeVar
+
+from datastore.errors import StorageFailed
+
+T = TypeVar("T")
+
+
+def in_folder(folder: str | Path, action: Callable[[], T]) -> T:
+    """Call `action`. If root is refused, call it again as the owner of the folder."""
+    try:
+        return action()
+    except (OSError, StorageFailed) as error:
+        if error.errno not in {errno.EACCES, errno.EPERM} or os.geteuid() or (owned := _nearest(folder)) is None:
+            raise
+    libc = ctypes.CDLL(None)
+    group, user = libc.setfsgid(owned.st_gid), libc.setfsuid(owned.st_uid)
+    try:
+        return action()
+    finally:
+        libc.setfsuid(user)
+        libc.setfsgid(group)
+
+
+def at(path: str | Path, action: Callable[[str], T]) -> T:
+    """Apply a function such as `os.stat` to a file, as `in_folder` does for the folder that holds it."""
+    return in_folder(os.path.dirname(os.path.abspath(path)), lambda: action(str(path)))
+
+
+def mode_of(path: str | Path, *, follow: bool = True) -> int:
+    """The type and mode of a file; 0 if it is missing or out of reach, which the next use of it reports."""
+    try:
+        return at(path, os.stat if follow else os.lstat).st_mode
+    except OSError:
+        return 0
+
+
+def is_folder(path: str | Path) -> bool:
+    return stat.S_ISDIR(mode_of(path))
+
+
+def _nearest(folder: str | Path) -> os.stat_result | None:
+    """Root can't even see the owner of a folder within a share, so that of the share stands for it."""
+    path = Path(os.path.realpath(folder))
+    for each in (path, *path.parents):
+        with suppress(OSError):
+            return each.stat()
+    return None

@@ -1,0 +1,53 @@
+"""The keys of a restore: from a recovery kit, from this machine, or from files that the operator names."""
+
+from dataclasses import dataclass
+
+from agent.machine import sealing
+from agent.machine.host import Host
+from cluster.node.bootstrap import CA_FILE, CERTIFICATE_FILE
+from cluster.node.certificates.x509 import identity_of
+from datastore.backup_files import BackupFiles
+from datastore.errors import DatastoreError
+from datastore.files import read_file
+from datastore.keys import parse_kek
+from datastore.recipients import OpeningKeys, parse_recovery_key
+from tools.install import kits
+from tools.install.kit_file import BYTES_MAX, CA, KEK, RECOVERY_KEY, Kit
+from watchword.errors import FailedPrecondition
+
+
+@dataclass(frozen=True, slots=True)
+class Keys:
+    """What opens the source, and what proves that it is the right cluster's.
+
+    Anyone who knows the public recovery key can make a file that it opens, but not an issuing CA below one of `roots`.
+    Key files come without `roots` and `cluster_id`.
+    """
+
+    opening: OpeningKeys
+    roots: bytes | None = None
+    cluster_id: str = ""
+    kit: Kit | None = None
+
+
+def of_kit(kit: Kit) -> Keys:
+    keys = parse_kek(KEK, kit.files[KEK]), parse_recovery_key(RECOVERY_KEY, kit.files[RECOVERY_KEY])
+    return Keys(OpeningKeys(keys), kit.files[CA], kits.cluster_of(kit), kit)
+
+
+def of_machine(host: Host) -> Keys:
+    """The keys of this machine's node, or of the last one that `watchword leave` has renamed. Raises WatchwordError."""
+    host.check_installed()
+    host.check_not_trial()
+    renamed = host.node.parent.glob(f"{host.node.name}.before-*")
+    node = host.node if host.config.exists() else max(renamed, default=host.node)
+    try:
+        kek = parse_kek(KEK, sealing.stored(host))
+        roots, chain = (read_file(BackupFiles(), str(node / each), BYTES_MAX) for each in (CA_FILE, CERTIFICATE_FILE))
+        identity = identity_of(chain)
+    except (OSError, ValueError, DatastoreError) as error:
+        raise FailedPrecondition(
+            f"this machine lacks the key in {host.etc}, or the certificates in {node}",
+            advice="run this on a machine that had a node, or use --kit FILE",
+        ) from error
+    return Keys(OpeningKeys((kek,)), roots, identity.cluster_id if identity else "")

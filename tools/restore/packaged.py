@@ -1,0 +1,145 @@
+"""`watchword restore` with --kit or --own-key: brings a cluster back on this machine, with all its services."""
+
+import asyncio
+import json
+import os
+from contextlib import suppress
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
+from typing import Any
+
+from agent.machine import host as hosts
+from agent.machine import sealing
+from agent.machine.host import Host
+from agent.machine.ownership import hand_over
+from cluster.node.clock import system_wall_ms
+from cluster.node.configuration.options import load_configuration
+from cluster.node.restore.plan import Plan
+from cluster.node.restore.restored_node import write_restored
+from cluster.state.core.names import Address
+from cluster.state.members import reads as member_reads
+from datastore.files import RealFiles
+from datastore.keys import key_text, new_kek
+from datastore.private_files import replace_file
+from tools.install import kits, nodes, starting
+from tools.nodes.joining import options_of
+from tools.output import Output
+from tools.restore import addresses, break_in, old_site, steps
+from tools.restore.arguments import RestoreArguments, RestoreExit
+from tools.restore.break_in_report import STILL_OPEN
+from tools.restore.keys import Keys, of_kit, of_machine
+from tools.restore.preparation import Prepared
+from tools.restore.report import NOT_FENCED, print_warnings, summary_of
+from tools.restore.trails import carry_over
+from tools.session import Session
+from tools.times import moment
+from watchword.errors import FailedPrecondition
+
+
+@dataclass(slots=True)
+class _Begun:
+    """What a restore was asked for and has reported. It is stored before the node, for the next run to continue."""
+
+    arguments: dict[str, str]
+    document: dict[str, Any]
+    lines: list[str]
+
+
+def restore_machine(session: Session, asked: RestoreArguments) -> int:
+    """Raises NodeError and DatastoreError as `restore` does."""
+    host, output = hosts.this_host(), session.output
+    if asked.dry_run:
+        _, prepared, plan = _planned(host, asked, output)
+        return steps.end_dry_run(prepared, steps.restored(prepared, plan, output, system_wall_ms())[1], output)
+    with host.changing():
+        host.check_free_for(_command(asked))
+        begun = _continued(host, asked, output) if host.is_member else _restore(host, asked, output)
+        if not output.as_json:
+            output.answer({}, *begun.lines, "")
+        output.note("Starting the node and the services.")
+        started, lines = asyncio.run(_start(host, asked, output))
+        output.answer(begun.document | started, *lines)  # it may have the only copy of a new passphrase
+        host.finish()
+        break_in.forget(host)
+    print_warnings(begun.document, output)
+    return RestoreExit.OK
+
+
+def _command(asked: RestoreArguments) -> str:
+    """An interrupted restore is continued only with the same promise about the keys."""
+    return "restore --after-break-in" if asked.after_break_in else "restore"
+
+
+def _arguments(asked: RestoreArguments) -> dict[str, str]:
+    """All that shapes the restored node. A second run could not apply any other value."""
+    given = asdict(replace(asked, although_running=False))
+    return {name: ascii(os.path.abspath(each) if isinstance(each, Path) else each) for name, each in given.items()}
+
+
+def _continued(host: Host, asked: RestoreArguments, output: Output) -> _Begun:
+    """Raises FailedPrecondition unless the interrupted restore had the same arguments."""
+    how = "an unknown source and target"
+    with suppress(OSError, ValueError, TypeError):
+        begun = _Begun(**json.loads(host.unfinished_details.read_bytes()))
+        if begun.arguments == _arguments(asked):
+            output.note("Continuing the interrupted restore.")
+            return begun
+        how = f"other arguments, and the recovery point {moment(begun.document['recovery_point'])}"
+    raise FailedPrecondition(
+        f"the interrupted restore on this machine had {how}",
+        reason="OTHER_RESTORE",
+        advice="to continue it, repeat its command; to start again, run `watchword leave --force` first",
+    )
+
+
+def _planned(host: Host, asked: RestoreArguments, output: Output) -> tuple[Keys, Prepared, Plan]:
+    keys = of_machine(host) if asked.kit is None else of_kit(kits.read(asked.kit, output))
+    name, address = asked.name or host.name(), asked.address or str(Address(host.address(), host.port))
+    if not (asked.address or asked.dry_run):  # during a dry run, the former node may still have the ports
+        nodes.planned(host, name, host.address())
+    node = options_of(host.node, address, name, asked.peer_address, asked.metrics_address, asked.hosts).node
+    prepared, kek = steps.prepared_for(asked, keys, output, system_wall_ms()), keys.opening.keks[0]
+    if asked.after_break_in or member_reads.key_status(prepared.recovered.state, kek.id).kek_id != kek.id:
+        kek = new_kek(os.urandom)  # the key was stolen, or it was retired, perhaps for that reason
+    node, options = replace(node, location=asked.location), steps.options_in(asked)
+    plan = Plan(host.node, node, kek, sealing.SOURCE, incarnation=asked.incarnation, options=options)
+    if asked.after_break_in:
+        plan = replace(plan, new_keys=break_in.new_keys(prepared.recovered.identity.cluster_id, system_wall_ms()))
+    return keys, prepared, plan
+
+
+def _restore(host: Host, asked: RestoreArguments, output: Output) -> _Begun:
+    keys, prepared, plan = _planned(host, asked, output)
+    recovered, checked = prepared.recovered, None
+    if not asked.although_running:
+        output.note("Checking that the old site has stopped.")
+        checked = old_site.check_stopped(keys, recovered, asked.source, host.memory)
+    now_ms = system_wall_ms()
+    made, document = steps.restored(prepared, plan, output, now_ms)
+    lines = [*summary_of(document, recovered), *([checked.line()] if checked else []), NOT_FENCED]
+    begun = _Begun(_arguments(asked), document | {"old_site": checked and checked.document()}, lines)
+    output.note("Writing the node's files.")
+    host.begin(_command(asked))
+    replace_file(host.unfinished_details, json.dumps(asdict(begun)).encode())
+    if asked.after_break_in:
+        break_in.keep_report(host, recovered.state, now_ms)
+    sealing.store(host, key_text(plan.kek).encode())
+    write_restored(RealFiles(), plan, made, os.urandom, now_ms)
+    begun.lines += [break_in.NO_TRAIL] if asked.after_break_in else carry_over(host.node, asked.source, made.state)
+    return begun
+
+
+async def _start(host: Host, asked: RestoreArguments, output: Output) -> tuple[dict[str, Any], list[str]]:
+    """Returns the rest of the result, for --json and as lines."""
+    hand_over(host.node, host.node.parent)
+    node = load_configuration(host.config)
+    await starting.start_node(host, node.options.name)
+    async with starting.client_of(host) as client:
+        document, lines = await break_in.renew_kit(host, client) if asked.after_break_in else ({}, [])
+        running = await starting.start_services(host, node.options.name, node.client.host, output)
+        moved = addresses.changes_for((await client.get_site()).file, str(node.client), host.is_in_subnet)
+        join = await starting.join_command(host, client)
+    runs = f"This machine runs a node{''.join(f', {each}' for each in running)}."
+    document |= {"address_changes": moved, "services": running, "join": join}
+    last = ["", STILL_OPEN] if asked.after_break_in else []
+    return document, [runs, "", *addresses.lines_of(moved), "", *lines, *starting.join_lines(join), *last]

@@ -1,0 +1,201 @@
+"""The one preparation of every restore, dry run, drill and rehearsal. DESIGN.md follows it from start to end."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+from enum import Enum, auto
+from pathlib import Path
+from typing import Final
+
+from cryptography import x509
+
+from agent.machine import host as hosts
+from cluster.node.configuration.options import BackupOptions
+from cluster.node.errors import DataRefusedError
+from cluster.node.restore.archive_source import ARCHIVE
+from cluster.node.restore.histories import Choice
+from cluster.node.restore.source import BACKUP, recover_source
+from cluster.node.restore.state_copy import Recovered
+from cluster.node.storage.replay import EVERYTHING
+from cluster.state.apply import State
+from cluster.state.clients import reads as client_reads
+from cluster.state.clients.records import ROLES
+from cluster.state.core.names import client_name
+from datastore.backup_files import BackupFiles
+from datastore.folder_owner import is_folder
+from datastore.recipients import OpeningKeys
+from tools.install.kits import CLIENT_PREFIX
+from tools.output import Output
+from tools.progress import Progress
+from tools.restore import from_offsite, memory, site_folder
+from tools.restore.fetching import Fetched, Wanted, trusted_keys
+from tools.restore.keys import Keys
+from tools.restore.report import LISTED_MAX
+from tools.times import duration
+
+SCHEDULES_MAX: Final = 2  # a recovery point that is older than so many backup intervals is outdated
+
+
+class Purpose(Enum):
+    RESTORE = auto()
+    DRY_RUN = auto()
+    DRILL = auto()
+    REHEARSAL = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """All that selects the data: the source, the keys and the target.
+
+    A test vouches for a restore only if both read the same data in the same way. So no command reads a source by
+    itself. It makes a request, such as `Request(Path("/mnt/backups"), keys.of_kit(kit))`, and calls `prepare`.
+    Without a source, the request is for the kit's off-site copies.
+    """
+
+    source: Path | None
+    keys: Keys
+    wanted: Wanted = field(default_factory=Wanted)
+    is_after_break_in: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Prepared:
+    """Data that a real restore accepts. `failures` fail a drill or a rehearsal; a restore gets them as `warnings`."""
+
+    recovered: Recovered
+    warnings: tuple[str, ...]
+    failures: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """A source on this machine, with the keys that may be trusted for it, and the history to take."""
+
+    path: Path
+    keys: OpeningKeys
+    choice: Choice
+    fetched: Fetched | None = None  # for the off-site copies
+
+
+def prepare(request: Request, purpose: Purpose, output: Output, now_ms: int) -> Prepared:
+    """Read the source and judge it. Changes nothing. Raises NodeError, DatastoreError and WatchwordError."""
+    until = request.wanted.until
+    with opened(request, output) as source:
+        if purpose in {Purpose.DRY_RUN, Purpose.DRILL}:  # these run beside a node
+            has_later_state = purpose is Purpose.DRY_RUN and (until != EVERYTHING or not is_folder(source.path))
+            size = memory.backup_bytes(source.path, source.choice, until) * (1 + has_later_state)
+            memory.check(size, output, writes_node=purpose is Purpose.DRILL)
+        output.note(f"Reading and verifying {request.source or 'the copies'}.")
+        recovered = read(source, request)
+    warnings: list[str] = []
+    is_test = purpose in {Purpose.DRILL, Purpose.REHEARSAL}
+    if not is_test and recovered.kind != ARCHIVE and (folder := site_folder.folder_of(recovered.state)):
+        output.note(f"Looking for later data in {folder}.")
+        recovered, warnings = site_folder.compared_with(folder, recovered, request.keys.opening)
+    if until.stamp_ms is not None and until.stamp_ms > now_ms:
+        warnings.append("--at is in the future, so nothing is taken back; is its time zone right? Z means UTC")
+    faults = [*_damage(recovered)]
+    if purpose is not Purpose.DRILL:  # a drill compares the copies with the running cluster instead
+        faults += _outdated(recovered, request.wanted, now_ms)
+    if is_test:
+        return Prepared(recovered, tuple(warnings), tuple(faults))
+    if not request.is_after_break_in:  # that restore ends the access of all kits
+        warnings += _revived_kits(recovered, request.keys)
+    return Prepared(recovered, (*warnings, *faults))
+
+
+@contextmanager
+def opened(request: Request, output: Output) -> Iterator[Source]:
+    """The request's source. Off-site copies are fetched into a temporary folder."""
+    keys = request.keys
+    wanted = replace(request.wanted, choice=replace(request.wanted.choice, cluster_id=keys.cluster_id))
+    if request.source is not None:
+        yield Source(request.source, keys.opening, wanted.choice)
+        return
+    assert keys.kit is not None, "only a kit can fetch the off-site copies"
+    with from_offsite.fetched(hosts.this_host(), keys.kit, keys.opening, wanted, output) as (folder, fetched):
+        choice = replace(wanted.choice, incarnation=fetched.incarnation)
+        yield Source(folder, trusted_keys(keys.opening, wanted), choice, fetched)
+
+
+def read(source: Source, request: Request) -> Recovered:
+    """The state at the request's target, which is that of the keys' cluster."""
+    with Progress("reading") as progress:
+        files, until = BackupFiles(source.path), request.wanted.until
+        recovered = recover_source(files, source.path, source.keys, until, progress.count, source.choice)
+    if source.fetched is not None:
+        recovered = _with_fetched(recovered, source.fetched)
+    root, roots = client_reads.issuing_key(recovered.state).root_certificate, request.keys.roots
+    if roots is not None and not (_certificates(root) and _certificates(root) <= _certificates(roots)):
+        raise DataRefusedError(
+            f"{recovered.file} is not from the cluster of this {'kit' if request.keys.kit else 'machine'}, or has"
+            " another certificate authority; name that cluster's backups, and after `watchword authority replace` use"
+            " the kit of the time that you restore"
+        )
+    return recovered
+
+
+def _certificates(pem: bytes) -> set[x509.Certificate]:
+    try:
+        return {*x509.load_pem_x509_certificates(pem)}
+    except ValueError:
+        return set()
+
+
+def _with_fetched(recovered: Recovered, fetched: Fetched) -> Recovered:
+    skipped = [f"{each} is incomplete, or was not sealed with this kit's key" for each in fetched.skipped[:LISTED_MAX]]
+    if more := len(fetched.skipped[LISTED_MAX:]):
+        skipped.append(f"{more:,} more such files")
+    return replace(
+        recovered,
+        file=Path(recovered.file).name,
+        highest_incarnation=max(recovered.highest_incarnation, fetched.highest),
+        passed_over=(*recovered.passed_over, *skipped),
+    )
+
+
+def _damage(recovered: Recovered) -> Iterator[str]:
+    if skipped := recovered.passed_over:
+        yield (
+            f"a copy was skipped{_and_more(skipped)}: {skipped[0]}; check the storage and the keys, and replace"
+            " damaged files or move them elsewhere"
+        )
+    if hiding := recovered.hiding:
+        yield (
+            f"later changes are missing, because files of this cluster were renamed: {hiding[0]}{_and_more(hiding)};"
+            " find out what has renamed them, and bring them back under their own names"
+        )
+
+
+def _and_more(items: tuple[str, ...]) -> str:
+    return f" (and {len(items) - 1:,} more)" if len(items) > 1 else ""
+
+
+def _outdated(recovered: Recovered, wanted: Wanted, now_ms: int) -> Iterator[str]:
+    """An operator who has named a time or a file expects old data."""
+    if wanted.until != EVERYTHING or wanted.stored_before_ms is not None or recovered.kind == BACKUP:
+        return
+    named = site_folder.backups_table(recovered.state).get("schedule_s")
+    every_ms = 1000 * (named if isinstance(named, int) else BackupOptions().schedule_s)
+    if (age_ms := now_ms - recovered.state.position.stamp_ms) > SCHEDULES_MAX * every_ms:
+        yield (
+            f"the recovery point is {duration(age_ms)} old, although the site makes a backup every"
+            f" {duration(every_ms)}; if the site has run since then, this source lacks its latest copies"
+        )
+
+
+def _revived_kits(recovered: Recovered, keys: Keys) -> Iterator[str]:
+    """A warning if kits work again that the later data has retired, or that the request's kit has succeeded."""
+    then, later = _kits(recovered.state), _kits(recovered.later.state or recovered.state)
+    is_succeeded = keys.kit is not None and keys.kit.client not in then
+    if revived := [name for name, is_valid in then.items() if is_valid and (is_succeeded or not later.get(name))]:
+        yield (
+            f"the retired recovery kit {', '.join(revived)} has an operator's access again; retire it once more with"
+            " `watchword kit create` and `watchword kit verify`"
+        )
+
+
+def _kits(state: State) -> dict[str, bool]:
+    """The clients of all recovery kits, and whether each is valid."""
+    clients = {client_name(key.decode()): state.read(ROLES, key) for key in state.keys(ROLES)}
+    return {name: not each.revoked_ms for name, each in clients.items() if each and name.startswith(CLIENT_PREFIX)}
