@@ -5,6 +5,7 @@ import os
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from glob import escape, glob
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Final, TypeVar
 
@@ -174,6 +175,9 @@ class Session:
 def _default_profile() -> Path:
     """Return the profile in the current directory, or else the one in the home directory."""
     at_home = Path(os.path.expanduser("~")) / PROFILE_DEFAULT
+    if not any(map(os.path.exists, (at_home, PROFILE_DEFAULT))) and glob(f"{escape(str(at_home.parent))}.before-*"):
+        advice = "continue with `watchword restore` or `watchword join`, or name one with --profile FILE"
+        raise ProfileError("there is no profile, because this machine has left its cluster", advice=advice)
     return at_home if at_home.exists() and not PROFILE_DEFAULT.exists() else PROFILE_DEFAULT
 
 

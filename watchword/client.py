@@ -339,7 +339,7 @@ class Client(
         timeout_s = min(timeout_s or self._timeout_s, self._policy.attempt_s_max)
 
         async def ask(endpoint: str) -> tuple[cluster.GetStatusResponse | errors.WatchwordError, Metadata]:
-            call = self._stubs_of(endpoint).cluster.GetStatus(request, timeout=timeout_s)
+            call = self._stubs_of(endpoint).cluster.GetStatus(request, timeout=timeout_s, metadata=self._metadata)
             try:
                 return await call, await call.trailing_metadata()
             except grpc.aio.AioRpcError as error:

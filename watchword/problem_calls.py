@@ -39,7 +39,7 @@ class ProblemCalls(Calls):
         for endpoint in endpoints:
             ask = self._stubs_of(endpoint).site.ListProblems
             try:
-                return await ask(messages.ListProblemsRequest(), timeout=self._timeout_s)
+                return await ask(messages.ListProblemsRequest(), timeout=self._timeout_s, metadata=self._metadata)
             except grpc.aio.AioRpcError as error:
                 failures.append(checked_error(error, endpoint, self._incarnations))
         for each in failures:

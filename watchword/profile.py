@@ -56,7 +56,7 @@ def load_profile(path: Path) -> Profile:
         raise ProfileError(
             f"there is no profile {path}",
             advice=renaming(path)
-            or "name one with --profile FILE or WATCHWORD_PROFILE; `watchword up` starts a cluster for trials here",
+            or "name one with --profile FILE or WATCHWORD_PROFILE; `watchword up` starts a demo cluster here",
         ) from None
     except OSError as error:
         raise ProfileError(

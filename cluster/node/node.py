@@ -391,6 +391,7 @@ class Node:
             chain_pem=lambda: self._files.certificate.tls.chain_pem,
             offsite=self._site.offsite_copy,
             problems=lambda: at_once(self._site.problems()).problems,
+            machines=self._site.machine_list,
             loads=self._status.loads,
         )
 

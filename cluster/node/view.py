@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from cluster.node.backup.automatic_backups import AutomaticBackups
+from cluster.node.backup.period_watch import Restorable
 from cluster.node.backup.sharing import Folder
 from cluster.node.clock import log_ahead_ms
 from cluster.node.consensus.consensus import Consensus
@@ -157,15 +158,26 @@ def _archive(archiving: AutomaticBackups | None, offsite: OffsiteCopy | None) ->
         return None
     now = archiving.status()
     offsite = None if now.is_stopped else offsite
+    # A share that is full still has its files.
+    kept_in = Folder.SHARED if now.was_shared and now.restorable and now.restorable.periods else now.folder
     return cluster_pb2.ArchiveStatus(
         archived_index=now.archived_index,
         lag_ms=_milliseconds(now.archive_lag_s),
         backup_index=now.backup_index,
         backup_age_ms=_milliseconds(now.backup_age_s),
         recovery_point_ms=_milliseconds(now.recovery_point_s),
-        surviving_recovery_point_ms=surviving_point_ms(now.folder, _milliseconds(now.recovery_point_s), offsite),
+        surviving_recovery_point_ms=surviving_point_ms(kept_in, _milliseconds(now.recovery_point_s), offsite),
         folder=now.folder,
         idle=now.is_idle,
+        restorable=None if now.restorable is None else _restorable(now.restorable),
+    )
+
+
+def _restorable(found: Restorable) -> cluster_pb2.RestorablePeriod:
+    return cluster_pb2.RestorablePeriod(
+        directory=found.directory,
+        parts=(cluster_pb2.RestorablePeriod.Part(from_ms=first, until_ms=last) for first, last in found.periods),
+        earlier_kit_before_ms=found.earlier_kit_before_ms,
     )
 
 

@@ -440,7 +440,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "SetLocation": SetLocation.ACCESS,
         "RemoveMachine": RemoveMachine.ACCESS,
         "ListMachines": allow(*READERS, console=True),
-        "ListProblems": allow(*READERS),
+        "ListProblems": allow(*READERS, console=True),
         "AcknowledgeProblem": AcknowledgeProblem.ACCESS,
         "ReportProblems": allow(Role.AGENT),
         "RecordKit": RecordKit.ACCESS,

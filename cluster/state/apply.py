@@ -54,7 +54,7 @@ from cluster.state.first_factor.records import LOCKOUT_POLICIES
 from cluster.state.handlers import CURRENT
 from cluster.state.loading import load_store
 from cluster.state.members import membership
-from cluster.state.members.records import COMPARED, COMPARISON
+from cluster.state.members.records import BACKUP_FOLDERS, COMPARED, COMPARISON
 from cluster.state.rules import exempt_groups, group_uses
 from cluster.state.rules import revisions as rule_revisions
 from cluster.state.rules.commands import Assess
@@ -87,6 +87,7 @@ _encode: Final = msgspec.msgpack.Encoder().encode
 _ROUTINE: Final = frozenset(
     each.name
     for each in (
+        BACKUP_FOLDERS,
         LEASES,
         CONNECTORS,
         DIRECTORY_REPORTS,

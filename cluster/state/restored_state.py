@@ -32,6 +32,7 @@ from cluster.state.members import origins
 from cluster.state.members.failovers import new_failover
 from cluster.state.members.membership import members_of
 from cluster.state.members.records import (
+    BACKUP_FOLDERS,
     COMPARED,
     COMPARISON,
     FAILOVER,
@@ -176,6 +177,7 @@ class _Work:
         self._asked: Counter[bytes] = Counter()
         self._codes: defaultdict[bytes, list[RecoveryCodes]] = defaultdict(list)  # the codes that are closed
         self._tables: dict[str, Callable[[bytes, bytes], Iterator[Record]]] = {
+            BACKUP_FOLDERS.name: self._backup_folder,
             BYPASSES.name: self._bypass,
             CLOSED_CODES.name: self._closed_codes,
             DELETED_USERS.name: self._deleted_user,
@@ -248,6 +250,12 @@ class _Work:
             yield CLIENTS, key, count.to_bytes(_NUMBER_BYTES, "big")
 
     # The cluster, its members, and leases
+
+    def _backup_folder(self, key: bytes, packed: bytes) -> Iterator[Record]:
+        """The node of a failover keeps its folder, and with it any loss that is not acknowledged."""
+        member = self._state.read(MEMBERS, key)
+        if self._options.failover and member is not None and member.name == self._successor.member.name:
+            yield BACKUP_FOLDERS.name, self._successor.member_id.encode(), packed
 
     def _identity(self, key: bytes, packed: bytes) -> Iterator[Record]:
         before, successor = IDENTITY.decode(packed), self._successor

@@ -152,6 +152,7 @@ KINDS: Final = {
         "keys_rotated": said("Data keys rotated"),
         "kek_exchanged": said("Key encryption key replaced"),
         "backup_created": said("Backup created"),
+        "retention_shortened": said("Backup retention shortened"),
         "drill_finished": said("Restore test finished"),
         "kit_created": said("Recovery kit created"),
         "kit_verified": said("Recovery kit verified"),

@@ -7,8 +7,9 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console import charts, checklist, problems
+from frontends.console import charts, checklist
 from frontends.console.application_names import names_of
+from frontends.console.health import health_for, machines_for, shown_problems
 from frontends.console.pages import START, Console, Staff, address, number_in, signed_in
 from frontends.console.sign_ins import SIGN_INS
 from frontends.console.words import STATES
@@ -47,7 +48,7 @@ class Overview:
         return self.console.page(
             "overview",
             staff,
-            problems=[problems.shown(each, staff.clock) for each in found.problems if not each.consequence],
+            problems=shown_problems(await health_for(staff, await machines_for(staff)), staff),
             is_unfinished=staff.is_operator and await checklist.is_unfinished(staff),
             people=found.people,
             states=STATES,

@@ -263,6 +263,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("Nothing is sent to the destination in [%(subject)s] until you confirm it."),
         said("If it is yours, set “confirmed = true” in that table with “watchword site edit”."),
     ),
+    "backups_lost": Plain(said("Backups have vanished or are damaged, so some earlier times can’t be restored.")),
     "backups_off": Plain(said("No backups are scheduled."), said("Run “watchword setup backups”.")),
     "backups_not_shared": Plain(
         said("The backups may be lost with the disk of %(subject)s."),

@@ -1,18 +1,17 @@
 """The page that shows the nodes, the machines with their services, and the state of backups."""
 
 from dataclasses import dataclass
-from typing import Final, NamedTuple
+from typing import Final
 
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+from frontends.console.health import health_for, machines_for
 from frontends.console.pages import Console, Staff, signed_in
 from frontends.site.running import services_of
 from frontends.web.languages import said
-from watchword import errors
 from watchword.v1 import cluster_pb2 as cluster
-from watchword.v1.site_pb2 import ListMachinesResponse
 
 SERVERS: Final = "/console/servers"
 ROLES: Final = {
@@ -29,20 +28,6 @@ STATES: Final = {
 }
 
 
-class Backups(NamedTuple):
-    """`last_ms` is 0 if no backup is known. `recovery_point_s` is None if the responding node keeps no archive."""
-
-    last_ms: int
-    recovery_point_s: int | None
-
-
-def backups_of(status: cluster.GetStatusResponse) -> Backups:
-    archive = status.node.archive
-    scheduled_ms = status.wall_ms - archive.backup_age_ms if archive.HasField("backup_age_ms") else 0
-    point_s = -(-archive.recovery_point_ms // 1000) if archive.HasField("recovery_point_ms") else None
-    return Backups(max(scheduled_ms, status.last_backup.made_ms), point_s)
-
-
 @dataclass(frozen=True, slots=True)
 class ServerPages:
     console: Console
@@ -53,12 +38,8 @@ class ServerPages:
     @signed_in
     async def console_servers(self, _: Request, staff: Staff) -> Response:
         status = await staff.client.get_status()
-        try:
-            site = await staff.client.list_machines()
-        except errors.FailedPrecondition as error:
-            if error.reason != "CLUSTER_VERSION":
-                raise
-            site = ListMachinesResponse()
+        site = await machines_for(staff)
+        health = await health_for(staff, site)
         nodes = sorted((status.node, *status.peers), key=lambda each: each.id)
         return self.console.page(
             "servers",
@@ -72,6 +53,7 @@ class ServerPages:
             site=site,
             services=services_of(site),
             states=STATES,
-            backups=backups_of(status),
+            verdict=health.verdict.name,
+            recovery=health.recovery,
             offsite_ms=status.wall_ms - site.offsite.age_ms,
         )

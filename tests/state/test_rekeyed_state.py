@@ -53,6 +53,7 @@ TABLES_BY_FATE = {
         bound_codes closed_codes countries deleted_tokens deletions directory_reports failed_confirmations failures
         disconnect_holds page_factors signed_in without_sessions
         failures_apart finished_sign_ins foreign_entries former_accounts former_members former_names former_ties
+        backup_folders
         former_users forwarded fraud_reports group_lists group_names identity invited last_backup last_drill
         last_offsite_drill leases locations lockout_notices lockout_policies logon_names logon_tries members
         notice_mails origins passkeys password_changes password_tries recent_addresses refusal_events refusals

@@ -24,7 +24,7 @@ from datastore.files import RealFiles
 from datastore.keys import key_text, new_kek, write_kek_file
 from tests.support.node.stopped import KEYS, Stopped, flip
 from tests.tools.drills import Run, node, place, reached, watchword
-from tools.restore import drill_canary, drill_node, drill_place, drill_run
+from tools.restore import drill_canary, drill_node, drill_place, drill_run, preparation
 from tools.restore.drill_node import IsolatedNode
 from tools.restore.drill_steps import RestoreDiffers, StepFailed, Steps
 from watchword.errors import NoQuorum
@@ -208,7 +208,8 @@ def test_different_data_at_the_same_entry_is_noticed(
     records = [record for record in same.state.records() if record[1] != b"user-3"]
     fewer = replace(same, state=State.load(same.state.position, records))
     for recovered in (recover_source(BackupFiles(), other, KEYS), fewer):
-        monkeypatch.setattr(drill_run, "recover_source", lambda *_, recovered=recovered: recovered)
+        read = replace(recovered, summary=same.summary)
+        monkeypatch.setattr(preparation, "recover_source", lambda *_, read=read: read)
         drilled = watchword("--from", backup)[1]
         assert (drilled["ok"], drilled["digest_equal"]) == (False, False)
         assert "differs from the source at entry 5" in drilled["message"]
@@ -284,7 +285,7 @@ def test_a_code_works_once(
     answers = Answers(*accepted)
     monkeypatch.setattr(IsolatedNode, "client", lambda *_: answers)
     isolated = IsolatedNode(Path(), drill_node.new_node(), Path())
-    operator = drill_canary.operator_of(node.state_at(2), 1_790_000_000_000)
+    operator = drill_canary.node_credentials(node.state_at(2), 1_790_000_000_000)
     attempt = drill_canary.sign_in(isolated, operator, node.state_at(2))
     if what:
         with pytest.raises(RestoreDiffers, match=what):
@@ -312,7 +313,7 @@ def test_a_signal_during_the_start_leaves_no_process_behind(
     monkeypatch.setattr(subprocess, "Popen", started)
     isolated = IsolatedNode(tmp_path, drill_node.new_node(), tmp_path / "words")
     with pytest.raises(KeyboardInterrupt), drill_place.ended_in_order():
-        isolated.start(drill_canary.operator_of(node.state_at(2), 1_790_000_000_000))
+        isolated.start(drill_canary.node_credentials(node.state_at(2), 1_790_000_000_000))
     isolated.stop()
     assert sleeper.poll() == -signal.SIGTERM
 

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from cluster.node.restore.histories import Choice
 from cluster.state.apply import State
 from tests.support.end_to_end.fixtures import start
 from tests.support.end_to_end.running import Cluster
@@ -13,9 +14,7 @@ from tests.support.node.stopped import Stopped
 from tests.tools.drills import Run, node, place, reached, watchword
 from tools.main import run
 from tools.restore import memory
-from tools.restore.drill_stored import Stored, backup_bytes
-from tools.restore.memory import FIXED_BYTES, MIB, available_bytes, needed_bytes
-from watchword.v1.cluster_pb2 import Incarnation
+from tools.restore.memory import FIXED_BYTES, MIB, available_bytes, backup_bytes, needed_bytes
 
 __all__ = ["node", "place", "start", "watchword"]  # fixtures
 
@@ -76,8 +75,8 @@ def test_the_newest_backup_of_the_running_incarnation_decides(node: Stopped, tmp
     node.backup(newest := share / "1.backup", 9)
     node.backup(older := share / "2.backup", 3)
     assert older.stat().st_size != newest.stat().st_size
-    assert backup_bytes(Stored(share, Incarnation(counter=1, id=node.identity.incarnation_id))) == newest.stat().st_size
-    assert backup_bytes(Stored(share, Incarnation(counter=2, id="other"))) == 0
+    assert backup_bytes(share, Choice(node.identity.name)) == newest.stat().st_size
+    assert backup_bytes(share, Choice("2-other")) == 0
 
 
 @pytest.fixture

@@ -6,11 +6,21 @@ from pathlib import Path
 import pytest
 
 from cluster.node.backup.sharing import check_folder
+from cluster.node.restore.state_copy import Recovered
 from tests.support.node.stopped import KEYS, stopped_node
+from tools.output import Output
 from tools.restore.drill_steps import RestoreDiffers
-from tools.restore.drill_stored import Stored, recovered_from, stored_in
+from tools.restore.drill_stored import Stored, drilled, running, stored_in
+from tools.restore.fetching import Wanted
+from tools.restore.keys import Keys
+from tools.restore.preparation import Request
 from watchword.errors import FailedPrecondition
 from watchword.v1.cluster_pb2 import ArchiveStatus, GetStatusResponse, Incarnation, NodeStatus
+
+
+def recovered_from(stored: Stored) -> Recovered:
+    request = Request(stored.folder, Keys(KEYS), Wanted(choice=running(stored.incarnation)))
+    return drilled(request, Output(), 0, stored.index)
 
 
 def test_damaged_incomplete_and_foreign_copies_fail(tmp_path: Path) -> None:
@@ -21,13 +31,13 @@ def test_damaged_incomplete_and_foreign_copies_fail(tmp_path: Path) -> None:
     node.backup(newest := share / "2.backup", 6)
     node.archive(share, 2, 9)
     stored = Stored(share, Incarnation(counter=1, id=node.identity.incarnation_id), 9)
-    assert recovered_from(stored, KEYS).state.position.index == 9
+    assert recovered_from(stored).state.position.index == 9
     for wrong in (replace(stored, index=10), replace(stored, incarnation=Incarnation(counter=1, id="other"))):
         with pytest.raises(RestoreDiffers):
-            recovered_from(wrong, KEYS)
+            recovered_from(wrong)
     newest.write_bytes(newest.read_bytes()[:-40] + bytes(40))
     with pytest.raises(RestoreDiffers, match=newest.name):
-        recovered_from(stored, KEYS)
+        recovered_from(stored)
 
 
 def test_a_local_folder_does_not_stand_in_for_the_share(tmp_path: Path) -> None:

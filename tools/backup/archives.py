@@ -9,6 +9,7 @@ import typer
 from tools.kek_source import KekOption
 from tools.output import ExitCode
 from tools.session import Session, command, group
+from tools.times import moment
 from watchword.errors import InvalidArgument
 
 if TYPE_CHECKING:
@@ -18,7 +19,8 @@ archives = group("archive", "List and verify the files of the continuous archive
 Directory = Annotated[
     Path, typer.Argument(metavar="DIR", help="The directory of a node's [backups] table.", show_default=False)
 ]
-COLUMNS = ("INCARNATION", "BACKUPS", "FROM INDEX", "TO INDEX", "ARCHIVES", "GAPS")
+COLUMNS = ("INCARNATION", "BACKUPS", "FROM INDEX", "TO INDEX", "ARCHIVES", "GAPS", "OLDEST BACKUP", "LAST WRITTEN")
+CORE = ("INCARNATION", "BACKUPS", "GAPS", "OLDEST BACKUP", "LAST WRITTEN")
 
 
 def register(app: typer.Typer) -> None:
@@ -27,13 +29,13 @@ def register(app: typer.Typer) -> None:
 
 @command(archives, "list", has_table=True)
 def list_(session: Session, directory: Directory) -> ExitCode:
-    """Show the range of log entries in the archive.
+    """Show the times and the log entries that the archive covers.
 
     There is one row for each incarnation of the cluster. A restore starts a new incarnation. Only the names of archive
-    files and the headers of backups are read, so no key is needed.
+    files and the headers of backups are read, so no key is needed. `watchword status` has the verified period.
 
     With --json: {"incarnations": [{"incarnation", "backups", "archives", "first_index", "last_index", "oldest_backup",
-    "newest_backup", "gaps": [{"first_index", "last_index", "bridged_at"}]}]}
+    "newest_backup", "oldest_backup_ms", "last_written_ms", "gaps": [{"first_index", "last_index", "bridged_at"}]}]}
     """
     found = listed(directory)
     if session.output.as_json:
@@ -48,7 +50,7 @@ def list_(session: Session, directory: Directory) -> ExitCode:
 def print_archives(session: Session, found: list[dict[str, Any]]) -> None:
     """Print the archives as a table, unless there are none."""
     if found:
-        session.output.table(COLUMNS, [_row(each) for each in found])
+        session.output.table(COLUMNS, [_row(each) for each in found], CORE)
 
 
 @command(archives, "verify")
@@ -148,12 +150,30 @@ def listed(directory: Path) -> list[dict[str, Any]]:
             "last_index": max((one.last_index for one in holding.archives), default=None),
             "oldest_backup": holding.backups[0].index if holding.backups else None,
             "newest_backup": holding.backups[-1].index if holding.backups else None,
+            "oldest_backup_ms": min(filter(None, (_written_ms(it.path) for it in holding.backups)), default=None),
+            "last_written_ms": max(
+                filter(
+                    None,
+                    map(_written_ms, [it.path for it in holding.backups] + [it.path for it in holding.archives[-1:]]),
+                ),
+                default=None,
+            ),
             "gaps": [
                 {**asdict(gap), "bridged_at": bridged_at(gap, holding.backups)} for gap in find_gaps(holding.archives)
             ],
         }
         for holding in holdings
     ]
+
+
+def _written_ms(path: str) -> int | None:
+    """The time in a backup's name, or else that of the file."""
+    from datastore.backup_files import BackupFiles
+    from datastore.backup_names import parse_backup_name
+
+    if name := parse_backup_name(Path(path).name):
+        return name.created_ms
+    return stamp.modified_ns // 1_000_000 if (stamp := BackupFiles().stamp(path)) else None
 
 
 def _row(each: dict[str, Any]) -> tuple[str, ...]:
@@ -167,4 +187,6 @@ def _row(each: dict[str, Any]) -> tuple[str, ...]:
         str(max(last, default="")),
         str(each["archives"]),
         gaps,
+        moment(each["oldest_backup_ms"] or 0),
+        moment(each["last_written_ms"] or 0),
     )

@@ -143,7 +143,7 @@ DirectoryArgument = Annotated[
     Path,
     typer.Argument(metavar="[DIR]", show_default=False, help="The backup directory. Default: the current directory."),
 ]
-COLUMNS = ("FILE", "AGE", "ENTRY", "CLUSTER", "INCARNATION", "BYTES", "VERIFIED")
+COLUMNS = ("FILE", "AGE", "ENTRY", "CLUSTER", "INCARNATION", "BYTES", "VERIFIED", "CREATED")
 CORE = ("FILE", "AGE", "VERIFIED")
 
 
@@ -159,7 +159,7 @@ def list_(session: Session, directory: DirectoryArgument = Path()) -> ExitCode:
     """
     from tools.backup.archives import listed, print_archives
     from tools.backup.directory import list_backups
-    from tools.times import duration, now_ms
+    from tools.times import duration, moment, now_ms
 
     now = now_ms()
     found = list_backups(_files_of(directory), directory)
@@ -177,6 +177,7 @@ def list_(session: Session, directory: DirectoryArgument = Path()) -> ExitCode:
             str(each.identity.incarnation_counter),
             str(each.size_bytes),
             _verified(each, now),
+            moment(each.made_ms),
         )
         for each in found
     ]

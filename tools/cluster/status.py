@@ -4,7 +4,6 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from enum import IntEnum
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -17,6 +16,7 @@ from watchword.errors import CredentialsError, NoConnection, NotAllowed, Unavail
 
 if TYPE_CHECKING:
     from tools.cluster.view import Answer, ClusterView
+    from watchword.health import Health
     from watchword.v1.problems_pb2 import SiteProblem
     from watchword.v1.site_pb2 import ListMachinesResponse
 
@@ -43,15 +43,6 @@ ELECTION_S = 3.0
 RESTART_S = 6.0  # for this long `--check` asks again while no node serves
 NOTICES_SHOWN = 2  # in the summary, which has to fit 24 lines
 LEASE_COLUMNS = ("LEASE", "HOLDER", "EPOCH", "UNTIL")
-
-
-class Verdict(IntEnum):
-    """The exit codes of `status --check`."""
-
-    OK = 0
-    WARNING = 1
-    CRITICAL = 2
-    UNKNOWN = 3
 
 
 def register(app: typer.Typer) -> None:
@@ -85,13 +76,14 @@ async def status(
     """
     import asyncio
 
-    from tools.cluster import services_view
+    from tools.cluster import recovery_view, services_view
     from tools.cluster.view import view_of
+    from watchword.health import health_of
 
     if check:
         return await print_check(session)
     try:
-        answers = await ask_when_led(session)
+        answers = without_former_nodes(session, await ask_when_led(session))
     except CredentialsError as error:
         if error.expired:
             from cluster.node.recovery_advice import EXPIRY_CASE
@@ -103,27 +95,31 @@ async def status(
         raise refusal
     view = view_of(answers)
     site, problems = await asyncio.gather(ask_for_services(session, answers), ask_for_problems(session, answers))
-    services = services_view.services_of(site)
+    services, health = services_view.services_of(site), health_of(answers, problems, site)
     is_brief = is_terminal() and not (session.output.verbose or session.output.wide)
     if session.output.as_json:
         certificates = services_view.certificates_of(site)
-        of_site = {"certificates": certificates, "services": services, "offsite": services_view.offsite_of(site)}
+        of_site: dict[str, Any] = {
+            "certificates": certificates,
+            "services": services,
+            "offsite": services_view.offsite_of(site),
+        }
         of_site["floating_addresses"] = services_view.holders_in(site)
+        of_site |= {"verdict": health.verdict.name, "recovery": recovery_view.document_of(health.recovery)}
         session.output.answer(view.document() | of_site | {"problems": [*map(document_of, problems)]})
     else:
-        session.output.answer({}, *trial_lines(view), first_line(view, problems))
+        session.output.answer({}, *trial_lines(view), first_line(view, health))
         print_tables(session, view, services, is_brief=is_brief)
         for line in (
             *drain_lines(view),
             *services_view.floating_lines(site),
-            *backup_lines(view),
+            *recovery_view.lines_of(health.recovery, now_ms(), is_brief=is_brief),
             *services_view.offsite_lines(site),
         ):
             session.output.answer({}, line)
     shown = [each for each in problems if session.output.verbose or not each.caused_by]
     for line in problem_lines(shown, is_brief=is_brief):
         session.output.note(line)
-    update_root_profile(session, view)
     return ExitCode.OK if view.quorum else ExitCode.NO_ANSWER
 
 
@@ -136,13 +132,15 @@ def trial_lines(view: "ClusterView") -> Iterator[str]:
         )
 
 
-def first_line(view: "ClusterView", problems: "Sequence[SiteProblem]") -> str:
+def first_line(view: "ClusterView", health: "Health") -> str:
+    from watchword.health import Verdict
+
     if not view.quorum:
         return view.headline()
-    if outage := next((each for each in problems if each.outage), None):
+    if outage := next((each for each in health.problems if each.outage), None):
         return f"OUTAGE: {outage.text.partition(': ')[0]}"
     serving = sum(bool(each["serving"]) for each in view.nodes)
-    healthy = "Healthy: " if serving == len(view.nodes) and not needs_repair(view, problems) else ""
+    healthy = "Healthy: " if serving == len(view.nodes) and health.verdict is Verdict.OK else ""
     return f"{healthy}{serving} of {len(view.nodes)} nodes; {view.headline()}"
 
 
@@ -178,39 +176,40 @@ def drain_lines(view: "ClusterView") -> Iterator[str]:
             yield f"{machine_in(each['holder'])} is drained until it is back, or until {moment(each['until_ms'])}"
 
 
-def backup_lines(view: "ClusterView") -> Iterator[str]:
-    if archives := [node["archive"] for node in view.nodes if node["archive"]]:
-        points = [point for each in archives if (point := each["surviving_recovery_point_ms"]) is not None]
-        point = duration(min(points)) if points else "no copy is known to survive"
-        yield f"recovery point if the machines are lost: {point}"
-
-
 def problem_lines(problems: "Sequence[SiteProblem]", *, is_brief: bool) -> list[str]:
-    """A summary has all problems that need attention, but only a few notices."""
+    """A summary has all problems that need attention, once for all nodes, but only a few notices."""
     from watchword.problems import line_of, needs_attention
 
     if not is_brief:
         return [*map(line_of, problems)]
     notices = {each.name: each for each in problems if not needs_attention(each) and not each.acknowledged}
-    lines = [*map(line_of, (*filter(needs_attention, problems), *[*notices.values()][:NOTICES_SHOWN]))]
-    if more := len(problems) - len(lines):
+    shown = (*filter(needs_attention, problems), *[*notices.values()][:NOTICES_SHOWN])
+    alike: dict[tuple[str, int, str], list[SiteProblem]] = {}
+    for each in shown:
+        what = each.text.removeprefix(f"{each.machine}: ") if each.of_node else line_of(each)
+        alike.setdefault((each.name, each.severity, what), []).append(each)
+    lines = [
+        line_of(first) + f" (also on {', '.join(each.machine for each in others)})" * bool(others)
+        for first, *others in alike.values()
+    ]
+    if more := len(problems) - len(shown):
         lines.append(f"notices and acknowledged warnings that only --verbose shows: {more}")
     return lines
 
 
-def update_root_profile(session: Session, view: "ClusterView") -> None:
+def without_former_nodes(session: Session, answers: "dict[str, Answer]") -> "dict[str, Answer]":
+    """Bring root's profile up to date, and leave out the failures of the endpoints that it no longer has."""
     from agent.machine import host
+    from tools.cluster.view import view_of
 
-    if view.quorum and session.profile().ca_file.parent == (here := host.this_host()).profile.parent:
-        from tools.cluster.root_profile import note_nodes
+    view = view_of(answers)
+    if not view.quorum or session.profile().ca_file.parent != (here := host.this_host()).profile.parent:
+        return answers
+    from tools.cluster.root_profile import note_nodes
 
-        note_nodes(here, [each["address"] for each in view.nodes if each["address"]])
-
-
-def needs_repair(view: "ClusterView", problems: "Sequence[SiteProblem]") -> bool:
-    from watchword.problems import needs_attention
-
-    return any(map(needs_attention, problems)) or (len(view.nodes) > 2 and not view.failure_tolerance)
+    note_nodes(here, [each["address"] for each in view.nodes if each["address"]])
+    kept = session.profile().endpoints
+    return {at: each for at, each in answers.items() if at in kept or not isinstance(each, WatchwordError)}
 
 
 async def ask_for_services(session: Session, answers: "dict[str, Answer]") -> "ListMachinesResponse":
@@ -264,10 +263,11 @@ async def ask_for_problems(session: Session, answers: "dict[str, Answer]") -> "l
 async def print_check(session: Session) -> int:
     """Print one line in the format of Nagios plug-ins, which other monitoring systems also understand."""
     from tools.cluster.view import view_of
+    from watchword.health import Verdict, verdict_of
     from watchword.problems import NO_NODE_SERVES, needs_attention
 
     try:
-        answers = await ask_past_restart(session)
+        answers = without_former_nodes(session, await ask_past_restart(session))
         refusal = refusal_of(answers)
         if refusal is not None:
             raise refusal
@@ -284,7 +284,7 @@ async def print_check(session: Session) -> int:
         if NO_NODE_SERVES not in outages:  # otherwise it doesn't matter how many may fail
             said.insert(len(outages) if view.quorum else 0, view.check_line())
         lines, said = [*lines, *trial_lines(view)], [*said, *trial_lines(view)]
-        verdict = Verdict.CRITICAL if outages else Verdict.WARNING if needs_repair(view, problems) else Verdict.OK
+        verdict = verdict_of(answers, problems)
     shown = None if problems is None else [*map(document_of, problems)]
     document = {"verdict": verdict.name, "lines": lines, "problems": shown}
     session.output.answer(document, f"{verdict.name}: {'. '.join(line.replace('|', ' ') for line in said)}")

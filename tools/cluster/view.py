@@ -6,12 +6,13 @@ queried and did not respond is unreachable, whatever its peers report. Problems 
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from typing import Any
 
 from tools.cluster.key_view import key_document
 from watchword.client import name_of
 from watchword.errors import WatchwordError
+from watchword.health import period_of
 from watchword.problems import serves
 from watchword.v1 import cluster_pb2 as cluster
 from watchword.v1.keys_pb2 import KeyStatus
@@ -276,6 +277,7 @@ def _problems(node: cluster.NodeStatus) -> list[dict[str, Any]]:
     return [{"name": each.name, "since": each.since, "text": each.text} for each in node.problems]
 
 
-def _archive(archive: cluster.ArchiveStatus) -> dict[str, int | str | None]:
+def _archive(archive: cluster.ArchiveStatus) -> dict[str, Any]:
     known = {field.name: value for field, value in archive.ListFields()}
+    known["restorable"] = (period := period_of(archive.restorable)) and asdict(period)
     return {field.name: known.get(field.name) for field in archive.DESCRIPTOR.fields}

@@ -197,6 +197,7 @@ def _next_steps(place: Place, document: dict[str, Any]) -> Iterator[str]:
     yield f"    {'watchword rejoin HOST CODE' if place.host else 'watchword rejoin --dir NODE_DIR'}"
     if place.host is not None:
         yield "`watchword machine code` prints HOST and CODE here."
+        yield "Remove machines that are gone with `watchword machine remove NAME`. New ones use `watchword join`."
 
 
 def lift(place: Place, session: Session, *, yes: bool) -> ExitCode:

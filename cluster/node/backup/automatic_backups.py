@@ -16,6 +16,8 @@ from structlog.typing import FilteringBoundLogger
 from cluster.node.backup.archiver import SECOND_COPY, Archiver
 from cluster.node.backup.directory import BackupDirectory
 from cluster.node.backup.directory_contents import seconds_behind
+from cluster.node.backup.inventory import Inventory
+from cluster.node.backup.period_watch import PeriodWatch, Restorable
 from cluster.node.backup.pieces import Point, points_of
 from cluster.node.backup.problems import WorkProblems
 from cluster.node.backup.schedule import BackupSchedule
@@ -62,6 +64,8 @@ class BackupStatus:
     folder: Folder = Folder.UNKNOWN
     is_idle: bool = False
     is_stopped: bool = False  # the folder has another history, and so have its off-site copies
+    restorable: Restorable | None = None
+    was_shared: bool = False
 
 
 class NodeLog:
@@ -153,7 +157,7 @@ class AutomaticBackups:
             time.sleep(PAUSE_S)
             self._backup_work.progressed()
 
-        self._workers = WorkerThread("archive"), WorkerThread("backups"), WorkerThread("sharing")
+        self._workers = [*map(WorkerThread, ("archive", "backups", "sharing", "inventory"))]
         self._archive_work, self._backup_work = (SingleTaskWorker(each, self._monotonic) for each in self._workers[:2])
         self._sharing = Sharing(consensus, path, self._workers[2])
         directory = BackupDirectory(
@@ -185,11 +189,39 @@ class AutomaticBackups:
             self._backup_work,
             self._backup_problems,
             every_s=options.schedule_s,
-            keep=KeepNumbers(options.keep_hourly, options.keep_daily, options.keep_weekly, options.keep_monthly),
+            keep=self._keep,
             monotonic=self._monotonic,
             wall_ms=self._wall_ms,
             is_own_since=self._archiver.is_own_since,
             done=self._archiver.backup_ended,
+            log=log,
+        )
+        self._period = self._period_watch(directory, keys, log)
+
+    @property
+    def _keep(self) -> KeepNumbers:
+        options = self.options
+        return KeepNumbers(options.keep_hourly, options.keep_daily, options.keep_weekly, options.keep_monthly)
+
+    def _period_watch(
+        self, directory: BackupDirectory, keys: Callable[[], KeyRing], log: FilteringBoundLogger
+    ) -> PeriodWatch:
+        work, opened = SingleTaskWorker(self._workers[3], self._monotonic), self._consensus.opened
+
+        def pause() -> None:
+            time.sleep(PAUSE_S)
+            work.progressed()
+
+        return PeriodWatch(
+            directory,
+            Inventory(BackupFiles(), directory.path, opened.identity.cluster_id, keys, pause),
+            self._node_log,
+            work,
+            member_id=opened.member_id,
+            keep=self._keep,
+            keys=keys,
+            monotonic=self._monotonic,
+            wall_ms=self._wall_ms,
             log=log,
         )
 
@@ -209,6 +241,8 @@ class AutomaticBackups:
     def _tick(self) -> None:
         self._archiver.tick()
         self._schedule.tick(self._archiver.seen, wanted=self._archiver.wants_backup)
+        if (seen := self._archiver.seen) is not None and not self._archiver.is_stopped:
+            self._period.tick(self._sharing.folder, seen.newest)
         lag_s = self._archiver.lag_s(self._wall_ms())
         if lag_s is not None and lag_s >= BEHIND_S and not set(self._archive_problems.names) - {BEHIND, SECOND_COPY}:
             text = f"committed entries have waited {lag_s:.0f} s to be archived: check whether the disk is too slow"
@@ -222,20 +256,22 @@ class AutomaticBackups:
         # A file beyond the log is normal for a moment on a follower, but a leader has all entries.
         is_own = not is_stopped and (not log.leads or self._archiver.is_own_since(-math.inf))
         covered = self._archiver.through(seen.covered) if is_own and seen and seen.covered is not None else None
+        point_s = None if covered is None else seconds_behind(covered, log.applied_index, now_ms, log.stamp_after)
+        point_ms = None if point_s is None else now_ms - round(1000 * point_s) - 1
         return BackupStatus(
             archived_index=seen.tip if seen else None,
             archive_lag_s=self._archiver.lag_s(now_ms),
             backup_index=seen.newest.index if seen and seen.newest else None,
             backup_age_s=self._schedule.age_s(seen) if seen else None,
-            recovery_point_s=(
-                None if covered is None else seconds_behind(covered, log.applied_index, now_ms, log.stamp_after)
-            ),
+            recovery_point_s=point_s,
             backups_written=self._schedule.written_count,
             archive_failing=is_stopped or bool({*self._archive_problems.names} - {SECOND_COPY}),
             backup_failing=bool(self._backup_problems.names),
             folder=self._sharing.folder,
+            was_shared=self._sharing.was_shared,
             is_idle=is_own and seen is not None and self._archiver.through(seen.tip) >= log.applied_index,
             is_stopped=is_stopped,
+            restorable=None if is_stopped else self._period.restorable(point_ms),
         )
 
     async def last_turn(self, within_s: float) -> None:

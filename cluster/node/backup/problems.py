@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import os
 from collections.abc import Callable
 from typing import Final, Protocol
 
@@ -64,7 +65,9 @@ def not_responding(folder: str) -> str:
 def describe(error: Exception) -> str:
     """One line for the operator: the error and what to do. The node needs no restart for it."""
     if isinstance(error, StorageFailed):
-        return error.without_restart
+        # Without the long name of a temporary file, all nodes say the same about a full share.
+        place = f"a file in {os.path.dirname(error.path)}" if error.path.endswith(".tmp") else error.path
+        return error.without_restart.replace(error.path, place)
     if isinstance(error, Damaged):  # its own advice is for a node's files
         return f"{error.problem}; move that file out of the backup folder"
     return str(error) if isinstance(error, DatastoreError) else f"internal error: {type(error).__name__}; report it"

@@ -106,6 +106,7 @@ class Sharing:
     def __init__(self, consensus: Consensus, path: str, worker: Offload) -> None:
         self._consensus, self._path, self._worker = consensus, path, worker
         self.folder = Folder.UNKNOWN
+        self.was_shared = False  # when it could last be written
 
     async def watch(self) -> None:
         consensus, own = self._consensus, self._consensus.opened.member_id
@@ -120,4 +121,5 @@ class Sharing:
             folder = await checking
             is_open = folder is Folder.LOCAL and is_being_set_up(consensus.state, consensus.clock.wall_ms())
             self.folder = Folder.UNPROVEN if is_open else folder
+            self.was_shared = folder is Folder.SHARED or (self.was_shared and folder is Folder.UNWRITABLE)
             await asyncio.sleep(CHECK_S)

@@ -32,10 +32,11 @@ from cluster.state.sign_in import failure_budget
 from cluster.state.table_limits import table_limits
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.records import USERS, Method
+from watchword.health import Health, health_of
 from watchword.problems import severity_of
 from watchword.v1.cluster_pb2 import FrontEndLoad, GetStatusResponse
 from watchword.v1.problems_pb2 import SiteProblem
-from watchword.v1.site_pb2 import OffsiteCopy
+from watchword.v1.site_pb2 import ListMachinesResponse, OffsiteCopy
 
 CONTENT_TYPE: Final = CONTENT_TYPE_PLAIN_0_0_4
 KINDS: Final = ("data_file", "generation", "journal")
@@ -53,6 +54,7 @@ class Sources:
     chain_pem: Callable[[], bytes]
     offsite: Callable[[], OffsiteCopy | None] = lambda: None
     problems: Callable[[], Iterable[SiteProblem]] = tuple
+    machines: Callable[[], ListMachinesResponse] = ListMachinesResponse
     loads: Callable[[], Iterable[FrontEndLoad]] = tuple
 
 
@@ -186,13 +188,28 @@ def current(sources: Sources) -> Iterator[Metric]:
     yield from _events(consensus)
     if sources.views.archiving is not None:
         yield from _archive(sources.views.archiving.status())
-        archive = status.node.archive
-        point_ms = archive.surviving_recovery_point_ms if archive.HasField("surviving_recovery_point_ms") else math.inf
-        about = "Seconds of changes that no copy outside this machine has; +Inf without such a copy."
-        yield gauge("surviving_recovery_point_seconds", point_ms / 1000, about)
-    yield _site_problems(sources.problems())
+    yield from _health(health_of({status.node.address: status}, [*sources.problems()], sources.machines()))
     if (copy := sources.offsite()) is not None:
         yield gauge("offsite_age_seconds", copy.age_ms / 1000, "Seconds of changes that are not copied off site yet.")
+
+
+def _health(health: Health) -> Iterator[Metric]:
+    """The summary, as this node knows it."""
+    recovery = health.recovery
+    yield gauge("site_health", health.verdict, "0 if the site is healthy, 1 with a warning, 2 if users cannot sign in.")
+    yield _site_problems(health.problems)
+    if recovery.has_folder:
+        about = "Seconds of changes that no copy outside this machine has; +Inf without such a copy."
+        yield gauge(
+            "surviving_recovery_point_seconds",
+            math.inf if recovery.at_risk_ms is None else recovery.at_risk_ms / 1000,
+            about,
+        )
+    if (period := recovery.period) is not None:
+        yield gauge("restorable_from_timestamp_seconds", period.from_ms / 1000, "The earliest restorable time.")
+        yield gauge("restorable_gaps", len(period.gaps), "Gaps in the period that the backup folder can restore.")
+    if (drill := recovery.last_drill) is not None:
+        yield gauge("last_drill_timestamp_seconds", drill.at_ms / 1000, "When the last drill ended, passed or not.")
 
 
 def _site_problems(problems: Iterable[SiteProblem]) -> Metric:

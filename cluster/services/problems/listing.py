@@ -7,7 +7,7 @@ node's `Problems`, or yielded in `agent/problems.py`. If it explains other probl
 from collections.abc import Generator, Iterable
 
 from cluster.services.members.trials import unexpected
-from cluster.services.problems import comparisons, nodes, services, site
+from cluster.services.problems import backups, comparisons, nodes, services, site
 from cluster.services.site import saml_certificates
 from cluster.state.api_keys.records import API_KEYS
 from cluster.state.apply import State
@@ -35,6 +35,7 @@ def all_problems(
     found = [
         *nodes.of_status(status, created_ms, now_ms),
         *comparisons.of_records(state, now_ms),
+        *backups.of_folders(state),
         *site.of_site(machines),
         *of_file,
         *site.of_kit(machines, status.keys.kek_id, now_ms),

@@ -40,6 +40,7 @@ def _of_machine(machine: Machine) -> Iterator[SiteProblem]:
     name, report = machine.name, machine.report
     if is_silent(machine):
         text = f"the agent of {name} is offline: start that machine, or its agent"
+        text += f"; if it is gone for good, use `watchword machine remove {name}`"
         yield (warning if machine.services else notice)("machine_silent", text, machine=name)
         return
     if report.problem and not is_slow(machine):

@@ -46,6 +46,7 @@ EVENT_KINDS: Final[Mapping[str, Kind]] = {
     "tokens_exported": Kind("Tokens exported"),
     "problem_acknowledged": Kind("Problem acknowledged"),
     "disconnect_failed": Kind("A user could not be disconnected"),
+    "retention_shortened": Kind("Backup retention shortened"),
     "destination_added": Kind("Outside server or backup recipient added"),
     "destination_removed": Kind("Outside server or backup recipient removed"),
     "change_waits": Kind("Change waiting for approval"),

@@ -3,6 +3,7 @@
 from cluster.state.core import answers
 from cluster.state.core.commands import Command, allow
 from cluster.state.core.records import Record, Role
+from cluster.state.members.records import BackupFolder
 
 
 class AddMember(Command, frozen=True):
@@ -140,6 +141,16 @@ class ConfirmBackup(Command, frozen=True):
     ACCESS = allow(Role.OPERATOR)
     index: int
     digest: bytes
+
+
+class ReportBackupFolder(Command, frozen=True):
+    """A node reports what its backup folder can restore. `has_new_loss` sets the time of the folder's loss."""
+
+    KIND = 1262
+    SINCE = 11
+    ACCESS = allow(proposer="node/")
+    folder: BackupFolder
+    has_new_loss: bool
 
 
 class RecordTokenExport(Command, frozen=True):

@@ -162,6 +162,33 @@ class LastBackup(Record, frozen=True):
     digest: bytes  # the running digest of the state
 
 
+class Span(Record, frozen=True):
+    """The entries of one incarnation that a backup folder can restore without a gap.
+
+    Every time from `from_ms` to `until_ms` can be restored; that may be none. `backup_ms` is its newest backup's time.
+    """
+
+    incarnation: int
+    first_index: int
+    last_index: int
+    from_ms: int
+    until_ms: int
+    backup_ms: int
+
+
+class BackupFolder(Record, frozen=True):
+    """What a member has found in its backup folder, and what has vanished from it (see `backup_folders`)."""
+
+    path: str
+    is_shared: bool
+    keep: tuple[int, int, int, int]  # the retention: hourly, daily, weekly and monthly
+    spans: tuple[Span, ...]
+    lost: tuple[Span, ...]
+    lost_ms: int  # when the latest loss was found, or 0
+    authority_ms: int  # when the certificate authority was last replaced, or 0
+    seen_ms: int  # the log's time when the member made this report
+
+
 class Compared(Record, frozen=True):
     """What is known of a member's records (see `comparisons`)."""
 
@@ -181,6 +208,7 @@ ORIGINS: Final = Table("origins", Origin)
 FAILOVER: Final = Table("failover", Failover)  # at most one, under SINGLE
 TRIAL: Final = Table("trial", Trial)  # at most one, under SINGLE
 LAST_BACKUP: Final = Table("last_backup", LastBackup)  # at most one, under SINGLE
+BACKUP_FOLDERS: Final = Table("backup_folders", BackupFolder)  # by member id
 TRANSFERS: Final = Table("transfers", Transfer)  # at most one, under SINGLE
 KEY_ROTATIONS: Final = Table("key_rotations", KeyRotation)  # at most one, under SINGLE
 COMPARISON: Final = Table("comparison", int)  # when the latest one began, under SINGLE

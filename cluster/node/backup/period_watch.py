@@ -1,0 +1,194 @@
+"""Watches the period that this node's backup folder can restore, and tells the cluster when it changes.
+
+A loss counts once two looks in a row have found it. In between, the archiver replaces missing files from the journal,
+and a share that was unmounted is recognized as such.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import astuple, dataclass
+from typing import Final
+
+from msgspec.structs import replace
+from structlog.typing import FilteringBoundLogger
+
+from cluster.node.backup import periods
+from cluster.node.backup.archiver import AppliedLog
+from cluster.node.backup.directory import CLOCK_DIFFERENCE_MS_MAX, BackupDirectory
+from cluster.node.backup.inventory import NAME_PRECISION_MS, Inventory, Stock
+from cluster.node.backup.problems import defect, describe
+from cluster.node.backup.sharing import Folder
+from cluster.node.offload import SingleTaskWorker
+from cluster.state.clients.authority import replacement
+from cluster.state.clients.records import Step
+from cluster.state.core.store import SINGLE
+from cluster.state.members.backup_folders import PATH_CHARACTERS_MAX, SPANS_MAX, accepted_ms, folders_of
+from cluster.state.members.commands import ReportBackupFolder
+from cluster.state.members.origins import origins_of
+from cluster.state.members.records import BackupFolder, Span
+from cluster.state.site.records import KIT
+from datastore.errors import NotFound, UnusableKey
+from datastore.header import incarnation_name
+from datastore.recipients import parse_recipient
+from datastore.retention import DatedBackup, KeepNumbers, horizon_ms
+from datastore.wrapping import KeyRing
+
+LOOK_S: Final = 20.0
+CONFIRM_S: Final = 10.0
+_PRESENT: Final = frozenset({Folder.SHARED, Folder.LOCAL, Folder.UNPROVEN})
+
+
+@dataclass(frozen=True, slots=True)
+class Restorable:
+    """The fields are those of `RestorablePeriod` in cluster.proto."""
+
+    directory: str
+    periods: Sequence[tuple[int, int]]
+    earlier_kit_before_ms: int
+
+
+class PeriodWatch:
+    """Call `tick` a few times a second, from the event loop only."""
+
+    def __init__(
+        self,
+        directory: BackupDirectory,
+        inventory: Inventory,
+        applied: AppliedLog,
+        work: SingleTaskWorker,
+        *,
+        member_id: str,
+        keep: KeepNumbers,
+        keys: Callable[[], KeyRing],
+        monotonic: Callable[[], float],
+        wall_ms: Callable[[], int],
+        log: FilteringBoundLogger,
+    ) -> None:
+        self._directory, self._inventory, self._applied, self._work = directory, inventory, applied, work
+        self._member_id, self._keep, self._keys = member_id, keep, keys
+        self._monotonic, self._wall_ms, self._log = monotonic, wall_ms, log
+        self._path = directory.path[-PATH_CHARACTERS_MAX:]
+        self._folder, self._next_at = Folder.UNKNOWN, -math.inf
+        self._newest: DatedBackup | None = None
+        self._spans: list[Span] | None = None  # of the last look; None if it has failed
+        self._opens_from_ms: int | None = 0
+        self._known: BackupFolder | None = None  # the cluster's record, with what was archived since
+        self._is_suspicious = self._has_new_loss = False
+
+    def tick(self, folder: Folder, newest: DatedBackup | None) -> None:
+        """`newest` is the archiver's latest backup. A new one is a reason to look at once."""
+        self._folder = folder
+        if folder in {Folder.UNKNOWN, Folder.UNMOUNTED} or self._work.hangs:
+            self._spans, self._is_suspicious = None, False
+        elif not self._work.busy and (
+            self._monotonic() >= self._next_at or (newest != self._newest and not self._is_suspicious)
+        ):
+            self._newest, state = newest, self._applied.state
+            names = {incarnation_name(each.from_counter, each.from_incarnation) for each in origins_of(state).values()}
+            names.add(incarnation_name(state.identity.incarnation_counter, state.identity.incarnation_id))
+            key_ids = self._present_keys()
+
+            def look() -> tuple[Stock, int | None]:
+                stock = self._inventory.take(names)
+                return stock, periods.opens_from_ms(stock.intact, key_ids)
+
+            self._work.begin(look, lambda found: self._looked(*found), self._failed)
+
+    def _present_keys(self) -> list[str]:
+        ring, kit = self._keys(), self._applied.state.read(KIT, SINGLE)
+        with suppress(UnusableKey):
+            if kit is not None:
+                return [ring.kek.id, parse_recipient("the kit", kit.recipient).id]
+        return [ring.kek.id, *(each.id for each in ring.recipients)]
+
+    def restorable(self, point_ms: int | None) -> Restorable | None:
+        """None without a successful look. `point_ms` is the recovery point, which moves on between two looks."""
+        if self._spans is None:
+            return None
+        spans, own = [*self._spans[-SPANS_MAX:]], self._applied.state.identity.incarnation_counter
+        if spans and spans[-1].incarnation == own and point_ms is not None:
+            newest = self._newest  # the archiver's recovery point rests on it
+            if newest is not None and spans[-1].first_index <= newest.index <= spans[-1].last_index:
+                spans[-1] = replace(spans[-1], until_ms=max(point_ms, spans[-1].from_ms))
+        found = periods.periods_of(spans)
+        keys_ms = self._wall_ms() + 1 if self._opens_from_ms is None else self._opens_from_ms
+        before_ms = max(keys_ms, self._authority_ms())
+        return Restorable(self._path, found, before_ms if found and before_ms > found[0][0] else 0)
+
+    def _authority_ms(self) -> int:
+        """The state forgets this time while the next replacement is under way."""
+        last = replacement(self._applied.state)
+        return last.step_ms if last.step is Step.DONE else self._known.authority_ms if self._known else 0
+
+    def _failed(self, error: Exception) -> None:
+        """The archiver reports a folder that fails."""
+        self._next_at = self._monotonic() + CONFIRM_S
+        if not isinstance(error, NotFound) or error.path == self._directory.path:
+            self._spans, self._is_suspicious = None, False
+        if defect(error):
+            self._log.error("archive_failing", reason=describe(error), exc_info=error)
+
+    def _looked(self, stock: Stock, opens_from_ms: int | None) -> None:
+        self._next_at, self._opens_from_ms = self._monotonic() + LOOK_S, opens_from_ms
+        self._directory.damaged, state = stock.damaged, self._applied.state
+        recorded = folders_of(state).get(self._member_id)
+        known = self._known or (recorded if recorded and recorded.path == self._path else None)
+        self._spans = spans = [*periods.with_known_ends(stock.spans, known.spans if known else ())]
+        if self._folder not in _PRESENT:  # it may be the bare mount point
+            self._is_suspicious = False
+            return
+        if known is None or self._is_accepted(known):
+            lost, new = [], []
+        else:
+            lost = [*periods.missing(known.lost, spans)]
+            new = periods.lost(known.spans, spans, self._pruned_until_ms(spans))
+        self._is_suspicious = bool(new) and not self._is_suspicious
+        if self._is_suspicious:
+            self._next_at = self._monotonic() + CONFIRM_S
+            return
+        self._has_new_loss = bool(new) or (self._has_new_loss and bool(lost))
+        self._known = BackupFolder(
+            self._path,
+            self._folder is Folder.SHARED,
+            astuple(self._keep),
+            tuple(spans[-SPANS_MAX:]),
+            (*lost, *new)[:SPANS_MAX],
+            recorded.lost_ms if recorded and lost else 0,
+            self._authority_ms(),
+            state.position.stamp_ms,
+        )
+        self._report(self._known, recorded)
+
+    def _is_accepted(self, known: BackupFolder) -> bool:
+        """Whether a loss was acknowledged since the last look. On a share, another node may have found it first."""
+        return accepted_ms(self._applied.state) > known.seen_ms and (bool(known.lost) or known.is_shared)
+
+    def _pruned_until_ms(self, spans: Sequence[Span]) -> int:
+        """Another node may prune by a shorter retention, which this one gets a moment later."""
+        others = (it for key, it in folders_of(self._applied.state).items() if key != self._member_id and it.is_shared)
+        kept_ms = min(map(horizon_ms, (self._keep, *(KeepNumbers(*each.keep) for each in others))))
+        now_ms = self._wall_ms()
+        newest_ms = min(max((each.backup_ms for each in spans), default=0), now_ms + CLOCK_DIFFERENCE_MS_MAX)
+        return max(now_ms, newest_ms) + NAME_PRECISION_MS - kept_ms
+
+    def _report(self, known: BackupFolder, recorded: BackupFolder | None) -> None:
+        """A report that gets lost is made again after the next look."""
+
+        def reported() -> None:
+            self._has_new_loss = False
+
+        state = self._applied.state
+        is_current = (
+            recorded is not None and _outline(recorded) == _outline(known) and recorded.seen_ms >= accepted_ms(state)
+        )
+        if not is_current and state.identity.command_version >= ReportBackupFolder.SINCE:
+            self._applied.propose(ReportBackupFolder(known, self._has_new_loss), reported)
+
+
+def _outline(folder: BackupFolder) -> BackupFolder:
+    """A record without what changes with every archive file. So it is reported about once for each backup."""
+    last = (replace(each, last_index=0, until_ms=0) for each in folder.spans[-1:])
+    return replace(folder, spans=(*folder.spans[:-1], *last), lost_ms=0, seen_ms=0)

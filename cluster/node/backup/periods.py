@@ -1,0 +1,106 @@
+"""Derives the restorable period from a folder's intact files, and finds out what has vanished from it. It is pure.
+
+Losses are found by entry numbers, which every file shows without a key. Times are only claimed where they are certain.
+"""
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.state.members.records import Span
+
+APPLIED_WITHIN_MS: Final = 60_000  # how far the writer of a backup may have been behind the leader
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Intact:
+    """An archive file, or a backup. A backup has one entry, and restores the times from `backup_ms` on."""
+
+    incarnation: int
+    first_index: int
+    last_index: int
+    path: str
+    key_ids: tuple[str, ...]
+    backup_ms: int | None = None
+
+
+def spans_of(files: Iterable[Intact], end_ms: Callable[[Intact], int | None]) -> list[Span]:
+    """The spans in the order of the log. `end_ms` gives the time of an archive file's last entry, if it is known."""
+    ordered, spans = sorted(files), list[Span]()
+    for backup in ordered:
+        if (at_ms := backup.backup_ms) is None:
+            continue
+        if spans and (backup.incarnation, backup.last_index) <= (spans[-1].incarnation, spans[-1].last_index):
+            # The entries after a backup are younger than it, which tells a time even without their key.
+            until_ms = max(spans[-1].until_ms, (at_ms - APPLIED_WITHIN_MS) * (backup.last_index < spans[-1].last_index))
+            spans[-1] = replace(spans[-1], until_ms=until_ms, backup_ms=max(spans[-1].backup_ms, at_ms))
+            continue
+        last = backup
+        for each in ordered:
+            is_archive = each.backup_ms is None and each.incarnation == backup.incarnation
+            if is_archive and each.first_index <= last.last_index + 1 <= each.last_index:
+                last = each
+        # At the time of the last entry, a restore can't tell whether the missing next one belongs to it.
+        until_ms = 0 if last is backup else (end_ms(last) or 1) - 1
+        spans.append(Span(backup.incarnation, backup.last_index, last.last_index, at_ms, until_ms, at_ms))
+    return spans
+
+
+def with_known_ends(spans: Iterable[Span], known: Collection[Span]) -> Iterator[Span]:
+    """Keep the times that were read while this node still had a former key."""
+    for span in spans:
+        within = (it for it in known if it.incarnation == span.incarnation and it.last_index <= span.last_index)
+        yield replace(span, until_ms=max([span.until_ms, *(each.until_ms for each in within)]))
+
+
+def missing(known: Iterable[Span], present: Sequence[Span]) -> Iterator[Span]:
+    """The parts of the known spans that are not present. Their `backup_ms` is the time by which pruning judges them."""
+    for span in known:
+        rest = span
+        for each in (it for it in present if it.incarnation == span.incarnation):
+            if max(each.first_index, rest.first_index) > min(each.last_index, rest.last_index):
+                continue
+            if each.first_index > rest.first_index:
+                yield replace(rest, last_index=each.first_index - 1, until_ms=each.from_ms, backup_ms=each.from_ms)
+            rest = replace(rest, first_index=each.last_index + 1, from_ms=max(rest.from_ms, each.until_ms))
+        if rest.first_index <= rest.last_index:
+            yield rest
+
+
+def lost(known: Iterable[Span], present: Sequence[Span], pruned_until_ms: int) -> list[Span]:
+    """What is missing, although pruning would have left it. So nodes need not tell each other what they prune.
+
+    Pruning cuts off only what is older than the retention. Apart from that, it thins out backups that no archive file
+    follows, but never the oldest.
+    """
+
+    def may_be_thinned_out(span: Span) -> bool:
+        earlier = (each for each in present if each.incarnation == span.incarnation)
+        return span.first_index == span.last_index and any(each.first_index < span.first_index for each in earlier)
+
+    needed = (each for each in known if not may_be_thinned_out(each))
+    return [each for each in missing(needed, present) if each.backup_ms > pruned_until_ms]
+
+
+def opens_from_ms(files: Iterable[Intact], key_ids: Collection[str]) -> int | None:
+    """From when on these keys are enough: 0 if they open all files, and None if they don't open the latest state."""
+    ordered = sorted(files)
+    locked = [each for each in ordered if {*each.key_ids}.isdisjoint(key_ids)]
+    if not locked:
+        return 0
+    last = max((each.incarnation, each.last_index) for each in locked)
+    later = (each for each in ordered if (each.incarnation, each.last_index) >= last and each not in locked)
+    return next((each.backup_ms for each in later if each.backup_ms), None)
+
+
+def periods_of(spans: Iterable[Span]) -> list[tuple[int, int]]:
+    """The restorable times, oldest first. The old side of a failover counts only until the new one has begun."""
+    found: list[tuple[int, int]] = []
+    for each in spans:
+        found = [(first, min(last, each.from_ms - 1)) for first, last in found if first < each.from_ms]
+        if each.from_ms <= each.until_ms:
+            is_seamless = bool(found) and found[-1][1] == each.from_ms - 1
+            found.append((found.pop()[0] if is_seamless else each.from_ms, each.until_ms))
+    return found

@@ -1,0 +1,31 @@
+"""The problem of backups that have vanished. It is pure."""
+
+from collections.abc import Iterator
+from datetime import UTC, datetime
+
+from cluster.state.core.context import Reads
+from cluster.state.members.backup_folders import LOST, accepted_ms, folders_of
+from cluster.state.members.membership import members_of
+from watchword.problems import warning
+from watchword.v1.problems_pb2 import SiteProblem
+
+
+def of_folders(reads: Reads) -> Iterator[SiteProblem]:
+    """One problem stands for all nodes, since they usually share the folder."""
+    members, until_ms = members_of(reads), accepted_ms(reads)
+    found = {
+        members[key].name: each for key, each in folders_of(reads).items() if each.lost and each.lost_ms > until_ms
+    }
+    if lost := [span for each in found.values() for span in each.lost]:
+        first, last = min(it.from_ms for it in lost), max(max(it.until_ms, it.backup_ms) for it in lost)
+        text = (
+            f"files in the backup folder of {', '.join(sorted(found))} have vanished or are damaged, so times between"
+            f" {_moment(first)} and {_moment(max(first, last))} can no longer be restored: find out why, and bring"
+            " them back from the file server's snapshots; to accept the loss, run:"
+            f" watchword acknowledge {LOST}"
+        )
+        yield warning(LOST, text, since_ms=max(each.lost_ms for each in found.values()))
+
+
+def _moment(at_ms: int) -> str:
+    return f"{datetime.fromtimestamp(at_ms // 1000, UTC):%Y-%m-%d %H:%MZ}"

@@ -1,0 +1,125 @@
+"""A shrinking period is a problem until its files return or an operator accepts it. Nothing else raises it."""
+
+import shutil
+
+import pytest
+
+from cluster.node.backup.sharing import Folder
+from tests.recovery.aging_site import DAY, HOUR, AgingSite
+from tests.support.node.stopped import flip
+
+
+@pytest.fixture
+def site(tmp_path, monkeypatch):
+    site = AgingSite(tmp_path, monkeypatch)
+    for _ in range(4):
+        site.wait(HOUR)
+    site.look()
+    site.compact()
+    return site
+
+
+def empty(site):
+    for each in site.files():
+        each.unlink()
+    site.look()
+
+
+def test_a_loss_outlasts_restarts_and_a_failover_until_the_files_return(site, tmp_path):
+    began_ms, snapshot = site.period.from_ms, shutil.copytree(site.share, tmp_path / "snapshot")
+    site.restart()  # so that only the cluster's record knows the files
+    empty(site)
+    for change in (site.work, site.restart, site.fail_over):
+        change()
+        site.look()
+        assert site.loss, "the loss is not reported"
+    assert site.period.from_ms > began_ms
+    shutil.copytree(snapshot, site.share, dirs_exist_ok=True)
+    site.look()
+    assert (site.loss, site.period.from_ms) == (None, began_ms)
+
+
+def test_an_acknowledgment_is_final_and_covers_no_later_loss(site):
+    offline = site.nodes.pop()
+    empty(site)
+    site.acknowledge()
+    site.nodes.append(offline)
+    site.wait(3 * DAY)
+    site.look()
+    assert site.loss is None
+    empty(site)
+    assert site.loss
+
+
+def test_one_changed_bit_makes_a_gap_that_pruning_does_not_widen(site):
+    flip(site.files(".archive")[4])
+    site.look()
+    assert site.loss, "the change is not noticed"
+    (gap,) = site.period.gaps
+    site.acknowledge()
+    for _ in range(6):
+        site.wait(DAY)
+    site.look()
+    assert (site.loss, site.period.gaps) == (None, (gap,)), "the gap has grown"
+
+
+@pytest.mark.parametrize("state", [Folder.UNMOUNTED, Folder.UNWRITABLE])
+def test_a_share_that_is_away_is_no_loss(site, tmp_path, state):
+    began_ms, site.mounted_as = site.period.from_ms, state
+    site.share.rename(tmp_path / "away")
+    site.share.mkdir(mode=0o750)
+    site.look()
+    shutil.rmtree(site.share)
+    site.look()
+    assert site.period is None
+    (tmp_path / "away").rename(site.share)
+    site.mounted_as = Folder.SHARED
+    site.look()
+    assert (site.has_reported_loss, site.period.from_ms) == (False, began_ms)
+
+
+def test_a_new_folder_is_no_loss(site, tmp_path):
+    site.share = tmp_path / "new"
+    site.share.mkdir(mode=0o750)
+    site.restart()
+    site.look()
+    assert (site.has_reported_loss, site.period.directory) == (False, str(site.share))
+
+
+def test_a_shortened_retention_is_one_alert_and_no_loss(site):
+    began_ms = site.period.from_ms
+    site.configure(keep_monthly=12)
+    site.look()
+    site.configure(keep_hourly=1, keep_daily=0, keep_weekly=0, keep_monthly=0)
+    for _ in range(3):
+        site.wait(HOUR)
+        site.look()
+    assert site.period.from_ms > began_ms
+    assert (site.has_reported_loss, site.events.count("retention_shortened")) == (False, 1)
+
+
+@pytest.mark.parametrize(
+    ("change", "is_needed"), [("rotate_key", False), ("replace_lost_kit", True), ("replace_authority", True)]
+)
+def test_the_times_that_need_an_earlier_kit(site, change, is_needed):
+    changed_ms = site.now_ms
+    getattr(site, change)()
+    site.look()
+    assert (changed_ms <= (site.period.earlier_kit_before_ms or 0) < site.now_ms) == is_needed
+
+
+def test_manual_backups_do_not_postpone_the_schedule(site):
+    before = site.nodes[0].status().backups_written
+    for _ in range(6):
+        assert site.back_up().stat().st_mode & 0o777 == 0o640
+        site.wait(HOUR // 2)
+    assert site.nodes[0].status().backups_written == before + 3, "the schedule is postponed"
+
+
+@pytest.mark.parametrize("obstacle", [AgingSite.rotate_key, lambda site: flip(site.files(".archive")[-1])])
+def test_an_unreadable_file_keeps_no_other_from_being_merged(site, obstacle):
+    obstacle(site)
+    before = len(site.files(".archive"))
+    site.work(30)
+    site.wait(HOUR)
+    assert len(site.files(".archive")) < before + 15, "nothing is merged"

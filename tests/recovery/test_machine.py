@@ -1,0 +1,76 @@
+"""The run book on a packaged machine, with a real node: the dry run, its own key, interruptions and lost kits."""
+
+import json
+import shutil
+
+import pytest
+
+from agent.machine.host import NODE
+from tests.support.end_to_end.running import wait_for
+from tests.support.setup.fixtures import new_host
+
+__all__ = ["new_host"]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
+
+
+def set_up(host, tmp_path):
+    """Returns the folder, a stored kit and its passphrase."""
+    made = host.set_up(f'machines = 1\n[backups]\nfolder = "{tmp_path}/share"\n').document
+    wait_for(lambda: host.run("status", "--json").document["recovery"]["period"], "the first backup")
+    return tmp_path / "share", shutil.copy(host.kit, tmp_path / "kit"), made["passphrase"]
+
+
+def error_of(done):
+    return json.loads(done.stderr)["error"]
+
+
+def test_a_machine_is_restored_with_its_own_key_and_only_the_same_restore_continues(new_host, tmp_path):
+    host = new_host()
+    share, kit, passphrase = set_up(host, tmp_path)
+    assert host.run("user", "add", "anna").code == 0
+    index = host.run("backup", "create", share, "--json").document["index"]
+    own = ("restore", "--own-key", share)
+    for words in (own, ("restore", "--kit", kit, share)):
+        assert host.run(*words, "--dry-run", "--json", stdin=passphrase).document["users"] == 1
+    assert host.run("drill", "--kit", kit, "--from", share, "--json", stdin=passphrase).document["ok"]
+    assert "last drill: passed" in host.run("status").stdout
+    assert host.run(*own, "--after-break-in").code == 2
+    assert host.run("leave", "--force", "--yes").code == 0
+    host.write_agent_options()
+
+    host.failing.add(NODE)
+    (point,) = (each for each in host.run(*own).stdout.splitlines() if each.startswith("Recovery point"))
+    host.failing.clear()
+    for other in ((*own, "--index", index), ("restore", "--own-key", next(share.glob("*.backup")))):
+        assert error_of(host.run(*other, "--json")) == "OTHER_RESTORE"
+    continued = host.run(*own)
+
+    assert (continued.code, point in continued.stdout, host.unfinished_details.exists()) == (0, True, False)
+    assert "anna" in host.run("user", "list").stdout
+
+
+def test_the_own_key_does_not_restore_beside_a_running_site(new_host, tmp_path):
+    first, second = new_host(), new_host("vpn-2")
+    assert second.run(*first.set_up().document["join"].split()[1:]).code == 0
+    assert first.run("backup", "create", tmp_path / "one.backup").code == 0
+    assert second.run("leave", "--yes").code == 0
+    refused = second.run("restore", "--own-key", tmp_path / "one.backup", "--json")
+    assert (error_of(refused), "answers" in refused.stderr) == ("OLD_SITE_RUNS", True)
+
+
+def test_a_restore_warns_if_it_revives_a_retired_kit(new_host, tmp_path):
+    host = new_host()
+    share, _, _ = set_up(host, tmp_path)
+    assert host.run("backup", "create", old := tmp_path / "old.backup").code == 0
+    passphrase = host.run("kit", "create", "--json").document["passphrase"]
+    assert host.run("kit", "verify", kit := shutil.copy(host.kit, tmp_path / "new"), stdin=passphrase).code == 0
+    assert host.run("backup", "create", share).code == 0
+
+    def warns(*words):
+        return "retired recovery kit" in str(
+            host.run("restore", *words, "--dry-run", "--json", stdin=passphrase).document["warnings"]
+        )
+
+    assert [warns("--own-key", old), warns("--kit", kit, share)] == [True, False]
+    share.rename(tmp_path / "away")
+    assert warns("--kit", kit, old)

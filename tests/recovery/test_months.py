@@ -1,0 +1,157 @@
+"""What the summary says about a backup folder, a restore delivers, through months of a site's life."""
+
+import os
+import shutil
+from dataclasses import replace
+
+import pytest
+
+from cluster.node.errors import NodeError
+from cluster.node.restore.histories import Choice
+from cluster.node.restore.plan import Plan
+from cluster.node.restore.restored_node import restore, restored_in_memory
+from cluster.node.storage.replay import Until
+from cluster.state.restored_state import Options
+from datastore.errors import DatastoreError
+from datastore.files import RealFiles
+from datastore.recipients import OpeningKeys
+from tests.recovery.aging_site import DAY, HOUR, NODES, AgingSite
+from tools.output import Output
+from tools.restore.drill_stored import drilled
+from tools.restore.fetching import Wanted
+from tools.restore.preparation import Purpose, Request, prepare
+from watchword.errors import WatchwordError
+
+QUIET, REFUSALS = Output(as_json=True), (NodeError, DatastoreError, WatchwordError)
+SEEDS = int(os.environ.get("WATCHWORD_MONTHS_SEEDS", "24"))
+
+
+def place_of(recovered):
+    return recovered.identity.incarnation_counter, recovered.state.position.index
+
+
+def outcome(site, keys, purpose):
+    """Where a restore or a dry run of the latest state ends; None if it refuses."""
+    plan = Plan(site.folder / "restored", NODES[0], site.ring.kek, "file:kek")
+    try:
+        prepared = prepare(Request(site.share, keys), purpose, QUIET, site.now_ms)
+        if purpose is Purpose.RESTORE:
+            made = restore(RealFiles(), prepared.recovered, plan, os.urandom, site.now_ms)
+            shutil.rmtree(plan.directory)
+        else:
+            made = restored_in_memory(prepared.recovered, plan, os.urandom, site.now_ms)
+    except REFUSALS:
+        return None
+    return place_of(prepared.recovered), made.identity.incarnation_counter, prepared.warnings
+
+
+def check_agreement(site, keys):
+    """Returns whether the drill has passed."""
+    restored = outcome(site, keys, Purpose.RESTORE)
+    assert outcome(site, keys, Purpose.DRY_RUN) == restored, "the dry run and the restore disagree"
+    request = Request(site.share, keys, Wanted(choice=Choice(site.identity.name, is_running=True)))
+    try:
+        tested = drilled(request, QUIET, site.now_ms)
+    except REFUSALS:
+        return False
+    assert restored is not None, "the drill passes, and the restore refuses"
+    assert restored[0] == place_of(tested), "the drill has tested other data"
+    return True
+
+
+def keys_for(site, period, at_ms):
+    """The present kit, unless the summary asks for an earlier one. While keys change, both kits may be needed."""
+    if at_ms >= (period.earlier_kit_before_ms or 0):
+        return site.kits[-1][1]
+    then = [kit for since_ms, kit in site.kits if since_ms <= at_ms][-1]
+    around = [kit for since_ms, kit in site.kits if since_ms <= at_ms + 10_000]
+    return replace(then, opening=OpeningKeys(tuple({key: 0 for kit in around for key in kit.opening.keys})))
+
+
+def check_period(site):
+    period = site.period
+    assert period is not None
+    assert period.until_ms >= site.now_ms - 5000, "the period ends too early"
+    edges = [period.from_ms, *(each for gap in period.gaps for each in gap), period.until_ms]
+    first, last = site.chance.choice([*zip(edges[::2], edges[1::2], strict=True)])
+    busy = [at_ms for at_ms, *_ in site.history if first <= at_ms <= last]
+    for at_ms in {
+        edges[0],
+        edges[-1],
+        first,
+        last,
+        site.chance.randint(first, last),
+        site.chance.choice(busy or [last]),
+    }:
+        request = Request(site.share, keys_for(site, period, at_ms), Wanted(Until(stamp_ms=at_ms)))
+        recovered = prepare(request, Purpose.RESTORE, QUIET, site.now_ms).recovered
+        expected = max(each for each in site.history if each[0] <= at_ms)[1:]
+        assert place_of(recovered) == expected, "the restore does not reach a claimed time"
+
+
+def add_foreign_files(site):
+    for name in ("router.backup", f"._{site.chance.choice(site.files()).name}", "notes.archive", "Thumbs.db"):
+        (site.share / name).write_bytes(site.chance.randbytes(site.chance.choice((0, 300))))
+
+
+def restore_latest(site):
+    if outcome(site, site.kits[-1][1], Purpose.DRY_RUN):
+        site.begin_from(
+            prepare(Request(site.share, site.kits[-1][1]), Purpose.RESTORE, QUIET, site.now_ms).recovered, Options()
+        )
+
+
+def damage(site):
+    files = site.files(site.chance.choice(("", ".backup", ".archive")))
+    first = site.chance.randrange(len(files))
+    how = site.chance.choice((os.remove, lambda it: os.truncate(it, 0), lambda it: it.rename(f"{it}.locked")))
+    for each in site.chance.choice((files[first : first + 1], files[first : first + 3], files[-2:], files[first:])):
+        how(each)
+
+
+ORDINARY = (
+    AgingSite.back_up,
+    lambda site: site.back_up("before-the-upgrade.backup"),
+    lambda site: site.work(22),  # enough files to merge
+    AgingSite.rotate_key,
+    AgingSite.replace_lost_kit,
+    AgingSite.replace_authority,
+    AgingSite.fail_over,
+    AgingSite.restart,
+    AgingSite.compact,
+    restore_latest,
+    add_foreign_files,
+)
+
+
+def live(site, steps, has_damage):
+    site.look()
+    for _ in range(steps):
+        site.wait(site.chance.choice((60, HOUR, DAY, 6 * DAY, 17 * DAY)))
+        site.chance.choice(ORDINARY)(site)
+        site.look()
+        assert not site.has_reported_loss, "a loss is reported without damage"
+        if has_damage and site.chance.random() < 0.3:
+            before = site.period
+            damage(site)
+            check_agreement(site, site.kits[-1][1])
+            site.look()
+            has_shrunk = site.period.from_ms > max(before.from_ms, site.now_ms - 14 * DAY * 1000)
+            assert site.loss or not has_shrunk, "a loss is not reported"
+            site.acknowledge()
+            site.has_reported_loss = False
+        check_period(site)
+        has_passed = check_agreement(site, site.kits[-1][1])
+        assert has_passed or has_damage, "the drill fails without damage"
+        check_agreement(site, site.chance.choice(site.kits)[1])
+
+
+@pytest.mark.parametrize("has_damage", [False, True])
+def test_a_few_weeks(tmp_path, monkeypatch, has_damage):
+    live(AgingSite(tmp_path, monkeypatch, seed=1), 8, has_damage)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(SEEDS))
+def test_months(tmp_path, monkeypatch, seed):
+    live(AgingSite(tmp_path, monkeypatch, seed), 30, has_damage=seed % 3 > 0)

@@ -1,0 +1,112 @@
+"""Restores, dry runs, drills and rehearsals judge the same source alike."""
+
+import json
+import os
+
+import pytest
+
+from cluster.node.errors import DataRefusedError
+from cluster.node.storage.replay import Until
+from datastore.files import RealFiles
+from datastore.keys import key_text, write_kek_file
+from tests.recovery.aging_site import HOUR, AgingSite
+from tools.main import run
+from tools.output import Output
+from tools.restore import memory, restore_run, site_folder
+from tools.restore.fetching import Wanted
+from tools.restore.preparation import Purpose, Request, prepare
+
+
+@pytest.fixture
+def site(tmp_path, monkeypatch):
+    site = AgingSite(tmp_path, monkeypatch)
+    site.look()
+    site.work(4)
+    return site
+
+
+def prepared(site, purpose, source=None, **until):
+    request = Request(source or site.share, site.kits[0][1], Wanted(Until(**until)))
+    return prepare(request, purpose, Output(), site.now_ms)
+
+
+@pytest.mark.parametrize("is_encrypted", [False, True])
+def test_renamed_files_fail_the_tests_and_warn_a_restore(site, is_encrypted):
+    for number, each in enumerate(site.files(".archive")[-2:]):
+        if is_encrypted:
+            each.rename(f"{each}.locked").write_bytes(os.urandom(99))
+        else:
+            each.rename(site.share / f"FILE{number}.CHK")
+    warnings = prepared(site, Purpose.RESTORE).warnings
+    assert "were renamed" in "".join(warnings), "the renamed files are ignored"
+    for purpose in (Purpose.DRILL, Purpose.REHEARSAL):
+        assert prepared(site, purpose).failures == warnings
+    assert prepared(site, Purpose.REHEARSAL, stamp_ms=site.now_ms).failures == warnings
+    assert not prepared(site, Purpose.REHEARSAL, stamp_ms=site.now_ms - 30_000).failures
+
+
+def test_other_files_fail_nothing(site):
+    first = site.files(".archive")[0]
+    site.wait(HOUR)
+    first.rename(f"{first}.old")
+    for name in ("router.backup", f"._{site.files('.backup')[-1].name}", f"{site.files('.archive')[-1].name}.sha256"):
+        (site.share / name).write_bytes(bytes(99))
+    assert not prepared(site, Purpose.DRILL).failures
+
+
+def test_an_old_recovery_point_fails_a_rehearsal_unless_it_was_asked_for(site):
+    site.clock.seconds += 2 * HOUR - 10
+    assert not prepared(site, Purpose.REHEARSAL).failures
+    site.clock.seconds += 10
+    assert "2 h old" in "".join(prepared(site, Purpose.REHEARSAL).failures)
+    assert not prepared(site, Purpose.REHEARSAL, stamp_ms=site.now_ms).failures
+    assert not prepared(site, Purpose.REHEARSAL, site.files(".backup")[0]).failures
+
+
+def test_a_kit_of_a_former_authority_is_refused_by_all(site):
+    site.replace_authority()
+    site.work()
+    for purpose in Purpose:
+        with pytest.raises(DataRefusedError, match="another certificate authority"):
+            prepared(site, purpose)
+
+
+def test_a_single_file_is_compared_with_the_sites_folder(site, monkeypatch):
+    monkeypatch.setattr(site_folder, "backups_table", lambda _: {"directory": str(site.share)})
+    file = site.back_up("../nightly.backup").resolve()
+    assert not prepared(site, Purpose.RESTORE, file).warnings
+    site.fail_over()
+    site.look()
+    found = prepared(site, Purpose.RESTORE, file)
+    assert f"{site.share} has later data" in found.warnings[0]
+    assert (found.recovered.highest_incarnation, found.recovered.later.state.identity.incarnation_counter) == (2, 2)
+    site.share.rename(site.folder / "away")
+    assert "can't be read" in prepared(site, Purpose.RESTORE, file).warnings[0]
+
+
+def test_only_a_named_link_is_followed(site):
+    newest = site.back_up()
+    newest.symlink_to(newest.rename(site.folder / "elsewhere"))
+    assert "symbolic link" in prepared(site, Purpose.RESTORE).recovered.passed_over[0]
+    assert prepared(site, Purpose.RESTORE, newest).recovered.file == str(newest)
+
+
+def test_a_dry_run_changes_nothing_and_reports_what_the_restore_does(site, tmp_path, monkeypatch, capsys):
+    write_kek_file(RealFiles(), str(tmp_path / "kek"), key_text(site.ring.kek))
+    monkeypatch.setenv("WATCHWORD_PROFILE", str(tmp_path / "none"))
+    monkeypatch.setattr(restore_run, "system_wall_ms", site.clock.wall_ms)
+    words = f"restore {site.share} --kek {tmp_path}/kek --index {site.state.position.index - 2} --json".split()
+
+    def files():
+        return {each: each.stat().st_mtime_ns for each in tmp_path.rglob("*")}
+
+    before = files()
+    assert run([*words, "--dry-run"]) == 0
+    assert files() == before
+    assert run([*words, "--dir", str(tmp_path / "node-1")]) == 0
+    dry, real = map(json.loads, capsys.readouterr().out.splitlines())
+    assert (dry["counts"]["users"], len(dry["undone"])) == (3, 2)
+    assert {key for key in dry if dry[key] != real[key]} == {"dry_run", "incarnation_id", "member_id", "config", "kek"}
+    monkeypatch.setattr(memory, "available_bytes", lambda: memory.FIXED_BYTES)
+    assert run([*words, "--dry-run"]) == 1
+    assert json.loads(capsys.readouterr().err)["error"] == "NOT_ENOUGH_MEMORY"
