@@ -141,6 +141,7 @@ nav:
   - Reference:
       - command-line.md
       - site-reference.md
+      - backup-reference.md
       - settings.md
       - configuration.md
       - errors.md

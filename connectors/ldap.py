@@ -142,7 +142,7 @@ class Session:
     async def swap_value(self, name: str, attribute: str, old: bytes, new: bytes, *, timeout_s_min: float = 0) -> None:
         """Delete one value of an entry's attribute and add another, in a single Modify."""
         if is_trial():
-            raise ServerFailed("a trial changes nothing in the directory")
+            raise ServerFailed("a rehearsal changes nothing in the directory")
         data = b""
         async with asyncio.timeout(max(self._timeout_s, timeout_s_min)):
             if self._writer.is_closing():

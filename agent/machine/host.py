@@ -83,8 +83,8 @@ class Host:
     def check_not_trial(self) -> None:
         """Raises FailedPrecondition."""
         if self.is_trial:
-            advice = "do this at the live site, or first end the trial with `watchword leave`"
-            raise FailedPrecondition("this machine runs a trial", reason="TRIAL", advice=advice)
+            advice = "do this at the live site, or first end the rehearsal with `watchword leave`"
+            raise FailedPrecondition("this machine runs a rehearsal", reason="TRIAL", advice=advice)
 
     @property
     def unfinished(self) -> str:

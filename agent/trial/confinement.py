@@ -1,4 +1,4 @@
-"""Confines one program of a trial, from before its first import until its end.
+"""Confines one program of a rehearsal, from before its first import until its end.
 
 Python reports every use of a socket and every start of a program to an audit hook, which can't be removed. This one
 refuses all of them with PermissionError, except:
@@ -8,7 +8,7 @@ refuses all of them with PermissionError, except:
 - Unix sockets, and the start of HAProxy, whose fixed configuration has only those as its servers.
 
 Libraries that open sockets in C are not reported. There are two: uvloop is replaced by asyncio here, and gRPC connects
-only to the trial's own node. tests/trial/test_classified.py fails when a third one appears.
+only to the rehearsal's own node. tests/trial/test_classified.py fails when a third one appears.
 This protects against mistakes and omissions, not against hostile code in the program.
 """
 
@@ -105,7 +105,7 @@ class _Guard:
                 self._listening.add(arguments[1][:2])
             return
         if not is_permitted:
-            raise PermissionError(errno.EACCES, "a trial connects only to the servers that check passwords")
+            raise PermissionError(errno.EACCES, "a rehearsal connects only to the servers that check passwords")
 
     def _may_send(self, via: socket.socket, address: Any, *, is_answer: bool) -> bool:
         if via.family == socket.AF_UNIX or address is None:  # without an address, the socket is connected already

@@ -1,4 +1,4 @@
-"""The agent's only way to start a program. In a trial, it refuses most programs, and limits the others."""
+"""The agent's only way to start a program. In a rehearsal, it refuses most programs, and limits the others."""
 
 import errno
 from collections.abc import Iterator, Sequence
@@ -36,7 +36,7 @@ class Guarded:
         self._networks: tuple[str, ...] | None = None
 
     def note(self, delivery: Delivery) -> None:
-        """Call this before anything of a delivery is started. A trial stays one."""
+        """Call this before anything of a delivery is started. A rehearsal stays one."""
         if delivery.HasField("trial"):
             self._networks = tuple(delivery.trial.networks)
 
@@ -53,9 +53,9 @@ class Guarded:
 
 
 def confined(plan: Plan, networks: Sequence[str]) -> Plan:
-    """The plan as a trial runs it. It is pure. Raises PermissionError."""
+    """The plan as a rehearsal runs it. It is pure. Raises PermissionError."""
     if plan.command not in COMMANDS or not IN_TRIAL.issuperset(plan.services):
-        raise PermissionError(errno.EACCES, f"a trial does not run {plan.name}")
+        raise PermissionError(errno.EACCES, f"a rehearsal does not run {plan.name}")
     options = {
         name: each for name, each in msgspec.json.decode(plan.files[OPTIONS_FILE]).items() if name not in LEFT_OUT
     }

@@ -88,11 +88,11 @@ def prepare(
 
 
 def check_trial(state: State, configuration: LoadedConfiguration) -> None:
-    """A client that reached a trial would learn its incarnation, and then refuse the live site."""
+    """A client that reached a rehearsal would learn its incarnation, and then refuse the live site."""
     if trial_of(state) is None:
         return
     if not all(is_loopback(each.host) for each in configuration.ports.values()):
         raise ConfigurationError(
-            f"{configuration.path}: a trial's node listens only on loopback; correct its addresses and `listen`, or"
-            " end the trial with `watchword leave`"
+            f"{configuration.path}: a rehearsal's node listens only on loopback; correct its addresses and `listen`, or"
+            " end the rehearsal with `watchword leave`"
         )

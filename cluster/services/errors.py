@@ -321,8 +321,8 @@ class ErrorKind(Enum):
         "nt_response",
     )
     TRIAL = _precondition(
-        "this cluster is a trial, which takes no other machines and makes no backups or kits",
-        "do this at the live site; `watchword leave` ends the trial",
+        "this cluster is a rehearsal, which takes no other machines and makes no backups or kits",
+        "do this at the live site; `watchword leave` ends the rehearsal",
         "cluster",
     )
     USER_STATE = _precondition("the user is disabled", "enable the user first", "user_id", "USER_DISABLED")

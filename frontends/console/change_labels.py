@@ -153,7 +153,7 @@ KINDS: Final = {
         "kek_exchanged": said("Key encryption key replaced"),
         "backup_created": said("Backup created"),
         "retention_shortened": said("Backup retention shortened"),
-        "drill_finished": said("Restore test finished"),
+        "drill_finished": said("Restore drill finished"),
         "kit_created": said("Recovery kit created"),
         "kit_verified": said("Recovery kit verified"),
         "problem_acknowledged": said("Problem acknowledged"),

@@ -73,12 +73,12 @@ def decide(request: Message, *, is_private: bool, is_bound: bool) -> Action | Bi
 
 
 def in_trial(request: Message, decided: Action | Bind | Refusal) -> Action | Bind | Refusal:
-    """Narrow a decision for a trial, which passes on only requests that are known to change nothing."""
+    """Narrow a decision for a rehearsal, which passes on only requests that are known to change nothing."""
     if decided is not Action.PASS_ON or request.tag in {Operation.SEARCH, Operation.ABANDON, Operation.COMPARE}:
         return decided
     if request.tag == Operation.EXTENDED and frames.elements(request.body)[0][1] in HARMLESS:
         return decided
-    return _unwilling("trial", "this Watchword site is a trial, which changes nothing in the directory")
+    return _unwilling("trial", "this Watchword site is a rehearsal, which changes nothing in the directory")
 
 
 def _unwilling(why: str, text: str) -> Refusal:

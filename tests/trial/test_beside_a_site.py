@@ -118,7 +118,7 @@ def test_a_trial_signs_users_in_and_leads_nowhere(live, new_host, tmp_path):
     assert (record["ok"], record["counts"]) == (True, {"users": 2, "tokens": 1, "applications": 2})
     checks = {each["name"]: each for each in record["checks"]}
     assert checks[f"directory {live.directory.url}"]["state"] == checks["service radius"]["state"] == "ok"
-    assert checks["other services"]["detail"] == "a trial does not run backups, syslog"
+    assert checks["other services"]["detail"] == "a rehearsal does not run backups, syslog"
     assert sorted(document["services"]) == ["console", "ldap", "portal", "radius"]
     assert (spare.etc / "kek.key").read_bytes() != (live.host.etc / "kek.key").read_bytes()
 
@@ -126,20 +126,20 @@ def test_a_trial_signs_users_in_and_leads_nowhere(live, new_host, tmp_path):
     assert signs_in(spare, live.secret, 22)
     assert signs_in(live.host, live.secret, 0)
     assert through_proxy(spare, "ldapwhoami", 23).stdout == f"dn:{BOB}\n"
-    assert "is a trial" in through_proxy(spare, "ldappasswd", 24, "-a", PASSWORD, "-s", "Another-password-2").stdout
+    assert "is a rehearsal" in through_proxy(spare, "ldappasswd", 24, "-a", PASSWORD, "-s", "Another-password-2").stdout
     for host, has_notice in ((spare, True), (live.host, False)):
         for path in ("/", "/console", "/missing"):
             url, headers = f"http://127.0.0.1:{host.port + 5}{path}", {"host": "mfa.example.org"}
             page = httpx.get(url, headers=headers, trust_env=False, follow_redirects=True).text
-            assert ("<main" in page, "This is a recovery trial." in page) == (True, has_notice), path
+            assert ("<main" in page, "This is a recovery rehearsal." in page) == (True, has_notice), path
 
     (tmp_path / "again.toml").write_text(succeed(spare, "site", "show").stdout + "\n# changed\n")
     succeed(spare, "site", "apply", tmp_path / "again.toml", "--yes")
     for unit in (NODE, AGENT):
         spare.systemctl("restart", unit)
     wait_for(lambda: spare.run("status", "--check").code == 0, f"a quiet status: {spare.run('status').stderr}")
-    assert spare.run("status").stdout.startswith("TRIAL since ")
-    assert "TRIAL" in spare.run("status", "--check").stdout
+    assert spare.run("status").stdout.startswith("REHEARSAL since ")
+    assert "REHEARSAL" in spare.run("status", "--check").stdout
     assert spare.run("status", "--json").document["trial"] == {"began": record["began"], "networks": ["192.0.2.7/32"]}
     assert live.host.run("status", "--json").document["trial"] is None
     assert not (spare.node / "site-backups.toml").exists()
@@ -179,7 +179,7 @@ def test_a_trial_signs_users_in_and_leads_nowhere(live, new_host, tmp_path):
             spare.etc / "kek.key",
         ),
     ):
-        assert "this is the data of a trial" in spare.run(*words).stderr, words
+        assert "this is the data of a rehearsal" in spare.run(*words).stderr, words
     spare.config.write_text(spare.config.read_text() + 'listen = "0.0.0.0"\n')
     assert "only on loopback" in spare.run("serve", "--config", spare.config).stderr
 
@@ -197,12 +197,12 @@ def test_an_interrupted_trial_starts_over_and_a_failed_check_is_recorded(live, n
     spare.failing.add(AGENT)
     assert live.rehearse(spare).code == 130
     spare.failing.clear()
-    assert "runs a trial" in spare.run("restore", "--kit", live.kit, live.share, stdin=live.passphrase).stderr
+    assert "runs a rehearsal" in spare.run("restore", "--kit", live.kit, live.share, stdin=live.passphrase).stderr
     live.directory.process.close()
 
     done = live.rehearse(spare)
 
-    assert (done.code, done.stdout.splitlines()[0]) == (1, "Record of a trial restore: FAILED"), done.stderr
+    assert (done.code, done.stdout.splitlines()[0]) == (1, "Record of a rehearsal: FAILED"), done.stderr
     assert f"Failed:\n  directory {live.directory.url}: " in done.stdout
     assert spare.run("leave", "--yes").code == 0
     assert [each.read_text() for each in spare.etc.iterdir()] == ["of a cluster that this machine has left"]

@@ -53,13 +53,13 @@ async def test_a_trial_takes_no_node_and_makes_no_backup(command):
         return await StateGateway(node).answer(command, "request", f"{PREFIX}client/operator", 1)
 
     assert await answer(None) == "proposed"
-    with pytest.raises(CallError, match="is a trial"):
+    with pytest.raises(CallError, match="is a rehearsal"):
         await answer(TRIAL)
 
 
 def test_a_trials_data_begins_no_other_cluster(tmp_path):
     """Every restore, failover and drill makes this check."""
-    with pytest.raises(DataRefusedError, match="data of a trial"):
+    with pytest.raises(DataRefusedError, match="data of a rehearsal"):
         check_restore(RealFiles(), mock.Mock(state=restored(TRIAL).state), mock.Mock(directory=tmp_path), 0)
 
 
@@ -81,7 +81,7 @@ def test_the_machine_is_free_again_only_when_the_trial_is_erased(tmp_path):
     keys = [host.etc / "kek.key", host.agent / "last-good.key", host.node / "node.key"]
     for each in keys:
         each.write_text("secret")
-    with pytest.raises(FailedPrecondition, match="runs a trial"):
+    with pytest.raises(FailedPrecondition, match="runs a rehearsal"):
         host.check_free_for("restore")
     opened = [each.open("rb") for each in keys]
 

@@ -127,7 +127,7 @@ def trial_lines(view: "ClusterView") -> Iterator[str]:
     if view.trial is not None:
         answered = ", ".join(("loopback", *view.trial["networks"]))
         yield (
-            f"TRIAL since {moment(view.trial['began'])}: this is not the live site, and it answers only {answered};"
+            f"REHEARSAL since {moment(view.trial['began'])}: this is not the live site, and it answers only {answered};"
             " `watchword leave` ends it"
         )
 

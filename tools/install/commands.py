@@ -215,7 +215,7 @@ async def leave(
 ) -> ExitCode:
     """Remove this machine from its cluster, and stop its services.
 
-    Its data and keys are renamed, not deleted. It can then join again, or set up another cluster. A trial
+    Its data and keys are renamed, not deleted. It can then join again, or set up another cluster. A rehearsal
     (`watchword restore --trial`) is ended, and its data and keys are erased.
 
     Exit codes: 1 if you did not confirm, or if the other nodes would have no majority; 3 if the cluster has no quorum.
@@ -227,7 +227,7 @@ async def leave(
     with _changing() as host:
         question = f"Remove {host.name()} from its cluster? If it is the only node, all sign-ins stop."
         if host.is_trial:
-            question = f"End the trial on {host.name()}, and erase its data and keys?"
+            question = f"End the rehearsal on {host.name()}, and erase its data and keys?"
         if host.is_member and not confirmed(question, yes):
             session.output.note("Nothing was changed.")
             return ExitCode.REJECTED
@@ -266,6 +266,8 @@ async def create(
     Run it on a machine with a node, when `watchword status` says that it is due. Without --from, the kit gets a new
     recovery key; keep the former kit for as long as you keep its backups. With --from, it keeps the account for
     off-site copies.
+
+    A new kit does not make a lost one useless: see docs/disaster-recovery.md#the-recovery-kit-is-lost.
 
     With --json: {"file", "passphrase", "has_root_key", "offsite": {"url", "can_write"}}
     """

@@ -110,7 +110,10 @@ async def leave(host: Host, output: Output, *, force: bool) -> ExitCode:
     name, is_removed = host.name(), False
     if host.is_trial:
         trial_machine.erase(host)
-        lines = ["The trial has ended, and its data and keys are erased.", "Delete any copy of the recovery kit here."]
+        lines = [
+            "The rehearsal has ended, and its data and keys are erased.",
+            "Delete any copy of the recovery kit here.",
+        ]
         output.answer({"name": name, "removed": False, "kept": []}, *lines)
         return ExitCode.OK
     if host.config.exists():

@@ -77,7 +77,7 @@ AllowOption = Annotated[
     list[str] | None,
     typer.Option(
         "--allow",
-        help="With --trial: an IP address or network that the trial answers, besides loopback. May be repeated.",
+        help="With --trial: an IP address or network that the rehearsal answers, besides loopback. May be repeated.",
         metavar="ADDRESS",
         show_default=False,
     ),
@@ -267,7 +267,7 @@ def restore(
     command lists what remains to be done. docs/ransomware.md has the steps.
 
     With --trial, it rehearses this on a spare machine, and prints a record for an auditor. The live site is not
-    affected. `watchword leave` ends the trial. docs/rehearsal.md has the steps.
+    affected. `watchword leave` ends the rehearsal. docs/rehearsal.md has the steps.
 
     To prevent the reuse of codes, counter-based tokens skip ahead, time-based tokens pause for about three periods, and
     recovery codes and bypasses become invalid. The command lists what was affected and how much data was lost. It does
@@ -276,10 +276,10 @@ def restore(
     The node's certificate gets the names in the site file's nodes.certificate_names. Give others again with --host.
 
     Exit codes: 1 if the source is incomplete or damaged, or if the old site is running; 2 for a usage error; 3 for a
-    wrong key; 4 if the source is from a newer release. In these cases, no node is created. A trial also exits with 1 if
-    one of its checks fails.
+    wrong key; 4 if the source is from a newer release. In these cases, no node is created. A rehearsal also exits with
+    1 if one of its checks fails.
 
-    With --json: an object that docs/restore.md describes
+    With --json: an object that docs/backup-reference.md describes
 
     For example: watchword restore --kit watchword-recovery-kit.txt /mnt/backups
     """

@@ -32,7 +32,7 @@ NOT_FENCED = "A restore does not stop former nodes that still run: stop them, or
 
 
 def document_of(recovered: Recovered, plan: Plan, made: Restoration, now_ms: int) -> dict[str, Any]:
-    """The report for --json, which docs/restore.md describes."""
+    """The report for --json, which docs/backup-reference.md describes."""
     closed, at = made.closed, recovered.state.position
     lost_s = max(0, now_ms - at.stamp_ms) // 1000
     return {

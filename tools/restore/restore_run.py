@@ -86,10 +86,10 @@ def _conflict_in_rehearsal(asked: RestoreArguments) -> tuple[str, str] | None:
     if asked.trial and asked.kit is None:
         return "--trial needs the recovery kit", "add --kit FILE"
     if asked.allowed and not asked.trial:
-        return "--allow is only for a trial", "add --trial, or leave it out"
+        return "--allow is only for a rehearsal", "add --trial, or leave it out"
     if asked.trial and (asked.address or asked.peer_address or asked.metrics_address or asked.hosts):
         advice = "leave out --address, --peer-address, --metrics-address and --host"
-        return "a trial's node listens only on loopback", advice
+        return "a rehearsal's node listens only on loopback", advice
     return None
 
 
@@ -118,7 +118,7 @@ def _conflict_in_real_restore(asked: RestoreArguments) -> tuple[str, str] | None
     if asked.after_break_in and asked.kit is None:
         return "--after-break-in needs the recovery kit", "add --kit FILE"
     if asked.after_break_in and asked.trial:
-        return "a trial replaces no keys", "leave out --trial or --after-break-in"
+        return "a rehearsal replaces no keys", "leave out --trial or --after-break-in"
     if asked.after_break_in and asked.keep_one_time_codes:
         return "the intruder may have issued recovery codes and bypasses", "leave out --unsafe-keep-one-time-codes"
     return None

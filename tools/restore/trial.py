@@ -1,6 +1,6 @@
 """`watchword restore --kit … --trial`: rehearses a recovery on this machine, beside the live site.
 
-`agent.trial` says how the trial is kept from affecting that site.
+`agent.trial` says how the rehearsal is kept from affecting that site.
 """
 
 import asyncio
@@ -52,7 +52,7 @@ def rehearse(session: Session, asked: RestoreArguments, kit_file: Path) -> int:
         trial, began_s = Trial(system_wall_ms(), networks), time.monotonic()
         node = nodes.planned(host, asked.name or host.name(), "127.0.0.1", asked.location)
         prepared = steps.prepared_for(asked, of_kit(kit), output, trial.began_ms)
-        # With a key of its own, the trial's disk opens none of the live site's files.
+        # With a key of its own, the rehearsal's disk opens none of the live site's files.
         options = replace(steps.options_in(asked), trial=trial)
         plan = Plan(
             host.node, node, new_kek(os.urandom), sealing.SOURCE, incarnation=asked.incarnation, options=options
@@ -91,7 +91,7 @@ def networks_in(allowed: Sequence[str]) -> tuple[str, ...]:
     if any(each.prefixlen == 0 for each in networks):
         advice = "name only the computers from which you test"
         raise InvalidArgument(
-            "a trial has the real signing keys, so it can't answer everyone", field="allow", advice=advice
+            "a rehearsal has the real signing keys, so it can't answer everyone", field="allow", advice=advice
         )
     return tuple(map(str, networks))
 

@@ -1,4 +1,4 @@
-"""The record of a trial for an auditor, and what the operator does next. It is pure."""
+"""The record of a rehearsal for an auditor, and what the operator does next. It is pure."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -78,19 +78,19 @@ def _checks(
     ):
         yield f"{kind} {server}".strip(), found, detail or "it accepts Watchword's account"
     if left_out := [name for key in state.keys(NEEDS) if (name := key.decode()) not in IN_TRIAL]:
-        yield "other services", NOT_CHECKED, f"a trial does not run {', '.join(left_out)}"
+        yield "other services", NOT_CHECKED, f"a rehearsal does not run {', '.join(left_out)}"
     yield "user sign-in", NOT_CHECKED, "this needs a user's password and code"
 
 
 def lines_of(record: dict[str, Any]) -> Iterator[str]:
     counts, age = record["counts"], duration(1000 * record["recovery_point_seconds"])
-    yield f"Record of a trial restore: {'passed' if record['ok'] else 'FAILED'}"
+    yield f"Record of a rehearsal: {'passed' if record['ok'] else 'FAILED'}"
     for name, value in (
         ("Date", moment(record["began"])),
         ("Machine", f"{record['machine']}, with Watchword {record['release']}"),
         ("Cluster", record["cluster_id"]),
         ("Source", record["source"]),
-        ("Recovery point", f"{moment(record['recovery_point'])}, {age} before the trial"),
+        ("Recovery point", f"{moment(record['recovery_point'])}, {age} before the rehearsal"),
         ("Time taken", f"{record['recovery_time_seconds']:.0f} s, until the services had started"),
         ("Restored", counted(counts)),
         ("Answers only", ", ".join(("loopback", *record["networks"]))),
@@ -104,18 +104,18 @@ def lines_of(record: dict[str, Any]) -> Iterator[str]:
 
 def next_steps(observed: Observed, document: dict[str, Any], address: str | None) -> Iterator[str]:
     """`address` is how the permitted computers reach this machine; None if there are none."""
-    yield "The trial is running. Wrong passwords count in the real directory."
+    yield "The rehearsal is running. Wrong passwords count in the real directory."
     if document["totp_from"]:
-        yield f"Time-based tokens work at the trial from {moment(document['totp_from'])} on."
+        yield f"Time-based tokens work at the rehearsal from {moment(document['totp_from'])} on."
     if document["hotp_tokens"]:
-        yield f"Counter-based tokens have skipped {document['counter_jump']} codes at the trial."
+        yield f"Counter-based tokens have skipped {document['counter_jump']} codes at the rehearsal."
     if address is None:
         yield "It answers only on this machine. To test from another computer, end it and repeat with --allow."
     if names := sorted({each.host for each in web_certificates(observed.machines)}):
         yield "To test in a browser, add this line to the hosts file of the test computer, and remove it afterward:"
         yield f"  {address or '127.0.0.1'} {' '.join(names)}"
     if "radius" in observed.running:
-        yield "To test RADIUS from a computer that is not a gateway, add it to the trial, which prints its secret:"
+        yield "To test RADIUS from a computer that is not a gateway, add it to the rehearsal, which prints its secret:"
         yield f"  watchword application add trial-test --radius {'ADDRESS' if address else '127.0.0.1'}"
-    yield "To end the trial and erase its keys:"
+    yield "To end the rehearsal and erase its keys:"
     yield "  watchword leave"

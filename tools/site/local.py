@@ -38,8 +38,8 @@ async def options_file(session: Session, given: Path | None, service: str, progr
     profile = load_profile(directory.profile_path(agent))
     async with Client(replace(profile, endpoints=kept.endpoints or profile.endpoints)) as client:
         delivery = await client.deliver_site()
-        if delivery.HasField("trial"):  # the command would run outside of the trial's confinement
-            problem = "this cluster is a trial, which connects only to the servers that check passwords"
+        if delivery.HasField("trial"):  # the command would run outside of the rehearsal's confinement
+            problem = "this cluster is a rehearsal, which connects only to the servers that check passwords"
             raise FailedPrecondition(problem, reason="TRIAL", advice="run this at the live site")
         planned = plans.plans_of(delivery, machine, agent)
         plan = await certificates.certified(_chosen(planned, service, program), kept, profile, client)

@@ -39,6 +39,11 @@ class BackupStub:
                 request_serializer=watchword_dot_v1_dot_backup__pb2.CreateBackupRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_backup__pb2.CreateBackupResponse.FromString,
                 _registered_method=True)
+        self.Confirm = channel.unary_unary(
+                '/watchword.v1.Backup/Confirm',
+                request_serializer=watchword_dot_v1_dot_backup__pb2.ConfirmBackupRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_backup__pb2.ConfirmBackupResponse.FromString,
+                _registered_method=True)
         self.ExportTokens = channel.unary_stream(
                 '/watchword.v1.Backup/ExportTokens',
                 request_serializer=watchword_dot_v1_dot_backup__pb2.ExportTokensRequest.SerializeToString,
@@ -54,6 +59,13 @@ class BackupServicer:
         and reports its progress. Then it sends the file and deletes it. The client must compare the SHA-256 of the
         received bytes. RESOURCE_EXHAUSTED with the reason TOO_MANY_BACKUPS if the node is making its maximum of backups,
         NO_ROOM if its disk is too full, ANSWERS_NOT_READ if the client reads too slowly.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def Confirm(self, request, context):
+        """Internal: reports that a backup with `needs_confirmation` is stored, which makes it the cluster's last backup.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -75,6 +87,11 @@ def add_BackupServicer_to_server(servicer, server):
                     servicer.Create,
                     request_deserializer=watchword_dot_v1_dot_backup__pb2.CreateBackupRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_backup__pb2.CreateBackupResponse.SerializeToString,
+            ),
+            'Confirm': grpc.unary_unary_rpc_method_handler(
+                    servicer.Confirm,
+                    request_deserializer=watchword_dot_v1_dot_backup__pb2.ConfirmBackupRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_backup__pb2.ConfirmBackupResponse.SerializeToString,
             ),
             'ExportTokens': grpc.unary_stream_rpc_method_handler(
                     servicer.ExportTokens,
@@ -109,6 +126,33 @@ class Backup:
             '/watchword.v1.Backup/Create',
             watchword_dot_v1_dot_backup__pb2.CreateBackupRequest.SerializeToString,
             watchword_dot_v1_dot_backup__pb2.CreateBackupResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Confirm(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Backup/Confirm',
+            watchword_dot_v1_dot_backup__pb2.ConfirmBackupRequest.SerializeToString,
+            watchword_dot_v1_dot_backup__pb2.ConfirmBackupResponse.FromString,
             options,
             channel_credentials,
             insecure,

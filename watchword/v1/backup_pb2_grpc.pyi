@@ -39,6 +39,8 @@ class BackupStub:
     received bytes. RESOURCE_EXHAUSTED with the reason TOO_MANY_BACKUPS if the node is making its maximum of backups,
     NO_ROOM if its disk is too full, ANSWERS_NOT_READ if the client reads too slowly.
     """
+    Confirm: _grpc.UnaryUnaryMultiCallable[_backup_pb2.ConfirmBackupRequest, _backup_pb2.ConfirmBackupResponse]
+    """Internal: reports that a backup with `needs_confirmation` is stored, which makes it the cluster's last backup."""
     ExportTokens: _grpc.UnaryStreamMultiCallable[_backup_pb2.ExportTokensRequest, _backup_pb2.ExportTokensResponse]
     """Exports the active tokens of all users with their secrets, for another cluster. Only the recipients can decrypt the
     file. `watchword token import` reads its contents. RESOURCE_EXHAUSTED with the reason TOO_MANY_BACKUPS if the node
@@ -54,6 +56,8 @@ class BackupAsyncStub(BackupStub):
     received bytes. RESOURCE_EXHAUSTED with the reason TOO_MANY_BACKUPS if the node is making its maximum of backups,
     NO_ROOM if its disk is too full, ANSWERS_NOT_READ if the client reads too slowly.
     """
+    Confirm: _aio.UnaryUnaryMultiCallable[_backup_pb2.ConfirmBackupRequest, _backup_pb2.ConfirmBackupResponse]  # type: ignore[assignment]
+    """Internal: reports that a backup with `needs_confirmation` is stored, which makes it the cluster's last backup."""
     ExportTokens: _aio.UnaryStreamMultiCallable[_backup_pb2.ExportTokensRequest, _backup_pb2.ExportTokensResponse]  # type: ignore[assignment]
     """Exports the active tokens of all users with their secrets, for another cluster. Only the recipients can decrypt the
     file. `watchword token import` reads its contents. RESOURCE_EXHAUSTED with the reason TOO_MANY_BACKUPS if the node
@@ -72,6 +76,14 @@ class BackupServicer(metaclass=_abc_1.ABCMeta):
         received bytes. RESOURCE_EXHAUSTED with the reason TOO_MANY_BACKUPS if the node is making its maximum of backups,
         NO_ROOM if its disk is too full, ANSWERS_NOT_READ if the client reads too slowly.
         """
+
+    @_abc_1.abstractmethod
+    def Confirm(
+        self,
+        request: _backup_pb2.ConfirmBackupRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_backup_pb2.ConfirmBackupResponse, _abc.Awaitable[_backup_pb2.ConfirmBackupResponse]]:
+        """Internal: reports that a backup with `needs_confirmation` is stored, which makes it the cluster's last backup."""
 
     @_abc_1.abstractmethod
     def ExportTokens(

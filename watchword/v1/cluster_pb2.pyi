@@ -297,6 +297,7 @@ class ArchiveStatus(_message.Message):
     SURVIVING_RECOVERY_POINT_MS_FIELD_NUMBER: _builtins.int
     FOLDER_FIELD_NUMBER: _builtins.int
     IDLE_FIELD_NUMBER: _builtins.int
+    RESTORABLE_FIELD_NUMBER: _builtins.int
     archived_index: _builtins.int
     """The last entry in the archive."""
     lag_ms: _builtins.int
@@ -317,6 +318,10 @@ class ArchiveStatus(_message.Message):
     """Whether the entries after archived_index change no data. Such entries, like lease renewals, are archived later, and
     don't count for the lag or the recovery points.
     """
+    @_builtins.property
+    def restorable(self) -> Global___RestorablePeriod:
+        """Absent until the node has checked the folder's files, and while it can't. Front ends and connectors don't get it."""
+
     def __init__(
         self,
         *,
@@ -328,10 +333,11 @@ class ArchiveStatus(_message.Message):
         surviving_recovery_point_ms: _builtins.int | None = ...,
         folder: _builtins.str = ...,
         idle: _builtins.bool | None = ...,
+        restorable: Global___RestorablePeriod | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_idle", b"_idle", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "_surviving_recovery_point_ms", b"_surviving_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "idle", b"idle", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms", "surviving_recovery_point_ms", b"surviving_recovery_point_ms"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_idle", b"_idle", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "_surviving_recovery_point_ms", b"_surviving_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "idle", b"idle", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms", "restorable", b"restorable", "surviving_recovery_point_ms", b"surviving_recovery_point_ms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_idle", b"_idle", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "_surviving_recovery_point_ms", b"_surviving_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "folder", b"folder", "idle", b"idle", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms", "surviving_recovery_point_ms", b"surviving_recovery_point_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_idle", b"_idle", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "_surviving_recovery_point_ms", b"_surviving_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "folder", b"folder", "idle", b"idle", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms", "restorable", b"restorable", "surviving_recovery_point_ms", b"surviving_recovery_point_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__archived_index: _TypeAlias = _typing.Literal["archived_index"]  # noqa: Y015
     _WhichOneofArgType__archived_index: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index"]  # noqa: Y015
@@ -363,6 +369,57 @@ class ArchiveStatus(_message.Message):
     def WhichOneof(self, oneof_group: _WhichOneofArgType__surviving_recovery_point_ms) -> _WhichOneofReturnType__surviving_recovery_point_ms | None: ...
 
 Global___ArchiveStatus: _TypeAlias = ArchiveStatus  # noqa: Y015
+
+@_typing.final
+class RestorablePeriod(_message.Message):
+    """The times that a backup folder can restore, as Unix times in milliseconds."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class Part(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        FROM_MS_FIELD_NUMBER: _builtins.int
+        UNTIL_MS_FIELD_NUMBER: _builtins.int
+        from_ms: _builtins.int
+        until_ms: _builtins.int
+        def __init__(
+            self,
+            *,
+            from_ms: _builtins.int = ...,
+            until_ms: _builtins.int = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["from_ms", b"from_ms", "until_ms", b"until_ms"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    DIRECTORY_FIELD_NUMBER: _builtins.int
+    PARTS_FIELD_NUMBER: _builtins.int
+    EARLIER_KIT_BEFORE_MS_FIELD_NUMBER: _builtins.int
+    directory: _builtins.str
+    earlier_kit_before_ms: _builtins.int
+    """Earlier times need the recovery kit or the keys of their time. 0 if none does."""
+    @_builtins.property
+    def parts(self) -> _containers.RepeatedCompositeFieldContainer[Global___RestorablePeriod.Part]:
+        """The oldest first. Between two parts is a gap. Empty if the folder has no backup."""
+
+    def __init__(
+        self,
+        *,
+        directory: _builtins.str = ...,
+        parts: _abc.Iterable[Global___RestorablePeriod.Part] | None = ...,
+        earlier_kit_before_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["directory", b"directory", "earlier_kit_before_ms", b"earlier_kit_before_ms", "parts", b"parts"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RestorablePeriod: _TypeAlias = RestorablePeriod  # noqa: Y015
 
 @_typing.final
 class Problem(_message.Message):

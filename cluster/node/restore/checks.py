@@ -45,10 +45,10 @@ def check_free(files: Files, directory: Path) -> None:
 
 
 def check_not_trial(state: State) -> None:
-    """Raises DataRefusedError. A trial lacks the live site's later changes, and has changes that were only tests."""
+    """Raises DataRefusedError. A rehearsal lacks the live site's later changes, and has some that were only tests."""
     if trial_of(state) is not None:
         raise DataRefusedError(
-            "this is the data of a trial, which can't become the live site; end the trial with `watchword leave`, and"
+            "this is the data of a rehearsal, which can't become the live site; end it with `watchword leave`, and"
             " restore from the live site's backups"
         )
 

@@ -203,8 +203,9 @@ class Company:
         return f"{machine.name}: {done.stdout}{done.stderr}" if done.returncode else ""
 
 
-def new_company(lab: Lab) -> Company:
+def new_company(lab: Lab, package: str = "") -> Company:
     answers, base = ANSWERS | {"web.floating_address": FLOATING}, layer("needrestart", server(), NEEDRESTART)
+    base = layer(package, base, f"packages {package}") if package else base
     company = Company(new_site(lab, answers, f"{IN_DOMAIN} && {TO_FLOATING}", base))
     company.until_healthy()
     return company

@@ -23,7 +23,7 @@ from tests.install.terminal import from_manual, typed
 from tests.support.debian_packages import program
 
 GATEWAY, TESTER = domain.ADDRESS, f"{NETWORK}.20"  # the browser is at the gateway; the manual has the other address
-NOTICE = "This is a recovery trial."
+NOTICE = "This is a recovery rehearsal."
 SKIPPED_CODES = 20
 DNS, LDAP, LDAPS, HTTPS, RADIUS = 53, 389, 636, 443, 1812
 
@@ -109,7 +109,7 @@ def start(company: Company, trial: Trial) -> None:
     command = f"stty columns 80; {of_manual('trial')} --allow {GATEWAY}"
     screen = typed(trial.machine, command, {"": company.site.passphrase})
     (company.site.lab.folder / "trial.screen").write_text(screen)
-    assert "Record of a trial restore: passed" in screen
+    assert "Record of a rehearsal: passed" in screen
     assert f"directory ldap://dc1.{DOMAIN}" in screen.partition("Not checked:")[0]
     trial.hosts_line = re.search(rf"^  ({trial.machine.address} {domain.WEB_NAME})$", screen, re.MULTILINE)[1]
     trial.secret = json.loads(trial.machine.run(f"{of_manual('gateway')} --json"))["secret"]
@@ -126,7 +126,7 @@ def provoke(company: Company, trial: Trial) -> None:
     spare.run(f"watchword user add tester --mail tester@{DOMAIN}; watchword user enroll tester")
     spare.run("watchword user role tester operator; watchword user role tester none; watchword site check")
     for refused in ("alerts test", "backup create /mnt/backups", "machine code", "kit create", "failover --yes"):
-        assert "trial" in spare.attempt(f"watchword {refused}").stderr, refused
+        assert "rehearsal" in spare.attempt(f"watchword {refused}").stderr, refused
 
 
 def test_a_trial_runs_beside_the_live_site_and_leaves_no_trace(company: Company, trial: Trial) -> None:
@@ -149,7 +149,7 @@ def test_a_trial_runs_beside_the_live_site_and_leaves_no_trace(company: Company,
         except AssertionError as error:
             error.add_note(spare.attempt("watchword status 2>&1").stdout)
             raise
-        assert spare.run("watchword status").startswith("TRIAL since ")
+        assert spare.run("watchword status").startswith("REHEARSAL since ")
         assert trial.signs_in_by_radius(company)
         trial.check_browser(company)
         company.until_healthy()  # a live site's services would have sent their heartbeats by now
@@ -161,7 +161,7 @@ def test_a_trial_runs_beside_the_live_site_and_leaves_no_trace(company: Company,
     assert domain.emails(site.dc, "tester") == []
     assert "dave" not in spare.run("watchword user list")
     assert (company.holders(), FLOATING in spare.run("ip address")) == (holders, False)
-    assert not re.search("spare|TRIAL", site.machines[0].run("watchword status; watchword machine list 2>&1"))
+    assert not re.search("spare|REHEARSAL", site.machines[0].run("watchword status; watchword machine list 2>&1"))
     (member,) = json.loads(spare.run("watchword status --json"))["nodes"]
     of_trial = re.compile(rf"^2-|^watchword-\w+-2-|{member['member_id'][:8]}")
     assert [each.name for each in (site.lab.share / "backups").iterdir() if of_trial.search(each.name)] == []
