@@ -50,13 +50,15 @@ class BackupFiles(RealFiles):
             raise InsecurePermissions(path, mode, mode & ~OTHERS_WRITE)
 
     def open(self, path: str, *, writable: bool = True) -> RealFile:
-        flags = (os.O_RDWR | os.O_APPEND if writable else os.O_RDONLY) | os.O_CLOEXEC | os.O_NONBLOCK | os.O_NOCTTY
+        if writable:
+            return super().open(path, writable=True)
+        flags = os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK | os.O_NOCTTY
         try:
             descriptor = at(path, lambda it: os.open(it, flags if self._is_named(it) else flags | os.O_NOFOLLOW))
         except FileNotFoundError as error:
             raise NotFound(path) from error
         except OSError as error:
-            if error.errno == errno.ELOOP:
+            if error.errno == errno.ELOOP and not self._is_named(path):
                 raise Damaged(path, 0, "it is a symbolic link", "name the file itself") from error
             raise StorageFailed(path, "open", error) from error
         if not stat.S_ISREG(os.fstat(descriptor).st_mode):

@@ -29,6 +29,7 @@ Function = TypeVar("Function", bound=Callable[..., Any])
 
 
 _TyperFormatter: Any = typer.Context.formatter_class
+_KEYWORD: Final = inspect.Parameter.KEYWORD_ONLY
 UNBROKEN_HYPHEN: Final = "\u2011"
 
 
@@ -64,7 +65,9 @@ class _Help:
         return parameters
 
 
-class _Command(_Help, TyperCommand):
+class Command(_Help, TyperCommand):
+    """A subclass may group the options in its help: `option_groups` has headings, each with its options."""
+
     option_groups: ClassVar[Mapping[str, str]] = {}
 
     def format_options(self, ctx: Any, formatter: Any) -> None:
@@ -83,7 +86,7 @@ class _Command(_Help, TyperCommand):
                     formatter.write_dl(rows)
 
 
-class _Decision(_Command):
+class _Decision(Command):
     """A command whose exit code 0 grants access, so that showing its help must exit with a usage error.
 
     Scripts pass on whatever was typed as the user name, which may be `-h`.
@@ -246,7 +249,7 @@ def command(
     is_decision: bool = False,
     hidden: bool = False,
     short_names: ShortNames = "confirm",
-    option_groups: Mapping[str, str] | None = None,
+    cls: type[Command] = Command,
 ) -> Callable[[Function], Function]:
     """Register a function or coroutine function as the command `name` of `app`.
 
@@ -254,7 +257,6 @@ def command(
     --wide if `has_table`. `tools.main` prints any exception. `is_decision` means that exit code 0 grants access, so
     only the function's own result may exit with 0 or 1. `short_names` applies to the parameter `user`, unless the
     command is a decision: "accept" suits commands that only read, and "never" those for users who don't exist.
-    `option_groups` has headings for the help, each with its options.
     """
 
     def register(function: Function) -> Function:
@@ -293,21 +295,18 @@ def command(
             raise typer.Exit(int(code))
 
         own = list(inspect.signature(function, eval_str=True).parameters.values())[1:]
-        keyword = inspect.Parameter.KEYWORD_ONLY
-        wide = [inspect.Parameter("wide", keyword, default=False, annotation=WideOption)] if has_table else []
+        wide = [inspect.Parameter("wide", _KEYWORD, default=False, annotation=WideOption)] if has_table else []
         parameters = [
-            inspect.Parameter("context", keyword, annotation=typer.Context),
-            *(parameter.replace(kind=keyword) for parameter in own),
+            inspect.Parameter("context", _KEYWORD, annotation=typer.Context),
+            *(parameter.replace(kind=_KEYWORD) for parameter in own),
             *wide,
-            inspect.Parameter("profile", keyword, default=None, annotation=ProfileOption),
-            inspect.Parameter("as_json", keyword, default=False, annotation=JsonOption),
-            inspect.Parameter("verbose", keyword, default=False, annotation=VerboseOption),
+            inspect.Parameter("profile", _KEYWORD, default=None, annotation=ProfileOption),
+            inspect.Parameter("as_json", _KEYWORD, default=False, annotation=JsonOption),
+            inspect.Parameter("verbose", _KEYWORD, default=False, annotation=VerboseOption),
         ]
         run.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
         run.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
-        kind = _Decision if is_decision else _Command
-        if option_groups:
-            kind = type(kind.__name__, (kind,), {"option_groups": option_groups})
+        kind = _Decision if is_decision else cls
         app.command(name, help=paragraphs(inspect.getdoc(function) or ""), cls=kind, hidden=hidden)(run)
         return function
 

@@ -11,7 +11,8 @@ from itertools import pairwise
 
 from watchword.problems import Answers, current_statuses, needs_attention
 from watchword.v1.cluster_pb2 import GetStatusResponse, RestorablePeriod
-from watchword.v1.problems_pb2 import SiteProblem
+from watchword.v1.console_pb2 import OverviewProblem
+from watchword.v1.problems_pb2 import SEVERITY_CRITICAL, SEVERITY_NOTICE, SiteProblem
 from watchword.v1.site_pb2 import Drill, ListMachinesResponse
 
 
@@ -100,3 +101,23 @@ def period_of(found: RestorablePeriod) -> Period | None:
         return None
     gaps = tuple((before.until_ms, after.from_ms) for before, after in pairwise(parts))
     return Period(found.directory, parts[0].from_ms, parts[-1].until_ms, gaps, found.earlier_kit_before_ms or None)
+
+
+def for_dashboard(found: Iterable[SiteProblem]) -> list[OverviewProblem]:
+    """Return the problems that are not acknowledged, in the console's form."""
+    return [
+        OverviewProblem(
+            name=each.name,
+            urgent=each.severity == SEVERITY_CRITICAL,
+            notice=each.severity == SEVERITY_NOTICE,
+            since_ms=each.since_ms,
+            until_ms=each.until_ms,
+            subject=each.subject or each.machine,
+            count=each.count,
+            text=each.cause or each.text.removeprefix(f"{each.machine}: "),
+            run=each.run,
+            consequence=bool(each.caused_by),
+        )
+        for each in found
+        if not each.acknowledged
+    ]

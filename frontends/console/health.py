@@ -2,11 +2,10 @@
 
 from typing import Final
 
-from cluster.services.staff import overview
 from frontends.console import problems
 from frontends.console.pages import Staff
 from watchword import errors
-from watchword.health import Health, health_of
+from watchword.health import Health, for_dashboard, health_of
 from watchword.problems import UNKNOWN, listed, of_cluster, warning
 from watchword.v1.site_pb2 import ListMachinesResponse
 
@@ -33,4 +32,4 @@ async def health_for(staff: Staff, site: ListMachinesResponse) -> Health:
 
 
 def shown_problems(health: Health, staff: Staff) -> list[problems.Shown]:
-    return [problems.shown(each, staff.clock) for each in overview.problems(health.problems) if not each.consequence]
+    return [problems.shown(each, staff.clock) for each in for_dashboard(health.problems) if not each.consequence]

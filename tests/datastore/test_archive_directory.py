@@ -17,7 +17,7 @@ from datastore.archive_directory import (
 )
 from datastore.datafile import Position, write_data_file
 from datastore.errors import ArchiveGap, ArchivesDiffer, Damaged, ForeignFile
-from datastore.header import Identity
+from datastore.header import MAGIC, Identity
 from datastore.keys import KeyRing
 from tests.datastore.archives import DIRECTORY, digest_of, entries, path_of, write_entries
 from tests.support.datastore.memory_files import MemoryFiles
@@ -38,7 +38,8 @@ async def test_files_are_listed_by_incarnation(files: MemoryFiles, keys: KeyRing
     write_backup(files, keys, randbytes, "b", 14)
     write_backup(files, keys, randbytes, "c", 9, OTHER_INCARNATION)
     write_backup(files, keys, randbytes, "d", 9, OTHER_CLUSTER)
-    files.overwrite(f"{DIRECTORY}/e.backup", b"no backup")
+    files.overwrite(f"{DIRECTORY}/e.backup", MAGIC + b"damaged")
+    files.overwrite(f"{DIRECTORY}/router.backup", b"no backup")
     files.overwrite(f"{DIRECTORY}/f.archive", b"no archive")
     files.overwrite(path_of(31, 40) + ".tmp", b"unfinished")
     listing = list_directory(files, DIRECTORY, IDENTITY.cluster_id)

@@ -30,7 +30,7 @@ def test_pipes_directories_and_devices_are_refused_at_once(tmp_path: Path, what:
     else:
         path.symlink_to("/dev/zero")
     with pytest.raises(Damaged, match="not a regular file"):
-        BackupFiles().open(str(path), writable=False)
+        BackupFiles(path).open(str(path), writable=False)
 
 
 def test_missing_and_unreadable_files_are_errors(tmp_path: Path) -> None:
@@ -38,4 +38,4 @@ def test_missing_and_unreadable_files_are_errors(tmp_path: Path) -> None:
         BackupFiles().open(str(tmp_path / "it"), writable=False)
     (tmp_path / "loop").symlink_to(tmp_path / "loop")
     with pytest.raises(StorageFailed):
-        BackupFiles().open(str(tmp_path / "loop"), writable=False)
+        BackupFiles(tmp_path / "loop").open(str(tmp_path / "loop"), writable=False)

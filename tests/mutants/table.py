@@ -11,6 +11,7 @@ from tests.mutants import (
     audit_trail,
     authority,
     backup_histories,
+    backup_periods,
     break_in,
     browsers,
     call_stream,
@@ -123,5 +124,6 @@ MUTANTS: tuple[Mutant, ...] = (
     *trial.MUTANTS,
     *node_names.MUTANTS,
     *backup_histories.MUTANTS,
+    *backup_periods.MUTANTS,
 )
 BY_NAME = {mutant.name: mutant for mutant in MUTANTS}

@@ -137,7 +137,7 @@ async def test_a_backup_has_every_acknowledged_change(server: RunningServer, sta
     assert (checked.users, said.counts["users"]) == (700, 700)
     assert checked.summary.digest == said.digest
     assert (said.index, said.term) == (checked.summary.position.index, checked.summary.position.term)
-    assert said.index == stage.node.state.position.index - 1, "the backup's own event comes after it"
+    assert said.index == stage.node.state.position.index - 2, "the backup's event and its confirmation come after it"
     await stage.cleared()
 
 
@@ -154,7 +154,7 @@ async def test_the_event_of_a_backup_names_its_recipients(server: RunningServer,
     last = stage.node.state.read(LAST_BACKUP, SINGLE)
     assert last is not None
     assert (last.made_by, last.index, last.digest) == ("client/operator", said.index, said.digest)
-    assert stage.node.state.position.index == before + 2, "a barrier and the record"
+    assert stage.node.state.position.index == before + 3, "a barrier, the record and the confirmation"
     await taken(server, request("one", word))
     assert stage.node.state.position.index == before + 4, "a retry makes another copy and no other event"
     assert reason_of(await refused(server, request("one"))) == "REQUEST_ID_REUSED"

@@ -10,6 +10,7 @@ from tests.support.console.fake import a_memory
 from tests.support.state.directory import Directory
 from tests.support.state.fixtures import Driver
 from tests.support.state.phones import CONNECTOR
+from watchword.health import for_dashboard
 from watchword.v1 import cluster_pb2
 from watchword.v1.console_pb2 import OverviewProblem
 from watchword.v1.site_pb2 import ListMachinesResponse
@@ -18,9 +19,7 @@ DAY_S = 24 * 3600
 
 
 def shown(driver: Driver, status: cluster_pb2.GetStatusResponse) -> list[OverviewProblem]:
-    return overview.problems(
-        done(all_problems(status, ListMachinesResponse(), (), driver.state, driver.now_ms)).problems
-    )
+    return for_dashboard(done(all_problems(status, ListMachinesResponse(), (), driver.state, driver.now_ms)).problems)
 
 
 def found(driver: Driver, status: cluster_pb2.GetStatusResponse) -> dict[str, str]:

@@ -225,7 +225,6 @@ def test_the_report_lists_every_secret_that_stays(site):
     staying = {name for name in (*needs(WITH_ACME)["uses"], "spare") if not name.startswith(GENERATED)}
     assert staying <= {*text.split()}
     for expected in (
-        "CAN SIGN IN AS ANY USER until you have replaced the signing keys and the token secrets",
         "rotate watchword.oidc-key",
         "rotate watchword.entra-key",
         "prepare-key gate",

@@ -2,13 +2,14 @@
 
 import asyncio
 import json
+import os
 from pathlib import Path
 
 import pytest
 
 from datastore.files import RealFiles
-from datastore.keys import key_text, write_kek_file
-from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
+from datastore.keys import key_text, new_kek, write_kek_file
+from datastore.recipients import OpeningKeys, new_recovery_key
 from tests.support.client.fake_cluster import FakeCluster
 from tests.support.node.backups import new_ring
 from tools.backup import creation
@@ -47,14 +48,13 @@ def test_a_recipient_s_key_or_the_cluster_s_key_is_enough(fake_cluster: FakeClus
     status = keys.KeyStatus(kek_id=OTHER.id, previous_kek_id=KEK.id) if previous else keys.KeyStatus(kek_id=KEK.id)
     node.answers["GetKeys"] = [keys.GetKeysResponse(keys=status)]
     recovery = new_recovery_key(bytes_of)
-    word = recipient_text(recovery.recipient)
 
     async def check() -> None:
         async with Client(fake_cluster.profile()) as client:
-            await creation.check_keys(client, [], OpeningKeys((KEK,)))
-            await creation.check_keys(client, [word], OpeningKeys((recovery,)))
+            await creation.check_keys(client, OpeningKeys((KEK,)))
+            await creation.check_keys(client, OpeningKeys((recovery,)))  # it may be one of the site's
             with pytest.raises(InvalidArgument):
-                await creation.check_keys(client, [], OpeningKeys((recovery,)))
+                await creation.check_keys(client, OpeningKeys((new_kek(os.urandom),)))
 
     asyncio.run(check())
 

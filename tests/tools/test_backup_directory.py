@@ -87,8 +87,19 @@ def test_backups_are_sorted_by_log_index_even_if_a_clock_was_set_back(tmp_path: 
     assert later.name not in removed_of(tmp_path)
 
 
+def unverified(directory: Path, *, hours: int, index: int = 0) -> Path:
+    Path(f"{(path := put(directory, hours=hours, index=index))}.verified").unlink()
+    return path
+
+
+def test_a_backup_that_the_operator_has_named_is_never_removed(tmp_path: Path) -> None:
+    note(put(tmp_path, "before-the-upgrade.backup", hours=9))
+    _, older = put(tmp_path, index=2), put(tmp_path, hours=5, index=1)
+    assert removed_of(tmp_path) == names([older])
+
+
 def test_the_newest_good_backup_is_kept_even_if_the_numbers_are_zero(tmp_path: Path) -> None:
-    newest, middle, oldest = (put(tmp_path, f"{at}.backup", hours=at, index=9 - at) for at in range(3))
+    newest, middle, oldest = (unverified(tmp_path, hours=at, index=9 - at) for at in range(3))
     assert removed_of(tmp_path) == set(), "no backup was verified"
     note(oldest)
     assert removed_of(tmp_path) == names([newest, middle])
@@ -97,7 +108,7 @@ def test_the_newest_good_backup_is_kept_even_if_the_numbers_are_zero(tmp_path: P
 
 
 def test_the_record_of_another_file_does_not_make_a_backup_good(tmp_path: Path) -> None:
-    newest, oldest = (put(tmp_path, f"{at}.backup", hours=at, index=9 - at) for at in range(2))
+    newest, oldest = (unverified(tmp_path, hours=at, index=9 - at) for at in range(2))
     note(oldest)
     note(newest)
     assert removed_of(tmp_path) == names([oldest])
@@ -224,7 +235,7 @@ def test_prune_with_dry_run_prints_what_prune_removes(tmp_path: Path, capsys: py
 
 def test_prune_removes_nothing_if_no_backup_is_good(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     for at in range(3):
-        put(tmp_path, f"{at}.backup", hours=at)
+        unverified(tmp_path, hours=at)
     before = names(tmp_path.iterdir())
     assert run(["backup", "prune", str(tmp_path), "--keep-hourly", "1"]) == 0
     assert "verify one" in capsys.readouterr().err

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from datastore.backup_files import BackupFiles
 from datastore.files import RealFiles
 from datastore.keys import key_text, write_kek_file
 from datastore.verification_record import read_record
@@ -56,7 +57,7 @@ def test_a_good_backup_is_described_and_recorded_as_verified(place: Place, capsy
     assert (document["cluster_id"], document["incarnation"]) == (state.identity.cluster_id, 1)
     assert (document["index"], document["term"]) == (state.position.index, state.position.term)
     assert (document["created"], document["users"], document["tokens"]) == (CREATED_MS, 2, 3)
-    record = read_record(RealFiles(), str(place.backup))
+    record = read_record(BackupFiles(), str(place.backup))
     assert record is not None
     assert record.digest == document["digest"]
     assert record.opened
@@ -114,7 +115,7 @@ def test_a_bad_file_has_an_exit_code_and_a_reason(
     assert "join" not in document["message"], "it is no node's own file"
     assert ("--kek" in document["message"]) == (what == "other key")
     assert "truncated" in document["message"] or what != "cut"
-    assert read_record(RealFiles(), str(place.backup)) is None
+    assert read_record(BackupFiles(), str(place.backup)) is None
 
 
 def test_wrong_use(place: Place, capsys: pytest.CaptureFixture[str]) -> None:

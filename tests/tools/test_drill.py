@@ -162,7 +162,7 @@ def test_a_bad_file_ends_the_drill_before_a_node_is_made(node: Stopped, watchwor
     backup.write_bytes(b"")
     assert watchword("--from", backup)[0] == 1
     assert watchword("--from", tmp_path / "none")[1]["error"] == "NOT_FOUND"
-    assert watchword("--from", tmp_path)[1]["message"] == f"{tmp_path} is a directory; name one of its files"
+    assert "nor one with backups" in watchword("--from", tmp_path)[1]["message"]
 
 
 def test_the_wrong_key_and_wrong_use(node: Stopped, watchword: Run, tmp_path: Path) -> None:

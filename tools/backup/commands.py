@@ -196,6 +196,17 @@ def _verified(backup: "Listed", now_ms: int) -> str:
     return f"{backup.how} {f'{duration(max(0, now_ms - at_ms))} ago' if is_terminal() else moment(at_ms)}"
 
 
+PruneKekOption = Annotated[
+    list[Path] | None,
+    typer.Option(
+        "--kek",
+        help="Decrypt the newest backups with this key to check all their records. May be repeated.",
+        metavar="FILE",
+        show_default=False,
+    ),
+]
+
+
 @command(backups, "prune")
 def prune(
     session: Session,
@@ -204,15 +215,7 @@ def prune(
     keep_daily: Annotated[int | None, typer.Option(metavar="N", min=0, help="Keep N daily backups.")] = None,
     keep_weekly: Annotated[int | None, typer.Option(metavar="N", min=0, help="Keep N weekly backups.")] = None,
     keep_monthly: Annotated[int | None, typer.Option(metavar="N", min=0, help="Keep N monthly backups.")] = None,
-    kek: Annotated[
-        list[Path] | None,
-        typer.Option(
-            "--kek",
-            help="Decrypt the newest backups with this key to check all their records. May be repeated.",
-            metavar="FILE",
-            show_default=False,
-        ),
-    ] = None,
+    kek: PruneKekOption = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only print what would be removed.")] = False,
 ) -> ExitCode:
     """Delete old backups according to a retention policy.

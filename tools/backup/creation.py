@@ -12,7 +12,7 @@ from typing import Any
 
 from datastore.backup_files import BackupFiles
 from datastore.errors import DatastoreError, NotFound, StorageFailed
-from datastore.recipients import OpeningKeys, load_recipient, parse_recipient, recipient_text
+from datastore.recipients import OpeningKeys, load_recipient, recipient_text
 from datastore.wrapping import Opens
 from tools.backup.receiving import NotStored, Receiving, Target
 from tools.backup.verification import note_verification
@@ -33,7 +33,7 @@ def _recipient_text(given: str) -> str:
         return recipient_text(load_recipient(BackupFiles(given), given))
     except NotFound as error:
         raise InvalidArgument(
-            f"--recipient {one_line(given)}: this is neither a file nor a recipient's key",
+            f"--recipient {one_line(given)}: this is neither a file nor recovery keys key",
             field="recipient",
             advice=(
                 "specify the recovery.pub file from `watchword key recovery-pair`, or the key in it, which begins "
@@ -44,7 +44,7 @@ def _recipient_text(given: str) -> str:
         raise InvalidArgument(f"--recipient: {error.problem}", field="recipient", advice=error.advice) from error
 
 
-async def check_keys(client: Client, recipients: Sequence[str], keys: OpeningKeys) -> None:
+async def check_keys(client: Client, keys: OpeningKeys) -> None:
     """Check that the keys can decrypt the backup, before a node creates and records one.
 
     Raises:
@@ -55,9 +55,8 @@ async def check_keys(client: Client, recipients: Sequence[str], keys: OpeningKey
     except Unexpected:
         return  # older releases lack this call; the backup is still decrypted later
     needed = [kek_id for kek_id in (cluster.kek_id, cluster.previous_kek_id) if kek_id]
-    recipient_ids = {parse_recipient("the recipient", word).id for word in recipients}
-    may_be_of_site = len(keys.keks) < len(keys.keys)  # only the node knows its recipients
-    if needed and not may_be_of_site and not {*needed, *recipient_ids} & set(keys.ids):
+    has_recovery_key = len(keys.keks) < len(keys.keys)  # only the node knows its recipients
+    if needed and not has_recovery_key and not {*needed} & set(keys.ids):
         raise InvalidArgument(
             f"no backup was made: the cluster's key-encryption key is {' or '.join(needed)}, the keys given are"
             f" {' and '.join(keys.ids)}",
@@ -72,7 +71,7 @@ async def back_up(
 ) -> None:
     """The work of `watchword backup create`. Without a target, the backup goes to standard output."""
     if keys is not None:
-        await check_keys(client, recipients, keys)
+        await check_keys(client, keys)
     document = await (
         create(client, target, recipients, keys) if target else _to_standard_output(client, recipients, keys)
     )

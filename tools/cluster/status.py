@@ -110,13 +110,9 @@ async def status(
     else:
         session.output.answer({}, *trial_lines(view), first_line(view, health))
         print_tables(session, view, services, is_brief=is_brief)
-        for line in (
-            *drain_lines(view),
-            *services_view.floating_lines(site),
-            *recovery_view.lines_of(health.recovery, now_ms(), is_brief=is_brief),
-            *services_view.offsite_lines(site),
-        ):
-            session.output.answer({}, line)
+        recovery = recovery_view.lines_of(health.recovery, now_ms(), is_brief=is_brief)
+        floating, offsite = services_view.floating_lines(site), services_view.offsite_lines(site)
+        session.output.answer({}, *drain_lines(view), *floating, *recovery, *offsite)
     shown = [each for each in problems if session.output.verbose or not each.caused_by]
     for line in problem_lines(shown, is_brief=is_brief):
         session.output.note(line)

@@ -9,7 +9,7 @@ import typer
 from agent.machine.volumes import node_directory
 from tools.nodes.commands import HostsOption, LocationOption, MetricsOption
 from tools.restore.arguments import RestoreArguments
-from tools.session import Session, command
+from tools.session import Command, Session, command
 from tools.times import moment_ms
 
 COUNTER_JUMP = 20
@@ -217,8 +217,12 @@ OPTION_GROUPS = {
 }
 
 
+class _Grouped(Command):
+    option_groups = OPTION_GROUPS
+
+
 def register(app: typer.Typer) -> None:
-    command(app, "restore", option_groups=OPTION_GROUPS)(restore)
+    command(app, "restore", cls=_Grouped)(restore)
 
 
 def restore(

@@ -21,7 +21,7 @@ def drill(
         typer.Option(
             "--from",
             metavar="FILE|DIR",
-            help="Test this backup or copy of mfa.data; with --stored or --kit, this folder.",
+            help="Test this backup, copy of mfa.data, or folder of backups.",
             show_default=False,
         ),
     ] = None,

@@ -12,6 +12,7 @@ import asyncio
 import os
 import shutil
 import time
+import tomllib
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -39,8 +40,6 @@ from datastore.recipients import Recipient, SealingKeys, parse_recipient
 from datastore.sealed import Sealing
 from datastore.verification_record import sha256_of
 from datastore.wrapping import KeyRing, new_data_key
-from watchword.text_files import UnusableFile
-from watchword.toml_files import settings_in
 
 T = TypeVar("T")
 
@@ -199,9 +198,9 @@ class OnDemandBackups:
 def recipients_in(site_file: bytes) -> list[str]:
     """The site's recipients. If they are invalid, no machine has taken the file, and backups go on without them."""
     try:
-        named = msgspec.convert(settings_in(site_file)["backups"]["recipients"], list[str])
+        named = msgspec.convert(tomllib.loads(site_file.decode())["backups"]["recipients"], list[str])
         _parse_recipients(named)
-    except (UnusableFile, KeyError, TypeError, msgspec.ValidationError, NoRecipient):
+    except (ValueError, RecursionError, KeyError, TypeError, msgspec.ValidationError, NoRecipient):
         return []
     return named[: limits.BACKUP_RECIPIENTS_MAX]
 

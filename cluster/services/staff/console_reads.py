@@ -39,6 +39,7 @@ from cluster.state.core.records import Role
 from cluster.state.tokens import reads as token_reads
 from cluster.state.users import reads as user_reads
 from cluster.state.users.reads import get_details
+from watchword.health import for_dashboard
 from watchword.v1 import console_pb2 as messages
 from watchword.v1 import console_pb2_grpc
 
@@ -155,7 +156,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             await asyncio.wait_for(self._refresh(), COUNTED_WITHIN_S)
             known = await self._count()
         state = self._gateway.state
-        found = overview.problems((await in_slices(self._problems())).problems)
+        found = for_dashboard((await in_slices(self._problems())).problems)
         now_ms = self._wall_ms()
         answer = await in_slices(self._hours.figures(state, request.since_ms, now_ms))
         answer.problems.extend(found)

@@ -1,7 +1,7 @@
 """Builds the console's overview: problems of the cluster and its connectors, and the recent sign-ins."""
 
 from collections import Counter, defaultdict
-from collections.abc import Generator, Iterable, Mapping
+from collections.abc import Generator, Mapping
 from itertools import islice
 from typing import Final, NamedTuple, TypeAlias
 
@@ -15,31 +15,10 @@ from cluster.state.users.reads import get_details
 from cluster.state.users.records import FRAUD_REPORTS
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import console_pb2 as messages
-from watchword.v1.problems_pb2 import SEVERITY_CRITICAL, SEVERITY_NOTICE, SiteProblem
 
 FRAUD_REPORTS_MAX: Final = 20
 APPLICATIONS_MAX: Final = 20  # per hour
 PERIOD_APPLICATIONS_MAX: Final = 1_000
-
-
-def problems(found: Iterable[SiteProblem]) -> list[messages.OverviewProblem]:
-    """Return the problems that are not acknowledged, in the overview's form."""
-    return [
-        messages.OverviewProblem(
-            name=each.name,
-            urgent=each.severity == SEVERITY_CRITICAL,
-            notice=each.severity == SEVERITY_NOTICE,
-            since_ms=each.since_ms,
-            until_ms=each.until_ms,
-            subject=each.subject or each.machine,
-            count=each.count,
-            text=each.cause or each.text.removeprefix(f"{each.machine}: "),
-            run=each.run,
-            consequence=bool(each.caused_by),
-        )
-        for each in found
-        if not each.acknowledged
-    ]
 
 
 def fraud_reports(

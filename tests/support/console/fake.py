@@ -13,6 +13,8 @@ from connectors.directory.run_state import Memory, packed
 from connectors.directory.users import Problem, Trouble
 from tests.support.web.in_process import FakeCluster
 from watchword import errors
+from watchword.health import for_dashboard
+from watchword.problems import Answers, critical, warning
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import codes_pb2 as codes
@@ -22,6 +24,7 @@ from watchword.v1 import phones_pb2 as phones
 from watchword.v1 import settings_pb2
 from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.identities_pb2 import DeletedUser
+from watchword.v1.problems_pb2 import SiteProblem
 from watchword.v1.site_pb2 import GetSiteResponse, ListMachinesResponse
 
 NOW_MS = 1_798_000_000_000
@@ -94,10 +97,15 @@ LOCKED = console.Hindrance(
 )
 
 
+PROBLEMS = (
+    warning("mail_failed", "", count=3, since_ms=NOW_MS - HOUR_MS),
+    critical("node_away", "", machine="node-3", since_ms=NOW_MS - 5 * MINUTE_MS),
+)
+
+
 def an_overview() -> console.GetOverviewResponse:
     found = console.GetOverviewResponse(now_ms=NOW_MS, people=812)
-    found.problems.add(name="mail_failed", count=3, since_ms=NOW_MS - HOUR_MS)
-    found.problems.add(name="node_away", subject="node-3", urgent=True, since_ms=NOW_MS - 5 * MINUTE_MS)
+    found.problems.extend(for_dashboard(PROBLEMS))
     found.fraud_reports.add(user_id="bert", display_name="Bert Lind", at_ms=NOW_MS - HOUR_MS, client=VPN, blocked=True)
     found.fraud_report_count = 1
     found.states.add(state=console.PERSON_STATE_LOCKED, count=2)
@@ -203,6 +211,12 @@ class FakeConsoleCluster(FakeCluster):
 
     async def get_status(self) -> GetStatusResponse:
         return GetStatusResponse()
+
+    async def get_statuses(self, *, timeout_s: float) -> Answers:
+        return {"": await self.get_status()}
+
+    async def list_problems(self, _statuses: Answers) -> list[SiteProblem]:
+        return [*PROBLEMS]
 
     async def get_site(self) -> GetSiteResponse:
         return GetSiteResponse()

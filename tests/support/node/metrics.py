@@ -12,7 +12,7 @@ from tests.support.services.certificates import Authority
 from tests.support.services.direct_node import START_MS, first_state
 from watchword.v1 import cluster_pb2
 from watchword.v1.leases_pb2 import Lease
-from watchword.v1.site_pb2 import OffsiteCopy
+from watchword.v1.site_pb2 import Drill, ListMachinesResponse, OffsiteCopy
 
 
 def page() -> bytes:
@@ -33,6 +33,8 @@ def page() -> bytes:
         last_backup=cluster_pb2.LastBackup(made_ms=1),
         leases=[Lease(name="voice", held=True)],
     )
+    status.node.archive.restorable.parts.add(from_ms=1, until_ms=2)
+    site = ListMachinesResponse(last_drill=Drill(at_ms=1))
     consensus = MagicMock(state=first_state())
     consensus.observation.measures = measures
     consensus.engine.status.return_value = engine
@@ -43,4 +45,6 @@ def page() -> bytes:
         9, 1.5, 8, 60.0, 1.5, 2, archive_failing=False, backup_failing=False
     )
     chain = Authority().server_identity().chain_pem
-    return Exposition(Sources(consensus, views, MagicMock(), lambda: chain, lambda: OffsiteCopy(age_ms=1))).page()
+    return Exposition(
+        Sources(consensus, views, MagicMock(), lambda: chain, lambda: OffsiteCopy(age_ms=1), machines=lambda: site)
+    ).page()

@@ -1,0 +1,62 @@
+"""Mutants for what is said about backups. Most bring back a fault of release 0.6.0."""
+
+from cluster.node.backup import periods
+from cluster.node.backup.readings import Readings
+from cluster.node.backup.schedule import BackupSchedule
+from datastore import archive_directory, retention
+from tests.mutants.credentials import editing
+from tests.mutants.mutant import Mutant, Test
+from tools.restore import drill_stored, preparation
+
+TRUE = "what is said about backups, a restore delivers"
+_MONTHS = "months.py::test_months"
+
+_ROWS = (
+    ("period_trusts_a_read_file", Readings.of, " or known[0] != version", "", _MONTHS, "DataRefusedError"),
+    ("period_shrinks_unnoticed", periods.lost, "each.backup_ms > pruned_until_ms", "False", _MONTHS, "not reported"),
+    ("pruning_is_a_loss", periods.lost, "each.backup_ms > pruned_until_ms", "True", _MONTHS, "without damage"),
+    (
+        "foreign_file_is_ours",
+        archive_directory.list_directory,
+        "_begins_like_ours(files, path)",
+        "True",
+        _MONTHS,
+        "drill fails",
+    ),
+    (
+        "drill_ignores_the_root",
+        drill_stored.drilled,
+        "prepare(request,",
+        "prepare(Request(request.source, type(request.keys)(request.keys.opening), request.wanted),",
+        _MONTHS,
+        "the restore refuses",
+    ),
+    (
+        "pruning_widens_a_gap",
+        retention.irreplaceable,
+        "not is_reached or ",
+        "",
+        "losses.py::test_one_changed_bit_makes_a_gap_that_pruning_does_not_widen",
+        "has grown",
+    ),
+    (
+        "manual_backup_postpones",
+        BackupSchedule._is_due,
+        "seen.scheduled.created_ms",
+        "seen.newest.created_ms",
+        "losses.py::test_manual_backups_do_not_postpone_the_schedule",
+        "postponed",
+    ),
+    (
+        "renamed_files_pass",
+        preparation._damage,
+        "recovered.hiding",
+        "()",
+        "preparation.py::test_renamed_files_fail_the_tests_and_warn_a_restore",
+        "are ignored",
+    ),
+)
+MUTANTS = tuple(
+    Mutant(name, TRUE, editing(*edit), Test(f"tests/recovery/test_{test}"), complaint)
+    for name, *edit, test, complaint in _ROWS
+)
