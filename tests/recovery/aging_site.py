@@ -73,7 +73,7 @@ class AgingSite:
         self.recovery_key, self.log = new_recovery_key(os.urandom), make_logger(io.StringIO(), "error")
         self.options = BackupOptions(keep_hourly=3, keep_daily=2, keep_weekly=2, keep_monthly=1)
         self.history, self.kits, self.events, self.has_reported_loss = [], [], [], False
-        self.mounted_as = Folder.SHARED
+        self.mounted_as, self.was_damaged = Folder.SHARED, False
         self._begin(cluster.state, cluster.identity)
         self._make_kit()
 

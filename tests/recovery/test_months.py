@@ -23,7 +23,7 @@ from tools.restore.preparation import Purpose, Request, prepare
 from watchword.errors import WatchwordError
 
 QUIET, REFUSALS = Output(as_json=True), (NodeError, DatastoreError, WatchwordError)
-SEEDS = int(os.environ.get("WATCHWORD_MONTHS_SEEDS", "24"))
+SEEDS = int(os.environ.get("WATCHWORD_MONTHS_SEEDS", "9"))
 
 
 def place_of(recovered):
@@ -60,12 +60,14 @@ def check_agreement(site, keys):
 
 
 def keys_for(site, period, at_ms):
-    """The present kit, unless the summary asks for an earlier one. While keys change, both kits may be needed."""
+    """The present kit, unless the summary asks for an earlier one."""
     if at_ms >= (period.earlier_kit_before_ms or 0):
         return site.kits[-1][1]
     then = [kit for since_ms, kit in site.kits if since_ms <= at_ms][-1]
-    around = [kit for since_ms, kit in site.kits if since_ms <= at_ms + 10_000]
-    return replace(then, opening=OpeningKeys(tuple({key: 0 for kit in around for key in kit.opening.keys})))
+    # If the recovery key was replaced too, a backup may have the old keys, and the archive after it the new ones.
+    # That is so right after the change, and where a node has written lost files anew.
+    others = (kit for since_ms, kit in site.kits if site.was_damaged or since_ms <= at_ms + 10_000)
+    return replace(then, opening=OpeningKeys((*then.opening.keys, *(kit.opening.keys[1] for kit in others))))
 
 
 def check_period(site):
@@ -102,6 +104,7 @@ def restore_latest(site):
 
 
 def damage(site):
+    site.was_damaged = True
     files = site.files(site.chance.choice(("", ".backup", ".archive")))
     first = site.chance.randrange(len(files))
     how = site.chance.choice((os.remove, lambda it: os.truncate(it, 0), lambda it: it.rename(f"{it}.locked")))

@@ -117,7 +117,7 @@ def test_haproxy_refuses_others_first_and_has_only_local_servers(launched):
 @pytest.mark.usefixtures("in_trial")
 async def test_no_change_is_sent_to_a_directory():
     writer = mock.Mock()
-    with pytest.raises(ServerFailed, match="trial"):
+    with pytest.raises(ServerFailed, match="rehearsal"):
         await Session(mock.Mock(), writer, 1).swap_value("cn=anna", "unicodePwd", b"old", b"new")
     assert writer.mock_calls == []
 

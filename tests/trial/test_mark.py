@@ -17,7 +17,6 @@ from cluster.state.restored_state import Options
 from cluster.state.site import machines
 from cluster.state.site.commands import AddMachine, IssueToMachine
 from cluster.state.site.records import MACHINES
-from datastore.files import RealFiles
 from tests.support.setup.hosts import FolderHost
 from tests.support.state.restored import restore
 from tests.support.state.site import PREFIX, new_site
@@ -60,7 +59,7 @@ async def test_a_trial_takes_no_node_and_makes_no_backup(command):
 def test_a_trials_data_begins_no_other_cluster(tmp_path):
     """Every restore, failover and drill makes this check."""
     with pytest.raises(DataRefusedError, match="data of a rehearsal"):
-        check_restore(RealFiles(), mock.Mock(state=restored(TRIAL).state), mock.Mock(directory=tmp_path), 0)
+        check_restore(mock.Mock(state=restored(TRIAL).state), mock.Mock(directory=tmp_path), 0)
 
 
 def test_only_a_trial_hides_the_problems_that_follow_from_its_limits():
