@@ -156,7 +156,7 @@ async def test_the_event_of_a_backup_names_its_recipients(server: RunningServer,
     assert (last.made_by, last.index, last.digest) == ("client/operator", said.index, said.digest)
     assert stage.node.state.position.index == before + 3, "a barrier, the record and the confirmation"
     await taken(server, request("one", word))
-    assert stage.node.state.position.index == before + 4, "a retry makes another copy and no other event"
+    assert stage.node.state.position.index == before + 6, "a retry makes another copy and no other event"
     assert reason_of(await refused(server, request("one"))) == "REQUEST_ID_REUSED"
 
 

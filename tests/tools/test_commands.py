@@ -406,6 +406,8 @@ def test_status(watchword: Run, node: FakeNode) -> None:
             "services",
             "offsite",
             "floating_addresses",
+            "verdict",
+            "recovery",
             "problems",
         ),
     ]
