@@ -16,7 +16,8 @@ POLL_S: Final = 1.0
 ANSWER_S: Final = 4.0  # for an application; far less than the time after which another server takes the disconnect
 FINISHED_MAX: Final = 256
 ENDED: Final = messages.DISCONNECT_RESULT_ENDED
-NOTHING_OPEN: Final = messages.DISCONNECT_RESULT_NOTHING_OPEN
+PARTLY_ENDED: Final = messages.DISCONNECT_RESULT_PARTLY_ENDED
+NOT_FOUND: Final = messages.DISCONNECT_RESULT_NOTHING_OPEN
 REFUSED: Final = messages.DISCONNECT_RESULT_REFUSED
 NO_ANSWER: Final = messages.DISCONNECT_RESULT_NO_ANSWER
 
@@ -28,6 +29,8 @@ class DisconnectQueue(Protocol):
     """The methods of `watchword.client.Client` with which a protocol's servers record sign-ins and take disconnects."""
 
     async def record_signed_in(self, user_id: str, application: str, name: bytes, place: bytes) -> bool: ...
+
+    async def record_without_session(self, user_id: str, application: str, subject: bytes, index: bytes) -> bytes: ...
 
     async def take_disconnects(
         self, applications: Iterable[str], finished: Iterable[FinishedDisconnect]
@@ -73,8 +76,15 @@ async def _send_all(send: Sender, batch: Sequence[Disconnect], log: FilteringBou
     outcomes = await asyncio.gather(*map(send_one, batch))
     for problem in sorted({problem for _, problem in outcomes if problem}):
         log.warning("disconnect_failed", application=batch[0].application, problem=problem)
-    answers = zip(batch, outcomes, strict=True)
-    return [FinishedDisconnect(disconnect_id=each.disconnect_id, result=result) for each, (result, _) in answers]
+    return [_finished(each, result) for each, (result, _) in zip(batch, outcomes, strict=True)]
+
+
+def _finished(disconnect: Disconnect, result: DisconnectResult.ValueType) -> FinishedDisconnect:
+    """A node of release 0.6.0 would refuse the result PARTLY_ENDED."""
+    is_partial = result == PARTLY_ENDED
+    return FinishedDisconnect(
+        disconnect_id=disconnect.disconnect_id, result=ENDED if is_partial else result, is_partial=is_partial
+    )
 
 
 @asynccontextmanager

@@ -135,6 +135,20 @@ class ChallengeCalls(Calls):
         with newer_call():
             return (await self._call(lambda stubs: stubs.challenges.RecordSignedIn, request)).admitted
 
+    async def record_without_session(self, user_id: str, application: str, subject: bytes, index: bytes) -> bytes:
+        """Internal: The same for an ID token. Returns the user's `sid` there, or else `index`; empty if refused."""
+        request = disconnects.RecordSignedInRequest(
+            request_id=self._request_id(None),
+            user_id=text("user_id", user_id),
+            application=application,
+            name=subject,
+            place=index,
+            without_session=True,
+        )
+        with newer_call():
+            answer = await self._call(lambda stubs: stubs.challenges.RecordSignedIn, request)
+        return (answer.place or index) if answer.admitted else b""
+
     async def take_disconnects(
         self, applications: Iterable[str], finished: Iterable[disconnects.FinishedDisconnect]
     ) -> disconnects.TakeDisconnectsResponse:

@@ -42,12 +42,15 @@ class PeopleCalls(Calls):
         *,
         lease: people.HeldLease | None = None,
         request_id: str | None = None,
+        approves_disconnects: bool = False,
     ) -> Sequence[WatchwordError | None]:
         """Add and change up to CHANGES_MAX users, independently of each other.
 
         Returns one element for each change, in the same order: None if it was made, or else the error.
+        With `approves_disconnects`, an operator's changes are not held to the setting `disconnects_max`.
         """
         request = people.PutPeopleRequest(request_id=self._request_id(request_id), changes=changes, lease=lease)
+        request.approves_disconnects = approves_disconnects
         return _refusals(await self._call(lambda stubs: stubs.people.PutPeople, request))
 
     async def check_people(
@@ -141,6 +144,11 @@ class PeopleCalls(Calls):
         request = people.ApproveConnectorRequest(
             request_id=self._request_id(request_id), name=text("name", name), run=text("run", run)
         )
+        await self._call(lambda stubs: stubs.people.ApproveConnector, request)
+
+    async def approve_revision(self, revision: int) -> None:
+        """Internal: Approve the disconnects that a revision of the site file causes."""
+        request = people.ApproveConnectorRequest(request_id=self._request_id(None), site_revision=revision)
         await self._call(lambda stubs: stubs.people.ApproveConnector, request)
 
     async def settle_disconnects(self, lease: people.HeldLease, allowed: int) -> int:

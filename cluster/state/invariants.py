@@ -20,7 +20,15 @@ from cluster.state.app.records import (
     AppDevice,
 )
 from cluster.state.apply import State
-from cluster.state.browsers.records import BROWSERS, BROWSERS_MAX, WEB_SESSIONS, WEB_SESSIONS_MAX, Browsers, WebSessions
+from cluster.state.browsers.records import (
+    BROWSERS,
+    BROWSERS_MAX,
+    SPENT_SESSIONS_MAX,
+    WEB_SESSIONS,
+    WEB_SESSIONS_MAX,
+    Browsers,
+    WebSessions,
+)
 from cluster.state.challenges.challenges import ID_BYTES as CHALLENGE_ID_BYTES
 from cluster.state.challenges.records import (
     CHALLENGES,
@@ -287,6 +295,7 @@ def _browsers(state: State, key: bytes, own: Browsers) -> str | None:
 
 def _web_sessions(state: State, key: bytes, own: WebSessions) -> str | None:
     is_fine = state.packed(USERS, key) is not None and len(own.sessions) <= WEB_SESSIONS_MAX
+    is_fine = is_fine and len(own.spent) <= SPENT_SESSIONS_MAX
     return None if is_fine else "a user has too many sessions of single sign-on, or there is no such user"
 
 

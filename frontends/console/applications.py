@@ -16,6 +16,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+from cluster.state.site.declarations import DISCONNECTING
 from cluster.state.site.peers import has_plain_peers, is_plain_url, wrong_details
 from cluster.state.site.records import (
     EDITABLE_KINDS,
@@ -24,6 +25,7 @@ from cluster.state.site.records import (
     KINDS_WITH_SECRET,
     KINDS_WITHOUT_REMOVAL,
     SECRET_NAME,
+    TURN,
     WEB_KINDS,
     Application,
     Details,
@@ -49,7 +51,7 @@ from watchword.v1.site_pb2 import ApplicationDetails, EditableApplication, GetSi
 
 APPLICATIONS: Final = "/console/applications"
 APPLICATION: Final = "/console/application"
-_IN_FORM: Final = ("password", "first_factor", "checked_service_accounts")  # the options that decide who gets in
+_IN_FORM: Final = ("password", "first_factor", "checked_service_accounts", "single_sign_on")  # they decide who gets in
 
 
 class Kind(NamedTuple):
@@ -170,7 +172,8 @@ class Entered(NamedTuple):
     unreadable_metadata: str = ""
     saml: importing.ImportedMetadata | None = None  # of a new application
     metadata: str = ""  # as it was pasted, so that a corrected form still has it
-    single_sign_on: bool = False  # of a new application
+    single_sign_on: bool = False
+    had_single_sign_on: bool = False  # when the form was opened, so that sending it twice makes the same request
 
 
 @lru_cache(maxsize=1)  # a large site takes long to parse
@@ -205,7 +208,10 @@ class ApplicationPages:
             (name, names.get(name, name), each["kind"], editable.peers_of(each), each.get("permitted_groups", ()))
             for name, each in sorted(tables.get("applications", {}).items())
         ]
-        return self.console.page("applications", staff, rows=rows, kinds=KINDS, has_site=bool(site.revision))
+        held = await staff.client.get_connector(TURN)  # the disconnects that wait, and that no directory has caused
+        return self.console.page(
+            "applications", staff, rows=rows, kinds=KINDS, has_site=bool(site.revision), connector=held
+        )
 
     @signed_in
     async def console_application_kinds(self, _: Request, staff: Staff) -> Response:
@@ -257,6 +263,7 @@ class ApplicationPages:
             unmet=unmet,
             has_secret="secret" in options,
             is_starting=is_starting,
+            disconnect_option=DISCONNECTING.get(options["kind"], ""),
             is_without_sessions=name in site.without_sessions,
             is_editable=name in site.editable,
             table=texts.dumped({"applications": {name: options}}),
@@ -269,7 +276,11 @@ class ApplicationPages:
         name, kind = request.query_params.get("name", ""), request.query_params.get("kind", "")
         if name in site.editable and (found := editable.application_of(name, tables["applications"][name])):
             shown, details = (await names_of(staff)).get(name, name), editable.details_of(tables["applications"][name])
-            return self._form(staff, site, tables, Entered(name, found, False, site.revision, shown, details))
+            is_shared = bool(tables["applications"][name].get("single_sign_on"))
+            entered = Entered(name, found, False, site.revision, shown, details)
+            return self._form(
+                staff, site, tables, entered._replace(single_sign_on=is_shared, had_single_sign_on=is_shared)
+            )
         if name or kind not in site.addable:
             return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="application_fixed"))
         new = Application(kind, (), checks_passwords=kind in {"radius", *WEB_KINDS} and site.has_directory)
@@ -314,8 +325,9 @@ class ApplicationPages:
             message.details.saml.CopyFrom(choices)
         if saml and is_plain_url(saml.slo_url):
             message.details.slo_url = saml.slo_url
-        if entered.single_sign_on:
-            message.details.single_sign_on = True
+        if entered.single_sign_on != entered.had_single_sign_on:
+            message.details.single_sign_on = entered.single_sign_on
+            message.details.switches_single_sign_on = not entered.is_new
         request_id = self.console.request_id(
             form, "application", entered.name, message.SerializeToString(deterministic=True).hex()
         )
@@ -343,6 +355,7 @@ class ApplicationPages:
         if entered.is_new or stored is None or ("reviewed" in form and not is_download):
             return None
         written = options_of(name, entered.application, entered.details)
+        written |= {"single_sign_on": True} if entered.single_sign_on else {}
         options = {each: value for each, value in stored.items() if each not in _IN_FORM} | {
             each: written[each] for each in _IN_FORM if each in written
         }
@@ -432,7 +445,8 @@ def entered_in(form: Mapping[str, str], tables: Tables) -> Entered:
         metadata,
         saml,
         form.get("metadata", ""),
-        is_new and is_web and "single_sign_on" in form,
+        is_web and "single_sign_on" in form,
+        is_web and "had_single_sign_on" in form,
     )
 
 

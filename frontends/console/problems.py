@@ -5,6 +5,7 @@ from typing import Final, NamedTuple
 
 from markupsafe import Markup, escape
 
+from cluster.state.site.records import TURN
 from frontends.console.clock import Clock
 from frontends.console.connectors import DIRECTORY
 from frontends.console.pages import address
@@ -61,7 +62,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         "/directory",
     ),
     "disconnects_wait": Plain(
-        said("A synchronization has taken many users out of an application’s permitted groups: %(count)s."),
+        said("A change has taken many users out of an application’s permitted groups: %(count)s."),
         said("They can’t sign in, but stay connected until an operator approves it."),
         said("Review"),
         "/directory",
@@ -352,5 +353,6 @@ def shown(problem: OverviewProblem, clock: Clock) -> Shown:
         text = escape(risk_of(problem.subject)) or text
     page = f"/console{plain.page}" if plain.page else ""
     if page == DIRECTORY:
-        page = address(page, name=problem.subject)
+        lease = problem.subject.partition(" ")[0]
+        page = "/console/applications" if lease == TURN else address(page, name=lease)
     return Shown(title, text, plain.label, page, problem.urgent)

@@ -44,7 +44,10 @@ TOGETHER: Final = {
         said("Email these users a link to enroll, or to choose a missing PIN?"),
     ),
     "enable": (said("Enable"), said("Enable these users?")),
-    "disable": (said("Disable"), said("Disable these users? They will no longer be able to sign in.")),
+    "disable": (
+        said("Disable"),
+        said("Disable these users? They can no longer sign in, and open sessions end wherever disconnects are set up."),
+    ),
     "join": (said("Add to group"), said("Add these users to the group?")),
     "leave": (said("Remove from group"), said("Remove these users from the group?")),
 }

@@ -14,7 +14,7 @@ from frontends.console import attempts, remedies, sign_in_problems
 from frontends.console.devices import device_of
 from frontends.console.notices import REFUSED, WRONG
 from frontends.console.pages import Console, Staff, signed_in
-from frontends.console.words import DISCONNECTS, FAILED_DISCONNECTS, REASONS, ROLES, STATES
+from frontends.console.words import DISCONNECTS, FAILED_DISCONNECTS, REASONS, ROLES, STATES, disconnect_text
 from frontends.web.forms import form_of
 from frontends.web.languages import said, translated
 from frontends.web.method_labels import METHODS
@@ -124,6 +124,7 @@ class UserPage:
             bypass_buttons=remedies.for_bypass(found.may),
             devices=devices,
             described=attempts.described,
+            disconnect_text=disconnect_text,
             sending=DISCONNECT_RESULT_SENDING,
             sign_out=lambda session: remedies.Button(said("Sign out"), "end-session", token_id=session.browser_id),
             forget=lambda browser: remedies.Button(said("Forget"), "forget-browser", token_id=browser.browser_id),

@@ -28,18 +28,27 @@ DISCONNECTS: Final[Mapping[int, str]] = {
     disconnects.DISCONNECT_RESULT_NEEDS_APPROVAL: said("Waiting for an operator’s approval"),
     disconnects.DISCONNECT_RESULT_SENDING: said("Disconnecting…"),
     disconnects.DISCONNECT_RESULT_ENDED: said("Disconnected"),
-    disconnects.DISCONNECT_RESULT_NOTHING_OPEN: said("Nothing was open"),
+    disconnects.DISCONNECT_RESULT_NOTHING_OPEN: said(
+        "Not found by the gateway. Check its session list, since it may need more than a name."
+    ),
+    disconnects.DISCONNECT_RESULT_PARTLY_ENDED: said("Sessions were ended. Check the application for others."),
+    disconnects.DISCONNECT_RESULT_SHARED_NAME: said(
+        "Another user has signed in with the same name. End the sessions in the application."
+    ),
     disconnects.DISCONNECT_RESULT_REFUSED: said("Refused. End the sessions in the application."),
     disconnects.DISCONNECT_RESULT_NO_ANSWER: said("No answer. End the sessions in the application."),
     disconnects.DISCONNECT_RESULT_RETRYING: said("No answer yet. Watchword keeps trying."),
     disconnects.DISCONNECT_RESULT_NOT_SENT: said("Not sent. End the sessions in the application."),
-    disconnects.DISCONNECT_RESULT_SIGNED_IN_AGAIN: said("Has signed in again since"),
-    disconnects.DISCONNECT_RESULT_NO_SIGN_IN: said("No sign-in since disconnects were set up"),
-    disconnects.DISCONNECT_RESULT_UNREACHABLE: said("Can’t be reached. End the sessions in the application."),
+    disconnects.DISCONNECT_RESULT_SIGNED_IN_AGAIN: said(
+        "Has signed in again since. Check the application for earlier sessions."
+    ),
+    disconnects.DISCONNECT_RESULT_NO_SIGN_IN: said("No sign-in was recorded, so nothing was sent"),
+    disconnects.DISCONNECT_RESULT_UNREACHABLE: said("Not set up. End the sessions in the application."),
 }
 FAILED_DISCONNECTS: Final = frozenset(
     {disconnects.DISCONNECT_RESULT_REFUSED, disconnects.DISCONNECT_RESULT_NO_ANSWER}
     | {disconnects.DISCONNECT_RESULT_RETRYING, disconnects.DISCONNECT_RESULT_NOT_SENT}
+    | {disconnects.DISCONNECT_RESULT_SHARED_NAME}
 )
 # The reasons for a rejected sign-in. An accepted one needs no reason.
 REASONS: Final[Mapping[int, str]] = {
@@ -88,3 +97,12 @@ REASONS: Final[Mapping[int, str]] = {
     authentication.REASON_REQUEST_NOT_MET: said("application’s requirements not met"),
     authentication.REASON_OTHER: said("other reason"),
 }
+
+
+def disconnect_text(receipt: disconnects.DisconnectReceipt) -> str:
+    """An application that the user hasn't used needs no advice."""
+    if receipt.is_unused and receipt.result == disconnects.DISCONNECT_RESULT_UNREACHABLE:
+        return said("Not supported") if receipt.is_unsupported else said("Not set up")
+    if receipt.is_unsupported:
+        return said("Not supported. End the sessions in the application.")
+    return DISCONNECTS.get(receipt.result, "")

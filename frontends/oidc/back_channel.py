@@ -9,7 +9,7 @@ from typing import Final, NoReturn
 import httpx
 
 from connectors.outgoing import HttpAccess, http_client, problem_of
-from frontends.disconnects import ENDED, NO_ANSWER, REFUSED, Outcome, deliver
+from frontends.disconnects import ENDED, NO_ANSWER, PARTLY_ENDED, REFUSED, Outcome, deliver
 from frontends.oidc.options import OidcClientOptions
 from frontends.web.signing import SigningKeys
 from frontends.web.site import WebSite
@@ -18,7 +18,7 @@ from watchword.v1.disconnects_pb2 import Disconnect
 EVENT: Final = "http://schemas.openid.net/event/backchannel-logout"
 VALID_S: Final = 120
 _PASSING: Final = frozenset({404, 408, 429})  # like a status from 500 on, these may come from a proxy during a restart
-# An application refuses a token whose session it doesn't know, or one without `sid`. So one success outweighs refusals.
+# An application refuses a token whose session it doesn't know, or one without `sid`. So a refusal may mean nothing.
 _DECISIVE_FIRST: Final = (NO_ANSWER, ENDED, REFUSED)
 
 Signer = Callable[[OidcClientOptions, str, str], str]
@@ -40,10 +40,14 @@ async def deliver_logouts(
 
 async def _log_out(http: httpx.AsyncClient, sign: Signer, client: OidcClientOptions, disconnect: Disconnect) -> Outcome:
     """Name each session, since an application that got a `sid` may find it by nothing else. Then name the user."""
-    indexes = [each.hex() for each in disconnect.places] + [""] * (not disconnect.is_sign_out)
+    names_user = not (disconnect.is_sign_out or disconnect.spared)
+    if not (indexes := [each.hex() for each in disconnect.places] + [""] * names_user):
+        return REFUSED, "no logout can be sent without ending a later sign-in with this subject"
     tokens = await asyncio.to_thread(lambda: [sign(client, disconnect.name.decode(), each) for each in indexes])
     outcomes = await asyncio.gather(*(_post(http, client.backchannel_logout_uri, each) for each in tokens))
-    return min(outcomes, key=lambda each: _DECISIVE_FIRST.index(each[0]))
+    decisive, taken = min(outcomes, key=lambda each: _DECISIVE_FIRST.index(each[0])), [e[0] == ENDED for e in outcomes]
+    is_confirmed = all(taken[: len(disconnect.places)]) or (names_user and taken[-1])
+    return (PARTLY_ENDED, "") if decisive[0] == ENDED and not is_confirmed else decisive
 
 
 async def _post(http: httpx.AsyncClient, uri: str, token: str) -> Outcome:

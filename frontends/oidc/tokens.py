@@ -1,9 +1,11 @@
 """The endpoints that applications call directly: the token endpoint and the UserInfo endpoint."""
 
+import secrets
 from collections.abc import Mapping
 from contextlib import suppress
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
@@ -20,6 +22,7 @@ from watchword.methods import AMR
 
 AUTHENTICATION_METHODS = ["client_secret_basic", "client_secret_post", "none"]
 ACCESS = "openid access"
+INDEX_BYTES = 16
 
 
 class AccessTokenContents(Struct, frozen=True, array_like=True):
@@ -83,8 +86,10 @@ class Tokens:
             answered.subject, of_user, answered.client, answered.user, answered.holder, answered.generation
         )
         try:
-            if client.options.backchannel_logout_uri and not await self._record(client, access, answered):
-                return self._refusals.answer(claimed, "invalid_grant", "the user has lost access since the sign-in")
+            if client.options.backchannel_logout_uri:
+                if not (index := await self._record(client, access, answered)):
+                    return self._refusals.answer(claimed, "invalid_grant", "the user has lost access since the sign-in")
+                answered = replace(answered, claims=answered.claims | {"sid": index.hex()})
         except WatchwordError as error:
             return self._unavailable(error)
         lifetime_s = client.options.token_lifetime_s
@@ -98,13 +103,19 @@ class Tokens:
             }
         )
 
-    async def _record(self, client: OidcClient, access: AccessTokenContents, answered: CodeContents) -> bool:
-        """Tell the cluster what a logout must name. A revocation before that has sent none, so it refuses the code."""
-        subject, index = access.subject.encode(), bytes.fromhex(str(answered.claims.get("sid", "")))
+    async def _record(self, client: OidcClient, access: AccessTokenContents, answered: CodeContents) -> bytes:
+        """Tell the cluster what a logout must name, and return the `sid`.
+
+        A revocation before that has sent no logout, so it returns nothing, and the code is refused.
+        """
+        cluster, named = self._site.cluster, (access.user, client.options.key, access.subject.encode())
+        index = bytes.fromhex(str(answered.claims.get("sid", ""))) or secrets.token_bytes(INDEX_BYTES)
         with until_upgraded():
-            if not await self._site.cluster.record_signed_in(access.user, client.options.key, subject, index):
-                return False
-        return await self._site.sign_ins.is_active(access.user, access.holder, access.generation)
+            if "sid" not in answered.claims:
+                index = await cluster.record_without_session(*named, index)
+            elif not await cluster.record_signed_in(*named, index):
+                return b""
+        return index if await self._site.sign_ins.is_active(access.user, access.holder, access.generation) else b""
 
     def _id_token(self, answered: CodeContents, lifetime_s: int) -> str:
         now_s = int(self._site.now_s())

@@ -27,9 +27,9 @@ from frontends.radius.sign_in import AccessRequests
 from frontends.radius.state import Progress, StateSealer, Unusable
 from frontends.sign_in.admission import FrontEndAdmission
 from frontends.sign_in.cluster import Storage, await_until
-from frontends.sign_in.gateways import UPSTREAM_S
+from frontends.sign_in.gateways import UPSTREAM_S, ForwardedUser
 from frontends.sign_in.sign_in import Purpose
-from frontends.sign_in.steps import Accept, Stage
+from frontends.sign_in.steps import Stage
 
 TIMER_S = 0.01  # an event loop may end a wait this much early
 ANSWER_S = 1.0  # the end of a request's time, in which the answer must reach a gateway that has the same timeout
@@ -91,10 +91,10 @@ class Forwarding:
             return Rejected("no_longer_forwarded")
         return await self._handler.answer(request, client, request_id)
 
-    async def _forwarded(self, attempt: RadiusAttempt, name: str, purpose: Purpose) -> Accept | None:
+    async def _forwarded(self, attempt: RadiusAttempt, name: str, purpose: Purpose) -> ForwardedUser | None:
         return await self._sign_in.dialog(attempt).forwarded(name, purpose, unknown_names=self._unknown_names)
 
-    async def _relay_once(self, attempt: RadiusAttempt, granted: Accept, progress: Progress | None) -> Answer:
+    async def _relay_once(self, attempt: RadiusAttempt, granted: ForwardedUser, progress: Progress | None) -> Answer:
         """Relay the request, or wait for the answer of another server that has received it too."""
         relay = partial(self._relay, attempt, granted, progress)
         self._held += self._waits
@@ -106,7 +106,7 @@ class Forwarding:
         finally:
             self._held -= self._waits
 
-    async def _relay(self, attempt: RadiusAttempt, granted: Accept, progress: Progress | None) -> Answer:
+    async def _relay(self, attempt: RadiusAttempt, granted: ForwardedUser, progress: Progress | None) -> Answer:
         if why := await self._sign_in.dialog(attempt).refuse_own_account(attempt.name):
             return Rejected(why)
         request = attempt.request
@@ -131,7 +131,8 @@ class Forwarding:
             case Authenticated() as account:
                 # The previous server may have taken the name for another user's, who has enrolled here.
                 is_other = account.name and account.name.casefold() != attempt.name.casefold()
-                if is_other and not await self._forwarded(attempt, account.name, "forwarded as"):
+                checked = await self._forwarded(attempt, account.name, "forwarded as") if is_other else granted
+                if checked is None:
                     return Rejected("forwarded_as_other_user")
                 attributes, groups = attribute_bytes(account.attributes), groups_of(granted.result)
-                return accept(attempt, Progress(Stage.CODE, attributes, granted.resolved_user, groups), "forwarded")
+                return accept(attempt, Progress(Stage.CODE, attributes, checked.user_id, groups), "forwarded")

@@ -8,9 +8,11 @@ knows another user's password could confirm on their own phone. EAP can hide the
 name, or in a tunnel.
 """
 
+from dataclasses import replace
+
 from frontends.radius.eap import ANSWER, GTC, MS_CHAP, RESPONSE_BYTES, message_of
 from frontends.radius.first_factor import Authenticated, Refused, UpstreamChallenge
-from frontends.radius.packets import Request, Type
+from frontends.radius.packets import VALUE_BYTES_MAX, Request, Type
 from frontends.radius.typed import Typed
 from frontends.radius.upstream import Upstream
 
@@ -38,11 +40,18 @@ class Relay(Upstream):
             if message.data[RESPONSE_BYTES:].lower() != name.lower():
                 return Refused("eap_other_name")
         found = await super().check(user, password, request, challenge, until)
-        if (
-            isinstance(found, Authenticated)
-            and not found.name
-            and message is not None
-            and message.kind not in BY_IDENTITY
-        ):
+        if not isinstance(found, Authenticated) or not hides_name(request):
+            return found
+        if not found.name:
             return Refused("eap_hides_name")
-        return found
+        if any(kind == Type.USER_NAME for kind, _ in found.attributes):
+            return found
+        # Even if the options leave this attribute out, the session must not go by the outer name.
+        return replace(
+            found, attributes=(*found.attributes, (int(Type.USER_NAME), found.name.encode()[:VALUE_BYTES_MAX]))
+        )
+
+
+def hides_name(request: Request) -> bool:
+    message = message_of(request)
+    return message is not None and message.kind not in BY_IDENTITY

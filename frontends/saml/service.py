@@ -4,7 +4,6 @@ import asyncio
 import base64
 import os
 from collections.abc import Mapping
-from contextlib import suppress
 from typing import Final, NamedTuple
 
 import msgspec
@@ -106,7 +105,7 @@ class SamlPages:
             raise ConfigurationError("saml.clients: two have the same application_key; rename one")
         domains = Domains(options.domains, options.domain_aliases)
         self._flow = SignInFlow(site, "saml", ANSWER, options.ldap, domains)
-        self._sign_out = SignOutPages(site, LEAVE, self._answer_logout)
+        self._sign_out = SignOutPages(site, LEAVE, self._answer_logout, needs_response=True)
 
     def _provider_of(self, request: Request) -> SamlProvider:
         if (provider := self._providers.get(request.path_params["application"])) is None:
@@ -130,8 +129,12 @@ class SamlPages:
     async def saml_signed_out(self, request: Request) -> Response:
         """Offer a sign-out even if the gateway sends no LogoutRequest, or one that can't be read."""
         provider, wanted, relay_state = self._provider_of(request), None, ""
-        with suppress(Unreadable, FormError):
-            wanted, relay_state = await _request_in(request)
+        try:
+            if request.method == "POST" or "SAMLRequest" in request.query_params:
+                wanted, relay_state = await _request_in(request)
+        except (Unreadable, FormError) as error:
+            cause = error if isinstance(error, Unreadable) else "its form is too large, or repeats a field"
+            self._note(provider, "sign_out_unanswered", f"SAMLRequest: {cause}", "")
         return await self._log_out(request, provider, wanted, relay_state)
 
     async def saml_request(self, request: Request) -> Response:
@@ -158,6 +161,8 @@ class SamlPages:
             index = wanted.session_index.removeprefix(writing.INDEX_PREFIX)
             if len(relay_state) <= STATE_CHARACTERS_MAX:
                 context = msgspec.msgpack.encode((wanted.id, relay_state))
+        if wanted is not None and (cause := _why_unanswered(options, wanted, relay_state)):
+            self._note(provider, "sign_out_unanswered", cause, wanted.issuer)
         return await self._sign_out.begin(
             request, SignOutRequest(options.application_key, options.name, index, context)
         )
@@ -304,6 +309,17 @@ class SamlPages:
         fields = {"SAMLResponse": base64.b64encode(response).decode()}
         fields |= {"RelayState": asked.relay_state} if asked.relay_state else {}
         return back_to(self._site.pages, asked.acs_url, fields, is_posted=True)
+
+
+def _why_unanswered(options: SamlClientOptions, wanted: AuthnRequest | LogoutRequest, relay_state: str) -> str:
+    """Why a request at the sign-out URL gets no LogoutResponse; empty if it gets one."""
+    causes = {
+        "it is not a LogoutRequest": not isinstance(wanted, LogoutRequest),
+        "the issuer is not in entity_ids": wanted.issuer not in options.entity_ids,
+        f"RelayState exceeds {STATE_CHARACTERS_MAX} characters": len(relay_state) > STATE_CHARACTERS_MAX,
+        "the application has no slo_url": not options.slo_url,
+    }
+    return next((cause for cause, applies in causes.items() if applies), "")
 
 
 async def _request_in(request: Request) -> tuple[AuthnRequest | LogoutRequest, str]:

@@ -59,6 +59,13 @@ class CheckedBy(Enum):
     GATEWAY = auto()  # Watchword has not seen the password
 
 
+class ForwardedUser(NamedTuple):
+    """A user whom a rule forwards: the name in the cluster, whichever one was typed, and the cluster's answer."""
+
+    user_id: str
+    result: Requirement
+
+
 class Gateway(NamedTuple):
     """A gateway's options, as they apply to one request. `takes_codes`: a code may come with the password."""
 
@@ -239,15 +246,16 @@ class GatewayDialog(SignInDialog):
             self.sign_in.refuse("pin_needs_pap")
             return None
 
-    async def forwarded(self, name: str, purpose: Purpose, *, unknown_names: bool) -> Accept | None:
-        """The acceptance that the previous server may grant, if a rule forwards this name there."""
+    async def forwarded(self, name: str, purpose: Purpose, *, unknown_names: bool) -> ForwardedUser | None:
+        """The user whom the previous server may accept, if a rule forwards this name there."""
         sign_in = replace(self.sign_in, proved=Proved.NOTHING)
         if self.gateway.fails_open:  # time must be left for the password check
             sign_in = sign_in.until(asyncio.get_running_loop().time() + self.gateway.timeout_s / 4)
         try:
             found = await sign_in.in_time(self.accounts.look_up(name)) if name else RightPassword()
+            user = found.name or self.accounts.domains.full_name(name)
             call = self.cluster.assess(
-                found.name or self.accounts.domains.full_name(name),
+                user,
                 other_names=self.accounts.spellings(name, found.name, *found.others),
                 directory_id=found.directory_id,
                 can_forward=True,
@@ -262,7 +270,7 @@ class GatewayDialog(SignInDialog):
             if not self.gateway.fails_open:
                 raise
             return None
-        return Accept(required) if required.kind == "FORWARD" else None
+        return ForwardedUser(required.user_id or user, required) if required.kind == "FORWARD" else None
 
     async def after_password(
         self, typed: str, checked: RightPassword, by: CheckedBy, obstacle: str

@@ -131,11 +131,6 @@ class Accept(_Value, frozen=True):
 
     result: Answer
 
-    @property
-    def resolved_user(self) -> str:
-        """The name in the cluster, if a rule has decided without a second factor."""
-        return self.result.user_id if isinstance(self.result, Requirement) else ""
-
 
 class Reject(_Value, frozen=True):
     """The cluster has rejected the user."""

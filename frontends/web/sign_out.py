@@ -28,10 +28,21 @@ class SignOutRequest(Struct, frozen=True, array_like=True):
 
 
 class SignOutPages:
-    """Forms post to `action`. `go_back` answers the application, or returns None if that is no longer possible."""
+    """Forms post to `action`. `go_back` answers the application, or returns None if that is no longer possible.
 
-    def __init__(self, site: WebSite, action: str, go_back: Callable[[SignOutRequest], Response | None]) -> None:
+    `needs_response`: the protocol's applications may end their own session only when they are answered.
+    """
+
+    def __init__(
+        self,
+        site: WebSite,
+        action: str,
+        go_back: Callable[[SignOutRequest], Response | None],
+        *,
+        needs_response: bool = False,
+    ) -> None:
         self._site, self._action, self._go_back = site, action, go_back
+        self._needs_response = needs_response
 
     async def begin(self, request: Request, asked: SignOutRequest) -> Response:
         """A frame, a script and another site's form bring no cookie, so none of them may be told that it has ended."""
@@ -59,7 +70,10 @@ class SignOutPages:
             if not await web_sessions.sign_out(sign_in, cookie.secret, None if is_confirmed else index):
                 return self._page("sign-out", asked, cookie.user)
         response = self._go_back(asked) if asked.context else None
-        if response is None:
+        if response is None and self._needs_response:
+            text = said("You may still be signed in to the application. To finish signing out, close your browser.")
+            response = site.pages.problem(200, said("Close your browser"), text)
+        elif response is None:
             response = site.pages.problem(200, said("Signed out"), said("To finish signing out, close your browser."))
         if cookie:
             cookies.forget_session(response)

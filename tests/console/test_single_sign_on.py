@@ -1,4 +1,4 @@
-"""A new application gets single sign-on only if the command or the console's form asks for it."""
+"""An application gets single sign-on only if the command or the console's form asks for it."""
 
 import pytest
 
@@ -49,9 +49,19 @@ async def test_the_form_of_a_new_application_offers_it_and_warns(desk, kind):
     for name, word in (("plain", "Off"), ("wiki", "On")):
         assert f"Single sign-on {word}" in text_of(await desk.get(f"/application?name={name}"))
 
-    existing = await desk.get(f"{EDIT}?name=plain")
-    await desk.send(existing, EDIT, name="Renamed", single_sign_on="1", **FIELDS[kind])
-    assert ("single_sign_on" in existing.text, [*await shared(desk)]) == (False, ["wiki"])
+
+@pytest.mark.parametrize("kind", FIELDS)
+async def test_the_form_switches_it_for_an_existing_application_after_a_review(desk, kind):
+    await desk.send(await desk.get(f"{EDIT}?kind={kind}"), EDIT, name="wiki", **FIELDS[kind])
+    before = await desk.applications()
+    review = await desk.send(await desk.get(f"{EDIT}?name=wiki"), EDIT, name="wiki", single_sign_on="1", **FIELDS[kind])
+    assert ("single_sign_on" in text_of(review), await shared(desk)) == (True, {})
+    assert "Single sign-on On" in text_of(await desk.send(review, EDIT, reviewed="1"))
+    form = await desk.get(f"{EDIT}?name=wiki")
+    assert 'name="single_sign_on" value="1" checked' in form.text
+    assert "Single sign-on On" in text_of(await desk.send(form, EDIT, name="Wiki", single_sign_on="1", **FIELDS[kind]))
+    await desk.send(await desk.get(f"{EDIT}?name=wiki"), EDIT, name="wiki", **FIELDS[kind])
+    assert await desk.applications() == before
 
 
 async def test_the_form_does_not_drop_it_silently_if_the_application_checks_the_password(desk):

@@ -1,7 +1,7 @@
 """Mutants for disconnects."""
 
 from cluster.state.browsers import forgetting
-from cluster.state.disconnects import queue, signed_in, triggers
+from cluster.state.disconnects import departures, queue, signed_in, triggers
 from frontends.oidc import back_channel
 from frontends.oidc.tokens import Tokens
 from frontends.radius import disconnects
@@ -14,6 +14,12 @@ _STAYED, _KICKED, _OPEN = "stays connected", "without cause", "stays open"
 
 # fmt: off
 MUTANTS = (
+    *_of(OUT, "rules/test_disconnect_histories.py::test_a_random_history[1]",
+         ("receipt-by-one-ack", disconnects._disconnect, " and not is_confirmed", " and False", "receipt is false")),
+    *_of(OUT, f"{_QUEUE}a_sign_in_at_another_gateway_does_not_save_a_thief",
+         ("disconnect-saves-thief", signed_in._spare, "len(spared) <= MESSAGE_PLACES_MAX", "False", _STAYED)),
+    *_of(NOBODY, "rules/test_disconnect_limit.py::test_a_slow_script_is_limited_too",
+         ("disconnect-slow-script", departures.settle, "limit - released", "limit", _KICKED)),
     *_of(OUT, f"{_QUEUE}a_user_who_loses_access_is_disconnected_under_the_name_that_was_typed",
          ("disconnect-forgets-deleted", triggers._disconnect_everywhere, "transaction if exists else before",
           "transaction", _STAYED)),
@@ -33,17 +39,18 @@ MUTANTS = (
          ("logout-before-the-code", Tokens._record, "access.generation)", "0)", _OPEN)),
     *_of(OUT, f"{_SENT}a_sign_out_reaches_the_applications_of_that_browser_only",
          ("logout-at-no-sign-out", forgetting.end_session, "cause is EndCause.SIGNED_OUT", "False", _OPEN),
-         ("logout-of-all-browsers", back_channel._log_out, "(not disconnect.is_sign_out)", "1", _OPEN)),
+         ("logout-of-all-browsers", back_channel._log_out, "disconnect.is_sign_out or ", "", _OPEN)),
     *_of(NOBODY, f"{_QUEUE}nothing_else_disconnects_anybody",
          ("disconnect-after-fraud", triggers._is_out, "isinstance(command, BlockUser)", "True", _KICKED),
          ("disconnect-possible-member", signed_in.has_left, "is permitted.NO_MEMBER", "is not None", _KICKED)),
     *_of(NOBODY, f"{_QUEUE}a_restore_sends_nothing_and_a_trial_never_does",
          ("disconnect-in-trial", queue._put, "trial_of(transaction) is None", "True", _KICKED)),
     *_of(NOBODY, f"{_QUEUE}a_late_message_is_dropped_when_the_name_signs_in_again",
-         ("disconnect-new-sign-in", signed_in.record_signed_in, "transaction.find(DISCONNECTS, term)", "()", _KICKED)),
+         ("disconnect-new-sign-in", signed_in._spare, "if late is None or", "if True or", _KICKED)),
     *_of(NOBODY, f"{_QUEUE}a_renamed_user_is_disconnected_under_the_old_name_unless_it_has_passed_on",
-         ("disconnect-namesake", signed_in.follow_rename, "is_renamed=True", "is_renamed=False", _KICKED)),
+         ("disconnect-namesake", queue.put, "is_exact and signed_in.is_shared", "False and signed_in.is_shared",
+          _KICKED)),
     *_of(NOBODY, f"{_QUEUE}a_run_disconnects_up_to_departures_max_and_a_deleted_group_nobody",
-         ("disconnect-many", triggers.settle_disconnects, "count > command.allowed", "False", _KICKED)),
+         ("disconnect-many", departures.settle, "count > allowed", "False", _KICKED)),
 )
 # fmt: on

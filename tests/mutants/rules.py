@@ -258,7 +258,7 @@ RULES = (
     _row("id_of_any_domain", IDENTITY, _always(resolver.resolve, "_domain(owners[0]) == _domain(name)"), _BY_ID),
     _row("skip_for_a_newcomer", IDENTITY, _never(_admitted, "who.is_disputed"), _BY_ID),
     _row("ambiguous_is_nobody", IDENTITY, editing(resolver.resolve, "Match.AMBIGUOUS", "Match.NOBODY"), _SIMILAR),
-    _row("forward_a_former_name", IDENTITY, editing(resolver.resolve, "_renamed_from(reads, name)", "()"), _SIMILAR),
+    _row("forward_a_former_name", IDENTITY, editing(resolver.resolve, "renamed_from(reads, name)", "()"), _SIMILAR),
     _row("forward_a_deleted_spelling", IDENTITY, _never(resolver.was_deleted, "may_be_same(each, key)"), _SIMILAR),
     _row(
         "enroll_a_namesake",
@@ -297,7 +297,7 @@ RULES = (
         "forward_to_the_end",
         EXEMPTS,
         both(
-            editing(Forwarding.answer, '"forward")', '"forward") or progress'),
+            editing(Forwarding.answer, '"forward")', '"forward") or (progress and ForwardedUser("", None))'),
             editing(Forwarding._relay, "groups_of(granted.result)", '""'),
         ),
         "a_user_signs_in_at_the_previous_server_until_enrolled",

@@ -53,7 +53,7 @@ def test_strongswan_as_gateway_and_client(tmp_path: Path) -> None:
 @pytest.mark.long
 @pytest.mark.timeout(900)
 def test_disabling_a_user_ends_a_strongswan_tunnel(tmp_path: Path) -> None:
-    packages(*STRONGSWAN)
+    packages(*STRONGSWAN, "freeradius", "slapd", "ldap-utils")  # its own network has no package server
     command = ["unshare", "--net", "--mount", sys.executable, "-m", "tests.radius.ended_tunnel", str(tmp_path)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=800, check=False)
     sys.stdout.write(done.stdout)

@@ -6,12 +6,15 @@ import asyncio
 import hashlib
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 from pyrad.packet import AuthPacket
 
 from factors.ms_chap import response_of
+from frontends.radius.answers import Accepted
 from frontends.radius.configuration import UpstreamServers
+from frontends.radius.disconnects import recorded
 from frontends.radius.eap import MS_CHAP
 from frontends.radius.first_factor import Authenticated, Refused
 from frontends.radius.options import UpstreamOptions
@@ -25,7 +28,7 @@ from tests.radius.nps import PASSWORD, Nps
 from tests.radius.phones import CALL, DENIED, PRESSED, RINGS
 from tests.radius.upstreams import upstream
 from tests.support.radius.asking import ACCEPT, REJECT, REPLY_MESSAGE, SECRET, Gateway, access_request
-from tests.support.radius.in_process import FakeCluster, client, serving
+from tests.support.radius.in_process import FakeCluster, client, configured, serving
 
 FILTER_ID, CHAP_PASSWORD, PEAP = 11, 3, 25
 RELAYS = client('password = "relay"', 'phones = "hold"', "timeout_s = 60")
@@ -111,6 +114,15 @@ async def test_the_phone_is_that_of_the_user_who_was_checked(monkeypatch: pytest
     monkeypatch.setattr(Upstream, "check", check)
     response = b"\x02\x07\0\x3b\x31" + bytes(49)
     assert await relay.check("alice", Typed(b""), of(PEAP, b"")) == Refused("eap_hides_name")
-    assert await relay.check("alice", Typed(b""), of(PEAP, b"")) == named
+    assert await relay.check("alice", Typed(b""), of(PEAP, b"")) == Authenticated("alice", ((1, b"alice"),))
     assert await relay.check("alice", Typed(b""), of(MS_CHAP, response + b"Alice")) == Authenticated()
     assert await relay.check("alice", Typed(b""), of(MS_CHAP, response + b"bob")) == Refused("eap_other_name")
+
+
+@pytest.mark.parametrize(("kind", "names"), [(PEAP, [b"inner"]), (MS_CHAP, [b"alice", b"inner"])])
+async def test_the_outer_name_of_a_tunnel_is_not_recorded_for_disconnects(
+    tmp_path: Path, kind: int, names: list[bytes]
+) -> None:
+    cluster, (gateway,) = AsyncMock(), configured(tmp_path, client()).clients
+    await recorded(cluster, Accepted(((1, b"inner"),), user="user"), of(kind, b""), gateway)
+    assert [each.args[2] for each in cluster.record_signed_in.call_args_list] == names

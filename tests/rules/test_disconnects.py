@@ -7,16 +7,25 @@ from contextlib import closing
 import pytest
 
 from cluster.services.disconnects import receipts
-from cluster.state.disconnects import queue, triggers
+from cluster.state.disconnects import departures, queue
 from cluster.state.disconnects.records import DISCONNECTS, HOLDS, NAMES_MAX, PLACES_MAX, SIGNED_IN
-from cluster.state.invariants import violations
 from cluster.state.members.records import Trial
 from cluster.state.restored_state import Options
 from cluster.state.users.fields import POSSIBLY
+from tests.rules.gateways import (
+    APPLICATIONS,
+    GATEWAY,
+    KICKED,
+    STAYED,
+    Gateways,
+    directory,
+    gateways,
+    set_group,
+    synchronize,
+)
 from tests.support.directory import examples, hidden, openldap
 from tests.support.directory.examples import GROUPS, PEOPLE
 from tests.support.directory.servers import ldif
-from tests.support.rules.directory import Connector
 from tests.support.rules.examples import BY_PHONE
 from tests.support.rules.organization import DAY_MS, problems
 from tests.support.rules.permitting import permit
@@ -32,91 +41,7 @@ from watchword.v1.errands_pb2 import Errand
 from watchword.v1.groups_pb2 import BoundGroup
 from watchword.v1.settings_pb2 import Settings
 
-GATEWAY = bytes([192, 0, 2, 1])
-APPLICATIONS = {
-    "vpn": {"kind": "radius", "disconnect_servers": ["192.0.2.1:3799"]},
-    "wifi": {"kind": "radius", "disconnect_servers": ["192.0.2.2:3799"]},
-    "intranet": {"kind": "saml", "name": "Intranet"},
-}
-STAYED, KICKED = "a user who has lost access stays connected", "a user was disconnected without cause"
-
-
-class Gateways:
-    """The calls of a site's RADIUS server."""
-
-    async def start(self, org):
-        self.org = org
-        await self.permit()
-        self.client = await org.service("radius")
-        return self
-
-    async def permit(self, *groups):
-        await permit(self.org, {"vpn": groups}, APPLICATIONS, radius=["vpn", "wifi"], saml=["intranet"], directory=[])
-
-    async def connect(self, *users, name=""):
-        for each in users:
-            assert await self.client.record_signed_in(each, "vpn", (name or each).encode(), GATEWAY)
-
-    async def take(self, *finished):
-        """All that is due, as a server takes it."""
-        found = []
-        while (taken := await self.client.take_disconnects(["vpn", "wifi"], finished)).more:
-            found, finished = [*found, *taken.disconnects], ()
-        return found
-
-    async def answer(self, result="ENDED"):
-        """Answer all that is due, and return the names."""
-        taken, value = await self.take(), messages.DisconnectResult.Value(f"DISCONNECT_RESULT_{result}")
-        await self.take(*(messages.FinishedDisconnect(disconnect_id=e.disconnect_id, result=value) for e in taken))
-        return sorted(each.name.decode() for each in taken)
-
-    async def receipts(self, user="anna"):
-        found = (await self.org.operator.explain_person(user)).disconnects
-        return {name: messages.DisconnectResult.Name(e.result)[18:] for e in found for name in e.applications}
-
-    def events(self, *kinds):
-        return [(e.kind, e.user_id, e.subject) for e in self.org.node.recorded if e.kind in kinds]
-
-
-@pytest.fixture
-async def gateways(org):
-    made = await Gateways().start(org)
-    await org.add("anna", group="VPN")
-    await org.add("ben", group="VPN")
-    await made.permit("local:VPN")
-    await made.connect("anna", name="CORP\\Anna")
-    await made.connect("ben")
-    assert await made.take() == []
-    yield made
-    assert not list(violations(org.node.state))
-
-
-@pytest.fixture
-async def directory(org, gateways):
-    """Eight synchronized users are connected, as members of a directory's group."""
-    connector = await Connector.of(org)
-    connector.users = [f"user{number}" for number in range(8)]
-    for each in connector.users:
-        assert not await connector.put(each, f"id-{each}")
-    await org.role("connector").put_connector(connector.lease, b"")
-    await connector.store_groups(dict.fromkeys(connector.users, ("remote",)), ["remote"])
-    await gateways.permit("local:VPN", "directory:remote")
-    await gateways.connect(*connector.users)
-    assert await gateways.take() == []
-    return connector
-
-
-async def synchronize(directory, memberships, allowed=2):
-    await directory.store_groups(memberships, ["remote"])
-    return await directory.org.role("connector").settle_disconnects(directory.lease, allowed)
-
-
-async def set_group(org, user, group):
-    assert await org.operator.put_people([people.PersonChange(user_id=user, person=people.Person(group=group))]) == [
-        None
-    ]
-
-
+__all__ = ["directory", "gateways"]  # the fixtures
 TRIGGERS = {
     "disabled": lambda org: org.operator.disable_user("anna"),
     "deleted": lambda org: org.operator.delete_user("anna"),
@@ -302,7 +227,7 @@ async def test_disconnects_still_wait_for_their_approval_after_a_failover(org, g
 
 
 async def test_approved_disconnects_that_a_restore_has_dropped_count_as_not_sent(org, gateways, directory, monkeypatch):
-    monkeypatch.setattr(triggers, "SWEPT_MAX", 3)
+    monkeypatch.setattr(departures, "SWEPT_MAX", 3)
     await synchronize(directory, dict.fromkeys(directory.users, ()), allowed=8)
     assert await gateways.receipts("user0") == {"vpn": "SENDING"}
     org.node.state = restore(org.node.state, org.node.now_ms).driver.state
@@ -329,13 +254,13 @@ async def test_the_warning_ends_when_the_users_are_back(org, gateways, directory
 
 
 async def test_many_users_are_disconnected_in_steps(org, gateways, directory, monkeypatch):
-    monkeypatch.setattr(triggers, "SWEPT_MAX", 3)
+    monkeypatch.setattr(departures, "SWEPT_MAX", 3)
     await synchronize(directory, dict.fromkeys(directory.users, ()), allowed=8)
     assert await gateways.answer() == directory.users, STAYED
 
 
 async def test_a_review_counts_those_whom_the_change_then_disconnects(org, gateways, directory, monkeypatch):
-    monkeypatch.setattr(triggers, "SWEPT_MAX", 3)
+    monkeypatch.setattr(departures, "SWEPT_MAX", 3)
     await org.add("carl", group="VPN")  # has never connected
     checked = await org.operator.review_change(ProposedChange(permitted_groups={"vpn": ["directory:remote"]}))
     assert changes_in(checked) == [("vpn", "access", 3, "anna", "ben", "carl"), ("vpn", "connection", 2, "anna", "ben")]
@@ -419,3 +344,49 @@ async def test_nothing_waits_for_an_application_that_was_removed(org, gateways, 
     await permit(org, {}, {}, radius=["wifi"], saml=[], directory=[])
     assert not problems(org)
     assert await gateways.answer() == [], KICKED
+
+
+async def test_a_sign_in_at_another_gateway_does_not_save_a_thief(org, gateways):
+    await org.operator.report_lost("anna")
+    await gateways.answer("NO_ANSWER")
+    assert await gateways.client.record_signed_in("anna", "vpn", b"CORP\\Anna", b"home")
+    assert (await gateways.receipts())["vpn"] == "RETRYING", STAYED
+    org.node.now_ms += queue.RETRY_MS
+    assert [(each.places, each.spared) for each in await gateways.take()] == [([GATEWAY], [b"home"])], STAYED
+
+
+async def test_a_namesake_elsewhere_does_not_save_a_deleted_user(org, gateways):
+    await org.operator.delete_user("ben")
+    await org.add("ben", group="VPN")
+    assert await gateways.client.record_signed_in("ben", "vpn", b"ben", b"home")
+    assert await gateways.answer() == ["ben"], STAYED
+    assert await gateways.receipts("ben") == {}
+
+
+@pytest.mark.parametrize("trigger", TRIGGERS)
+async def test_a_name_that_several_users_share_is_not_sent(org, gateways, trigger):
+    await gateways.connect("anna", name="info")
+    await gateways.connect("ben", name="Info")
+    await TRIGGERS[trigger](org)
+    assert await gateways.answer() == ["CORP\\Anna"], KICKED
+    assert gateways.events("disconnect_failed") == [("disconnect_failed", "anna", "shared_name")]
+    assert trigger == "deleted" or (await gateways.receipts())["vpn"] == "SHARED_NAME"
+
+
+async def test_a_leavers_name_passes_to_its_next_user(org, gateways):
+    await org.operator.disable_user("anna")
+    await gateways.answer()
+    await gateways.connect("ben", name="CORP\\Anna")
+    await org.operator.disable_user("anna")
+    assert await gateways.answer() == [], KICKED
+    await org.operator.disable_user("ben")
+    assert await gateways.answer() == ["CORP\\Anna", "ben"], STAYED
+
+
+async def test_a_full_list_keeps_the_name_in_use_and_claims_no_complete_end(org, gateways):
+    for name in ("a", "b", "c", "CORP\\Anna", "d"):
+        await gateways.connect("anna", name=name)
+    await org.operator.disable_user("anna")
+    assert await gateways.answer() == ["CORP\\Anna", "b", "c", "d"], STAYED
+    assert (await gateways.receipts())["vpn"] == "PARTLY_ENDED"
+    assert set(gateways.events("user_disconnected", "disconnect_failed")) == {("user_disconnected", "anna", "ended")}

@@ -4,6 +4,8 @@ import secrets
 
 import pytest
 
+from cluster.state.core import features
+from cluster.state.core.commands import VERSION
 from cluster.state.disconnects.records import NAMES_MAX, SIGNED_IN, SIGNED_IN_MAX
 from tests.support.rules.directory import Connector
 from tests.support.rules.permitting import permit
@@ -103,6 +105,23 @@ async def test_until_tighten_other_front_ends_have_sessions_outside_the_site_fil
     await org.operator.set_settings(Settings(frontends_open_sessions=False))
     assert not await counts(org, org.frontend, "shop", cookie), OPENED
     assert not await sign_in(org, org.frontend, "shop"), OPENED
+
+
+async def test_a_session_from_before_the_upgrade_still_counts(org, saml, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(features, "OWN_FACTORS", VERSION + 1)
+        cookie = await sign_in(org, saml, "wiki")
+    places = ((saml, "wiki"), (org.frontend, "shop"), (await org.service("radius"), "vpn"))
+    assert [await counts(org, *each, cookie) for each in places] == [True, True, False]
+
+
+async def test_a_namesake_gets_neither_a_session_nor_a_factor_of_the_former_user(org, saml):
+    cookie = await sign_in(org, saml, "wiki")
+    await org.operator.delete_user("anna")
+    await org.add("anna")
+    await org.operator.set_local("anna")
+    assert not await counts(org, saml, "wiki", cookie), OPENED
+    assert await saml.recheck_sign_in(at("wiki"), "CODE", 0) is None, "a borrowed factor"
 
 
 @pytest.mark.usefixtures("saml")

@@ -11,8 +11,11 @@ import jwt
 import pytest
 from pyrad.packet import CoAPacket
 
+from cluster.state.browsers.forgetting import sessions_of
+from cluster.state.browsers.records import SPENT_SESSIONS_MAX
 from cluster.state.disconnects import queue
 from cluster.state.disconnects.records import DISCONNECTS, PLACES_MAX
+from cluster.state.sign_in.records import ATTEMPTS
 from frontends import disconnects
 from frontends.oidc.back_channel import EVENT
 from frontends.radius.packets import attributes_of
@@ -25,6 +28,7 @@ from tests.support.sign_in.paths import PATHS, through_pages, with_password
 from tests.support.sign_in.servers import APPLICATIONS, SECRET, secret_of
 from tests.support.web.in_process import BASE, OTHER_SITE
 from watchword.methods import CODE
+from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP
 from watchword.v1.disconnects_pb2 import DisconnectResult
 
 WAIT_S = 30
@@ -212,7 +216,7 @@ async def test_a_changed_password_logs_nobody_out_and_disabling_then_names_every
     assert (await anna.is_admitted(), anna.sessions, firm.org.node.state.count(DISCONNECTS)) == (False, (), 0)
     await firm.org.operator.disable_user(anna.person.user)
     assert await all_answered(firm) == {"ended"}, OPEN
-    named = [("payroll", payroll["sub"], ""), ("wiki", wiki["sub"], ""), ("wiki", wiki["sub"], wiki["sid"])]
+    named = [(each["aud"], each["sub"], index) for each in (payroll, wiki) for index in ("", each["sid"])]
     assert firm.receiver.sessions() == named, OPEN
 
 
@@ -237,3 +241,97 @@ async def test_a_code_from_before_a_revocation_opens_nothing_that_no_logout_woul
     client = {"client_id": "wiki", "client_secret": secret_of("wiki"), "code": anna.tab.url.params["code"]}
     answer = await http_client(firm).post("/oidc/token", data=grant | client)
     assert answer.json().get("error") == "invalid_grant", OPEN
+
+
+def named(*tokens):
+    return sorted((each["aud"], each["sub"], each["sid"]) for each in tokens)
+
+
+async def signs_out(employee, application):
+    hint = {"id_token_hint": employee.tokens[application]}
+    await employee.tab.open("/oidc/logout", headers=OTHER_SITE, params=hint)
+    await all_answered(employee.firm)
+
+
+async def change_password(anna):
+    anna.person.account.set_password("another password")
+    anna.firm.directory.publish()
+
+
+async def delete_a_device(anna):
+    operator = anna.firm.org.operator
+    await operator.delete_token((await operator.add_token(anna.person.user, TOKEN_TYPE_HOTP)).token_id)
+    anna.firm.org.node.now_ms += 1
+
+
+async def expire(anna):
+    anna.firm.org.node.now_ms = anna.sessions[0].until_ms
+
+
+async def rename(anna):
+    await anna.firm.rename(anna.person, "renamed")
+
+
+@pytest.mark.parametrize("end", [change_password, delete_a_device, expire, rename])
+async def test_a_sign_out_reaches_the_applications_of_a_session_that_no_longer_signs_in(firm, end):
+    anna = await hired(firm)
+    opened = [await anna.signs_in(), await anna.opens("chat")]
+    await end(anna)
+    assert not await anna.is_admitted()
+    await anna.tab.open("/oidc/logout", headers=OTHER_SITE)
+    assert firm.org.node.state.count(DISCONNECTS) == 0, "it has not asked"
+    await signs_out(anna, "wiki")
+    assert firm.receiver.sessions() == named(*opened), OPEN
+
+
+async def test_spent_sessions_follow_the_browser_and_are_bounded(firm):
+    anna = await hired(firm)
+    opened = []
+    for _ in range(SPENT_SESSIONS_MAX + 2):
+        await delete_a_device(anna)
+        opened.append(await anna.signs_in("chat"))
+    assert (len(sessions_of(firm.org.node.state, anna.person.user).spent), len(anna.sessions)) == (
+        SPENT_SESSIONS_MAX,
+        1,
+    )
+    await signs_out(anna, "chat")
+    assert firm.receiver.sessions() == named(*opened[1:]), OPEN
+
+
+async def test_without_a_session_a_user_has_one_sid_until_a_disconnect(firm):
+    anna, ben, operator = await hired(firm), await hired(firm), firm.org.operator
+    first, wiki = await anna.signs_in("payroll"), await anna.signs_in()
+    assert (await anna.signs_in("payroll"))["sid"] == first["sid"] != (await ben.signs_in("payroll"))["sid"]
+    await signs_out(anna, "payroll")
+    assert anna.sessions, "it has not asked"
+    await anna.tab.press("//button[@value='sign-out']")
+    await all_answered(firm)
+    assert firm.receiver.sessions() == named(wiki)
+    await operator.disable_user(anna.person.user)
+    await all_answered(firm)
+    assert named(first)[0] in firm.receiver.sessions(), OPEN
+    await operator.enable_user(anna.person.user)
+    assert (await anna.signs_in("payroll"))["sid"] != first["sid"]
+
+
+async def test_reporting_a_sign_in_sends_all_logouts_and_no_disconnect_request(firm):
+    anna = await hired(firm)
+    opened = [await anna.signs_in(), await anna.opens("chat"), await anna.signs_in("payroll")]
+    assert await PATHS["radius-ask"]("radius-ask", anna.attempt())
+    org, user = firm.org, anna.person.user
+    at_ms = org.node.state.read(ATTEMPTS, user.encode())[0].at_ms
+    portal = org.role("portal")
+    await portal.report_sign_in((await portal.open_session(user, passcode=anna.attempt().passcode())).session, at_ms)
+    await all_answered(firm)
+    assert (firm.receiver.sessions(), firm.gateway.names) == (named(*opened), []), OPEN
+    assert (await anna.signs_in("payroll"))["sid"] != opened[-1]["sid"]
+
+
+async def test_a_session_whose_sign_out_has_failed_is_still_disconnected(firm):
+    anna, firm.receiver.status = await hired(firm), 400
+    wiki = await anna.signs_in()
+    await signs_out(anna, "wiki")
+    firm.receiver.forms.clear()
+    await firm.org.operator.disable_user(anna.person.user)
+    await all_answered(firm)
+    assert named(wiki)[0] in firm.receiver.sessions(), OPEN

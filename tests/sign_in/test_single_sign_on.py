@@ -24,6 +24,7 @@ from tests.support.rules.permitting import permit
 from tests.support.saml import documents
 from tests.support.sign_in.attempts import ADDRESS
 from tests.support.sign_in.browser import Tab, http_client
+from tests.support.sign_in.company import company
 from tests.support.sign_in.paths import portal_session, through_pages, with_passkey, with_password
 from tests.support.state.restored import restore
 from tests.support.web.in_process import OTHER_SITE
@@ -344,6 +345,29 @@ async def test_saml_answers_a_logout_request_with_a_signature(anna, path, method
 async def test_an_application_without_the_option_can_sign_out_too(anna):
     await anna.sends(logout_request("_s1"), "saml/sso")
     await anna.tab.press("//button[@value='sign-out']")
-    assert (anna.tab.text("//h1"), anna.sessions) == ("Signed out", ())
-    await anna.sends(logout_request("_s1"), "saml/sso")
-    assert anna.tab.text("//h1") == "Signed out"
+    assert (anna.tab.text("//h1"), anna.sessions) == ("Close your browser", ())
+
+
+async def test_a_saml_application_that_gets_no_response_is_not_called_signed_out(capsys, tmp_path):
+    requests = {
+        "has no slo_url": logout_request("_s1"),
+        "not in entity_ids": logout_request("_s1").replace(documents.ENTITY.encode(), b"urn:other"),
+        "SAMLRequest: ": logout_request("1" * 17_000),
+    }
+    async with company(tmp_path) as firm:  # here, so that its log is captured
+        anna = await hired(firm)
+        for cause, document in requests.items():
+            await anna.sends(document, "saml/signed-out")
+            assert anna.tab.text("//h1") == "Close your browser"
+            assert cause in capsys.readouterr().out
+
+
+async def test_each_user_without_a_time_of_the_password_change_is_told_apart(firm):
+    anna, ben = await hired(firm), await hired(firm)
+    for changed in ("", "20250101000000Z"):
+        anna.person.account.password_changed = changed
+        firm.directory.publish()
+        for each in (anna, ben):
+            await each.signs_in(prompt="login")
+        explained = [await firm.org.operator.explain_person(each.person.user) for each in (anna, ben)]
+        assert [each.lacks_password_time for each in explained] == [not changed, False]

@@ -1,5 +1,6 @@
-"""`user disable` ends a session at mod_auth_openidc, also after a machine has died."""
+"""A session at mod_auth_openidc ends by a sign-out after a password change, and by `user disable` after a failure."""
 
+import base64
 import tomllib
 from contextlib import ExitStack
 
@@ -9,8 +10,9 @@ import tomli_w
 from tests.sso import relying_parties
 from tests.sso.machines import balancer, kill_the_leader_and_the_first_web_service
 from tests.sso.service_providers import mellon
+from tests.support.directory.samba import BASE
 from tests.support.end_to_end.running import wait_for
-from tests.support.sso.organization import USER, running
+from tests.support.sso.organization import PASSWORD, USER, running
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
@@ -43,6 +45,12 @@ def test_a_session_at_mod_auth_openidc(tmp_path):
         other = page.context.browser.new_context(ignore_https_errors=True, storage_state=page.context.storage_state())
         organization.sign_in(saml, "CODE")  # it begins without cookies, like another browser
         page.goto(oidc)
+        same = base64.b64encode(f'"{PASSWORD}"'.encode("utf-16-le")).decode()
+        organization.domain.change(
+            f"dn: CN={USER},CN=Users,{BASE}\nchangetype: modify\nreplace: unicodePwd\nunicodePwd:: {same}\n"
+        )
+        page.goto(f"{organization.base}/saml/mellon/start")
+        page.locator("input[name=password]").wait_for()  # the reset has ended Watchword's own session
         assert is_open(page.context)
         page.goto(f"{'/'.join(saml.split('/')[:3])}/mellon/logout?ReturnTo={saml}")
         wait_for(lambda: not is_open(page.context), "the sign-out at another application")
@@ -54,4 +62,4 @@ def test_a_session_at_mod_auth_openidc(tmp_path):
         site.run("user", "disable", USER)
         wait_for(lambda: not is_open(other), "the end of the session")
         wait_for(lambda: "openidc: Disconnected" in site.command("user", "show", USER).stdout, "the receipt")
-        assert "mellon: Can’t be reached" in site.command("user", "show", USER).stdout
+        assert "mellon: Not supported" in site.command("user", "show", USER).stdout

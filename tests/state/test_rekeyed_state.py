@@ -51,7 +51,7 @@ TABLES_BY_FATE = {
         plugin_origins revision_bindings rule_entries rule_lists settings site_programs staff users""",
     "they have no key, and grant nothing": """access_changed application_groups attempts awaited_mails blocks
         bound_codes closed_codes countries deleted_tokens deletions directory_reports failed_confirmations failures
-        disconnect_holds page_factors signed_in without_sessions
+        disconnect_holds page_factors released_disconnects signed_in without_sessions
         failures_apart finished_sign_ins foreign_entries former_accounts former_members former_names former_ties
         backup_folders
         former_users forwarded fraud_reports group_lists group_names identity invited last_backup last_drill

@@ -3,7 +3,8 @@
 import msgspec
 
 from cluster.state.apply import State
-from cluster.state.browsers.commands import FinishWithSession, FirstProof
+from cluster.state.browsers.commands import EndCause, EndWebSession, FinishWithSession, FirstProof
+from cluster.state.browsers.forgetting import web_sessions
 from cluster.state.challenges.challenge_ends import NEEDED_MS
 from cluster.state.challenges.commands import BeginChallenge, CancelChallenge
 from cluster.state.challenges.records import CHALLENGES, EARLIER_CHALLENGES_MAX
@@ -12,15 +13,17 @@ from cluster.state.clients.leases import ALERTS
 from cluster.state.core.codec import pack
 from cluster.state.core.records import AccessContext, PageAccess, Role
 from cluster.state.core.results import Reason
-from cluster.state.disconnects.commands import RecordSignedIn
+from cluster.state.disconnects.commands import RecordSignedIn, TakeDisconnects
+from cluster.state.disconnects.records import DISCONNECTS, NAMES_MAX, Progress
 from cluster.state.rules.commands import Assess, BindGroups, PutMemberships, ReplaceRules
 from cluster.state.rules.records import MISSES_UNTIL_GONE, Action, BoundGroup, Rule, Unenrolled
 from cluster.state.rules.revisions import packed
+from cluster.state.sessions.commands import ReportSignIn
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in import continuations, tallies
 from cluster.state.sign_in.commands import PutContinuation, Verify, VerifyPasskey
-from cluster.state.sign_in.records import ATTEMPTS_KEPT, CONTINUATIONS
+from cluster.state.sign_in.records import ATTEMPTS, ATTEMPTS_KEPT, CONTINUATIONS
 from cluster.state.site.commands import ActivateSite, AddMachine, ChangeApplication, SetMachine
 from cluster.state.site.records import (
     APPLICATION_INDEX,
@@ -45,6 +48,7 @@ from tests.support.state.fixtures import FRONTEND
 from tests.support.state.phones import BACKUP, PHONE
 from tests.support.state.site import PREFIX, Site, needs_of
 
+OIDC = f"{PREFIX}service/oidc"
 SITE_FILE = b"""[directory]
 servers = ["ldaps://dc1.corp.example"]
 base = "DC=corp"
@@ -268,7 +272,8 @@ def a_user_is_enabled_ahead_of_the_directory(site):
 
 
 def finish(site, method=Proof.CODE, **more):
-    more |= {"permanent_id": permanent_id(site.state, "anna").hex(), "directory_id": "id-anna", "password_ms": 1}
+    more |= {"permanent_id": permanent_id(site.state, "anna").hex(), "directory_id": "id-anna"}
+    more.setdefault("password_ms", 1)
     more |= {"sign_in_id": site.draw(8), "first": FirstProof.PASSWORD, "opens": site.draw(32), "lifetime_ms": 60_000}
     site.ok(FinishWithSession("anna", method, 0, "wiki", **more), client=FRONTEND)
     return more["opens"]
@@ -280,7 +285,7 @@ def a_front_end_opens_a_session_with_the_factor_of_another(site):
     site.from_directory("anna")
     site.add_hotp("anna", bytes(20))
     verify, access = Verify("anna", site.code("anna"), "", "wiki", ""), PageAccess("wiki", "", True, (Proof.CODE,))
-    site.entry([pack(verify, request_id="page", client=f"{PREFIX}service/oidc", access=access)])
+    site.entry([pack(verify, request_id="page", client=OIDC, access=access)])
     return finish(site)
 
 
@@ -300,6 +305,47 @@ def a_passkey_that_is_not_among_the_attempts_is_linked(site):
 def a_name_is_recorded_for_disconnects(site):
     site.user("anna")
     site.ok(RecordSignedIn("anna", "vpn", b"anna", b"gateway"), client=FRONTEND)
+
+
+def names_are_shared_and_used_again(site):
+    for user in ("anna", "ben"):
+        site.user(user)
+        for number in (*range(NAMES_MAX), 0):
+            site.ok(RecordSignedIn(user, "vpn", b"name %d" % number, b"gateway"), client=FRONTEND)
+    site.ok(DisableUser("anna"))
+    site.ok(RecordSignedIn("ben", "vpn", b"name 0", b"another"), client=FRONTEND)
+
+
+def with_logout(site):
+    """Returns the command that signs the session out, and the one that has recorded it."""
+    digest = a_front_end_opens_a_session_with_the_factor_of_another(site)
+    index = bytes.fromhex(web_sessions(site.state, "anna", site.now_ms)[0].index_at("wiki"))
+    site.ok(record := RecordSignedIn("anna", "wiki", b"anna", index), client=OIDC)
+    return EndWebSession("anna", digest, EndCause.SIGNED_OUT), record
+
+
+def a_session_is_signed_out(site):
+    site.ok(with_logout(site)[0], client=OIDC)
+
+
+def a_session_is_recorded_again_before_its_logout_is_answered(site):
+    for command in (*with_logout(site), TakeDisconnects(("wiki",))):
+        site.ok(command, client=OIDC)
+    site.ok(TakeDisconnects((), ((site.state.keys(DISCONNECTS)[0], Progress.ENDED),)), client=OIDC)
+
+
+def an_expired_session_is_signed_out(site):
+    sign_out, _ = with_logout(site)
+    finish(site, password_ms=0)
+    site.now_ms += 3_600_000
+    site.ok(sign_out, client=OIDC)
+
+
+def a_sign_in_with_a_session_is_reported(site):
+    with_logout(site)
+    site.ok(
+        ReportSignIn(site.by_code("anna"), site.state.read(ATTEMPTS, b"anna")[0].at_ms), client=CLIENTS[Role.PORTAL]
+    )
 
 
 def a_leavers_name_is_enabled_again(site):
@@ -350,6 +396,11 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_passkey_that_is_not_among_the_attempts_is_linked,
         a_name_is_recorded_for_disconnects,
         a_leavers_name_is_enabled_again,
+        names_are_shared_and_used_again,
+        a_session_is_signed_out,
+        a_session_is_recorded_again_before_its_logout_is_answered,
+        an_expired_session_is_signed_out,
+        a_sign_in_with_a_session_is_reported,
     ),
 }
 

@@ -45,7 +45,7 @@ async def offer(client: Client, found: Sequence[Revocation], output: Output, *, 
     done = []
     for each in offers:
         is_wanted = each.repeat is not None and (asks and _confirms(each, output) if each.gains else agrees)
-        done.append(is_wanted and await _repeated(client, each, output))
+        done.append(is_wanted and await _repeated(client, each, review, output))
     return Outcome(done, [each.gains for each in offers], review)
 
 
@@ -64,10 +64,12 @@ async def _proposed(client: Client, repetition: Repetition) -> ProposedChange:
     return ProposedChange(repetition.rules, site, bindings=bindings, replaces=repetition.rules_replaces)
 
 
-async def _repeated(client: Client, revocation: Revocation, output: Output) -> bool:
+async def _repeated(client: Client, revocation: Revocation, review: ReplaceRulesResponse, output: Output) -> bool:
     try:
         if isinstance(revocation.repeat, Repetition):
             await client.repeat_access(await _proposed(client, revocation.repeat))
+            revision = revocation.repeat.site_replaces + 1
+            await reviews.approve_disconnects(client, review, revision, output, is_confirmed=True)
             await changes.groups_read(client, output, with_rules=True)
         elif revocation.repeat is not None:
             await revocation.repeat(client)

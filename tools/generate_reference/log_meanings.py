@@ -235,6 +235,7 @@ OF_WEB_PROGRAMS: Final = {
     "sign_in_denied": "A user denied a sign-in as not their own.",
     "request_not_followed": (
         "SAML: the sign-in continues, but with another NameID format or reply URL than the request (`sent`) may need."
+        " Or a sign-out gets no response, and `cause` says why."
     ),
     "sign_in_refused": (
         "A sign-in or an application's request was rejected; `why` gives the reason. For SAML and OpenID Connect, "

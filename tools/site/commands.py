@@ -82,9 +82,9 @@ async def apply(
 
     Machines take the change one at a time. If it fails on one, that machine keeps its last good revision, and
     those that share a service with it don't take the change. A file from `site show` is refused if another operator has
-    changed the site since. It shows who gains and who loses access. At a terminal, it asks before anybody gains,
-    before an application is removed, and before a new host name or floating address interrupts sign-ins. An empty file
-    needs --yes.
+    changed the site since. It shows who gains and who loses access. At a terminal, it asks before anybody gains or
+    is disconnected, before an application is removed, and before a new host name or floating address interrupts
+    sign-ins. In a script, many disconnects wait for an approval unless you add --yes. An empty file needs --yes.
 
     Exit codes: 1 if another operator was first, if you don't confirm, or if the change has failed on a machine; 2 if
     the file is wrong.
@@ -149,6 +149,7 @@ async def apply_written(
         await client.set_settings(settings)
     if not dry_run and is_new:
         revision = await changes.activate(client, given.text, present.revision, kept)
+        await reviews.approve_disconnects(client, review, revision, output, is_confirmed=yes or is_interactive())
         if kept:
             await changes.groups_read(client, output, with_rules=True)
         if single := list(changes.single_servers(await changes.taken(client, output))):
@@ -159,8 +160,11 @@ async def apply_written(
     interruptions.warn_of_passkeys(new, after, output)
     verdict = "The file is valid. Nothing was changed." if dry_run else f"Revision {revision} is active."
     document = {"revision": revision, "changed": not dry_run and bool(is_new or names or rule_lines), "diff": diff}
-    document |= {"destinations": destinations, "changes": [] if review is None else reviews.changes_document(review)}
-    document["interruptions"] = [each._asdict() for each in found]
+    document |= {
+        "destinations": destinations,
+        "changes": [] if review is None else reviews.changes_document(review),
+        "interruptions": [each._asdict() for each in found],
+    }
     output.answer(document, verdict if is_new or names or rule_lines else "There is nothing to change.")
     return ExitCode.OK
 

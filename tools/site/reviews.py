@@ -84,7 +84,24 @@ def gains(checked: "ReplaceRulesResponse") -> bool:
 def risks(checked: "ReplaceRulesResponse") -> list[str]:
     """Why the change needs a confirmation. Each reason continues the words "this change"."""
     gain = "lets users in more easily" if checked.HasField("review") else "may let users in more easily"
-    return [gain] * gains(checked) + ["removes applications"] * bool(checked.review.removed_applications)
+    losses = ["removes applications"] * bool(checked.review.removed_applications)
+    return [gain] * gains(checked) + losses + ["disconnects users"] * disconnects(checked)
+
+
+def disconnects(checked: "ReplaceRulesResponse") -> bool:
+    return any(each.kind == "connection" for each in checked.review.changes)
+
+
+async def approve_disconnects(
+    client: "Client", checked: "ReplaceRulesResponse | None", revision: int, output: Output, *, is_confirmed: bool
+) -> None:
+    """Call this when the reviewed change has become `revision`. Its confirmation approves the disconnects."""
+    if checked is None or not disconnects(checked) or not (limit := (await client.get_settings()).disconnects_max):
+        return
+    if is_confirmed:
+        await client.approve_revision(revision)
+    elif any(each.kind == "connection" and each.users > limit for each in checked.review.changes):
+        output.note("warning: without --yes, so many disconnects wait for an approval: see `watchword status`")
 
 
 def lines_of(checked: "ReplaceRulesResponse") -> list[str]:

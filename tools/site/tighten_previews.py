@@ -3,6 +3,7 @@
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from cluster.state.site.declarations import DISCONNECTING
 from frontends.oidc.options import is_phishing_resistant
 from frontends.site.credentials import all_clients
 from frontends.site.reading import Tables, parsed
@@ -93,6 +94,12 @@ async def _applications_without_password(client: Client, _output: Output) -> lis
     ]
     text = "These applications can take a code before a password has been checked:"
     return _named(text, names) + await _not_checked(client, ROLE_FRONTEND, ROLE_PORTAL, ROLE_CONSOLE)
+
+
+async def _applications_with_disconnects(client: Client, _output: Output) -> list[Affected]:
+    applications = (await _site(client)).get("applications", {})
+    names = [name for name, each in applications.items() if any(map(each.get, DISCONNECTING.values()))]
+    return _named("These applications take disconnects:", names)
 
 
 async def _directories_apart(client: Client, _output: Output) -> list[Affected]:
@@ -191,4 +198,5 @@ PREVIEWS: Final[Mapping[str, Callable[[Client, Output], Awaitable[list[Affected]
     "access_without_passkey": _operators_without_passkey,
     "follow_disabled_accounts": _users_with_disabled_account,
     "frontends_open_sessions": _clients_without_sessions,
+    "disconnects_max": _applications_with_disconnects,
 }

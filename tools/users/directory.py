@@ -220,21 +220,23 @@ async def approve(
     """Approve a run that would disable or remove many users.
 
     The connector repeats the run within seconds. The approval covers only the users whom this run would disable or
-    remove. With the ID of disconnects that wait, it approves those instead.
+    remove. With the ID of disconnects that wait, it approves those instead, even if no directory has caused them.
 
     Exit codes: 1 if no such run is awaiting approval.
 
     With --json: {"run", "departures"}
     """
+    from cluster.state.disconnects.records import OF_SITE
     from connectors.directory.run_state import unpacked
     from watchword.errors import NotFound
 
     async with session.client() as client:
         connector = await client.get_connector(lease)
         waiting = unpacked(connector.memory).waiting if connector else None
-        for each in connector.waiting_disconnects if connector else ():
+        causes = filter(None, (connector, await client.get_connector(OF_SITE)))
+        for name, each in ((cause.name, each) for cause in causes for each in cause.waiting_disconnects):
             if each.run == run:
-                await client.approve_connector(lease, run)
+                await client.approve_connector(name, run)
                 text = f"disconnecting {each.users} users from {each.application}"
                 session.output.answer({"run": run, "departures": each.users}, text)
                 return ExitCode.OK

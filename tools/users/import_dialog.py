@@ -90,6 +90,10 @@ class ImportDialog:
                 self._printed.add(line)
                 self.output.note(line)
 
+    def approves(self, *, is_resumed: bool) -> bool:
+        """Whether an import that goes ahead has the operator's confirmation. A resumed one shows no plan."""
+        return bool(self._options["yes"]) or (self._asks and not is_resumed)
+
     def confirm(self, plan: Plan) -> bool:
         """Print the plan before anything is changed, and ask whether to continue."""
         self.note(plan.mapping, *plan.notes, *plan.warnings, plan.summary)

@@ -191,6 +191,7 @@ async def _change_users(
 
     cluster = sha256(session.profile().ca_file.read_bytes()).hexdigest()
     checkpoint = Checkpoint.beside(file, work.identity(cluster, partial=partial))
+    work.is_approved = dialog.approves(is_resumed=bool(checkpoint.line))
     try:
         outcome = await work.run(client, checkpoint, None, partial=partial, confirm=dialog.confirm)
     except asyncio.CancelledError:

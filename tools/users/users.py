@@ -232,7 +232,7 @@ async def _problem_lines(client: "Client", user: str) -> list[str]:
 
     from frontends.console.clock import Clock
     from frontends.console.sign_in_problems import text_of, title_of
-    from frontends.console.words import DISCONNECTS
+    from frontends.console.words import disconnect_text
     from watchword.v1.console_pb2 import REMEDY_UNBLOCK, REMEDY_UNLOCK
 
     try:
@@ -249,9 +249,11 @@ async def _problem_lines(client: "Client", user: str) -> list[str]:
         lines += [title[:1].upper() + title[1:], *(f"  {line}" for line in textwrap.wrap(text, 78))]
         lines += [f"  To end this now, run: watchword user {verb} {shlex.quote(user)}" for verb in verbs]
     lines += ["", "Disconnects"] * bool(explained.disconnects)
-    for receipt in explained.disconnects:
-        text = f"{', '.join(receipt.applications)}: {DISCONNECTS.get(receipt.result, '')}"
+    for receipt in (each for each in explained.disconnects if not each.is_unused):
+        text = f"{', '.join(receipt.applications)}: {disconnect_text(receipt)}"
         lines += textwrap.wrap(text, 80, initial_indent="  ", subsequent_indent="    ")
+    if unused := sum(len(each.applications) for each in explained.disconnects if each.is_unused):
+        lines.append(f"  Applications without a recent sign-in: {unused}")
     return [*lines, ""]
 
 

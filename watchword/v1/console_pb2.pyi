@@ -1012,9 +1012,12 @@ class ExplainPersonResponse(_message.Message):
     BROWSERS_FIELD_NUMBER: _builtins.int
     WEB_SESSIONS_FIELD_NUMBER: _builtins.int
     DISCONNECTS_FIELD_NUMBER: _builtins.int
+    LACKS_PASSWORD_TIME_FIELD_NUMBER: _builtins.int
     MAY_FORGET_BROWSERS_FIELD_NUMBER: _builtins.int
     REFUSAL_FIELD_NUMBER: _builtins.int
     SIGN_INS_HIDDEN_FIELD_NUMBER: _builtins.int
+    lacks_password_time: _builtins.bool
+    """The last full sign-in opened no session, because the directory shows no time of the password change."""
     may_forget_browsers: _builtins.bool
     """Whether the caller may call Administration.ForgetBrowser for this user."""
     refusal: _builtins.str
@@ -1080,13 +1083,14 @@ class ExplainPersonResponse(_message.Message):
         browsers: _abc.Iterable[_browsers_pb2.RememberedBrowser] | None = ...,
         web_sessions: _abc.Iterable[_browsers_pb2.RememberedBrowser] | None = ...,
         disconnects: _abc.Iterable[_disconnects_pb2.DisconnectReceipt] | None = ...,
+        lacks_password_time: _builtins.bool = ...,
         may_forget_browsers: _builtins.bool = ...,
         refusal: _builtins.str = ...,
         sign_ins_hidden: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["user", b"user"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "browsers", b"browsers", "disconnects", b"disconnects", "hindrances", b"hindrances", "mails", b"mails", "may", b"may", "may_forget_browsers", b"may_forget_browsers", "phones", b"phones", "refusal", b"refusal", "sign_ins_hidden", b"sign_ins_hidden", "states", b"states", "tokens", b"tokens", "user", b"user", "web_sessions", b"web_sessions", "works", b"works"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "browsers", b"browsers", "disconnects", b"disconnects", "hindrances", b"hindrances", "lacks_password_time", b"lacks_password_time", "mails", b"mails", "may", b"may", "may_forget_browsers", b"may_forget_browsers", "phones", b"phones", "refusal", b"refusal", "sign_ins_hidden", b"sign_ins_hidden", "states", b"states", "tokens", b"tokens", "user", b"user", "web_sessions", b"web_sessions", "works", b"works"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1ewatchword/v1/disconnects.proto\x12\x0cwatchword.v1\"h\n\x11\x44isconnectReceipt\x12\x14\n\x0c\x61pplications\x18\x01 \x03(\t\x12.\n\x06result\x18\x02 \x01(\x0e\x32\x1e.watchword.v1.DisconnectResult\x12\r\n\x05\x61t_ms\x18\x03 \x01(\x03\"E\n\x12WaitingDisconnects\x12\x0b\n\x03run\x18\x01 \x01(\t\x12\x13\n\x0b\x61pplication\x18\x02 \x01(\t\x12\r\n\x05users\x18\x03 \x01(\r\"n\n\x15RecordSignedInRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\x13\n\x0b\x61pplication\x18\x03 \x01(\t\x12\x0c\n\x04name\x18\x04 \x01(\x0c\x12\r\n\x05place\x18\x05 \x01(\x0c\"*\n\x16RecordSignedInResponse\x12\x10\n\x08\x61\x64mitted\x18\x01 \x01(\x08\"k\n\nDisconnect\x12\x15\n\rdisconnect_id\x18\x01 \x01(\x0c\x12\x13\n\x0b\x61pplication\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\x0c\x12\x0e\n\x06places\x18\x04 \x03(\x0c\x12\x13\n\x0bis_sign_out\x18\x05 \x01(\x08\"[\n\x12\x46inishedDisconnect\x12\x15\n\rdisconnect_id\x18\x01 \x01(\x0c\x12.\n\x06result\x18\x02 \x01(\x0e\x32\x1e.watchword.v1.DisconnectResult\"v\n\x16TakeDisconnectsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x0c\x61pplications\x18\x02 \x03(\t\x12\x32\n\x08\x66inished\x18\x03 \x03(\x0b\x32 .watchword.v1.FinishedDisconnect\"V\n\x17TakeDisconnectsResponse\x12-\n\x0b\x64isconnects\x18\x01 \x03(\x0b\x32\x18.watchword.v1.Disconnect\x12\x0c\n\x04more\x18\x02 \x01(\x08\"]\n\x18SettleDisconnectsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05lease\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12\x0f\n\x07\x61llowed\x18\x04 \x01(\r\"*\n\x19SettleDisconnectsResponse\x12\r\n\x05users\x18\x01 \x01(\r*\xa7\x03\n\x10\x44isconnectResult\x12!\n\x1d\x44ISCONNECT_RESULT_UNSPECIFIED\x10\x00\x12$\n DISCONNECT_RESULT_NEEDS_APPROVAL\x10\x01\x12\x1d\n\x19\x44ISCONNECT_RESULT_SENDING\x10\x02\x12\x1b\n\x17\x44ISCONNECT_RESULT_ENDED\x10\x03\x12\"\n\x1e\x44ISCONNECT_RESULT_NOTHING_OPEN\x10\x04\x12\x1d\n\x19\x44ISCONNECT_RESULT_REFUSED\x10\x05\x12\x1f\n\x1b\x44ISCONNECT_RESULT_NO_ANSWER\x10\x06\x12\x1e\n\x1a\x44ISCONNECT_RESULT_RETRYING\x10\x07\x12\x1e\n\x1a\x44ISCONNECT_RESULT_NOT_SENT\x10\x08\x12%\n!DISCONNECT_RESULT_SIGNED_IN_AGAIN\x10\t\x12 \n\x1c\x44ISCONNECT_RESULT_NO_SIGN_IN\x10\n\x12!\n\x1d\x44ISCONNECT_RESULT_UNREACHABLE\x10\x0b\x42\x1aZ\x18watchword/v1;watchwordv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1ewatchword/v1/disconnects.proto\x12\x0cwatchword.v1\"\x93\x01\n\x11\x44isconnectReceipt\x12\x14\n\x0c\x61pplications\x18\x01 \x03(\t\x12.\n\x06result\x18\x02 \x01(\x0e\x32\x1e.watchword.v1.DisconnectResult\x12\r\n\x05\x61t_ms\x18\x03 \x01(\x03\x12\x16\n\x0eis_unsupported\x18\x04 \x01(\x08\x12\x11\n\tis_unused\x18\x05 \x01(\x08\"E\n\x12WaitingDisconnects\x12\x0b\n\x03run\x18\x01 \x01(\t\x12\x13\n\x0b\x61pplication\x18\x02 \x01(\t\x12\r\n\x05users\x18\x03 \x01(\r\"\x87\x01\n\x15RecordSignedInRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\x13\n\x0b\x61pplication\x18\x03 \x01(\t\x12\x0c\n\x04name\x18\x04 \x01(\x0c\x12\r\n\x05place\x18\x05 \x01(\x0c\x12\x17\n\x0fwithout_session\x18\x06 \x01(\x08\"9\n\x16RecordSignedInResponse\x12\x10\n\x08\x61\x64mitted\x18\x01 \x01(\x08\x12\r\n\x05place\x18\x02 \x01(\x0c\"\x92\x01\n\nDisconnect\x12\x15\n\rdisconnect_id\x18\x01 \x01(\x0c\x12\x13\n\x0b\x61pplication\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\x0c\x12\x0e\n\x06places\x18\x04 \x03(\x0c\x12\x13\n\x0bis_sign_out\x18\x05 \x01(\x08\x12\x15\n\ris_incomplete\x18\x06 \x01(\x08\x12\x0e\n\x06spared\x18\x07 \x03(\x0c\"o\n\x12\x46inishedDisconnect\x12\x15\n\rdisconnect_id\x18\x01 \x01(\x0c\x12.\n\x06result\x18\x02 \x01(\x0e\x32\x1e.watchword.v1.DisconnectResult\x12\x12\n\nis_partial\x18\x03 \x01(\x08\"v\n\x16TakeDisconnectsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x0c\x61pplications\x18\x02 \x03(\t\x12\x32\n\x08\x66inished\x18\x03 \x03(\x0b\x32 .watchword.v1.FinishedDisconnect\"V\n\x17TakeDisconnectsResponse\x12-\n\x0b\x64isconnects\x18\x01 \x03(\x0b\x32\x18.watchword.v1.Disconnect\x12\x0c\n\x04more\x18\x02 \x01(\x08\"]\n\x18SettleDisconnectsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05lease\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12\x0f\n\x07\x61llowed\x18\x04 \x01(\r\"*\n\x19SettleDisconnectsResponse\x12\r\n\x05users\x18\x01 \x01(\r*\xee\x03\n\x10\x44isconnectResult\x12!\n\x1d\x44ISCONNECT_RESULT_UNSPECIFIED\x10\x00\x12$\n DISCONNECT_RESULT_NEEDS_APPROVAL\x10\x01\x12\x1d\n\x19\x44ISCONNECT_RESULT_SENDING\x10\x02\x12\x1b\n\x17\x44ISCONNECT_RESULT_ENDED\x10\x03\x12\"\n\x1e\x44ISCONNECT_RESULT_NOTHING_OPEN\x10\x04\x12\x1d\n\x19\x44ISCONNECT_RESULT_REFUSED\x10\x05\x12\x1f\n\x1b\x44ISCONNECT_RESULT_NO_ANSWER\x10\x06\x12\x1e\n\x1a\x44ISCONNECT_RESULT_RETRYING\x10\x07\x12\x1e\n\x1a\x44ISCONNECT_RESULT_NOT_SENT\x10\x08\x12%\n!DISCONNECT_RESULT_SIGNED_IN_AGAIN\x10\t\x12 \n\x1c\x44ISCONNECT_RESULT_NO_SIGN_IN\x10\n\x12!\n\x1d\x44ISCONNECT_RESULT_UNREACHABLE\x10\x0b\x12\"\n\x1e\x44ISCONNECT_RESULT_PARTLY_ENDED\x10\x0c\x12!\n\x1d\x44ISCONNECT_RESULT_SHARED_NAME\x10\rB\x1aZ\x18watchword/v1;watchwordv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -32,26 +32,26 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'watchword.v1.disconnects_pb
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z\030watchword/v1;watchwordv1'
-  _globals['_DISCONNECTRESULT']._serialized_start=931
-  _globals['_DISCONNECTRESULT']._serialized_end=1354
-  _globals['_DISCONNECTRECEIPT']._serialized_start=48
-  _globals['_DISCONNECTRECEIPT']._serialized_end=152
-  _globals['_WAITINGDISCONNECTS']._serialized_start=154
-  _globals['_WAITINGDISCONNECTS']._serialized_end=223
-  _globals['_RECORDSIGNEDINREQUEST']._serialized_start=225
-  _globals['_RECORDSIGNEDINREQUEST']._serialized_end=335
-  _globals['_RECORDSIGNEDINRESPONSE']._serialized_start=337
-  _globals['_RECORDSIGNEDINRESPONSE']._serialized_end=379
-  _globals['_DISCONNECT']._serialized_start=381
-  _globals['_DISCONNECT']._serialized_end=488
-  _globals['_FINISHEDDISCONNECT']._serialized_start=490
-  _globals['_FINISHEDDISCONNECT']._serialized_end=581
-  _globals['_TAKEDISCONNECTSREQUEST']._serialized_start=583
-  _globals['_TAKEDISCONNECTSREQUEST']._serialized_end=701
-  _globals['_TAKEDISCONNECTSRESPONSE']._serialized_start=703
-  _globals['_TAKEDISCONNECTSRESPONSE']._serialized_end=789
-  _globals['_SETTLEDISCONNECTSREQUEST']._serialized_start=791
-  _globals['_SETTLEDISCONNECTSREQUEST']._serialized_end=884
-  _globals['_SETTLEDISCONNECTSRESPONSE']._serialized_start=886
-  _globals['_SETTLEDISCONNECTSRESPONSE']._serialized_end=928
+  _globals['_DISCONNECTRESULT']._serialized_start=1076
+  _globals['_DISCONNECTRESULT']._serialized_end=1570
+  _globals['_DISCONNECTRECEIPT']._serialized_start=49
+  _globals['_DISCONNECTRECEIPT']._serialized_end=196
+  _globals['_WAITINGDISCONNECTS']._serialized_start=198
+  _globals['_WAITINGDISCONNECTS']._serialized_end=267
+  _globals['_RECORDSIGNEDINREQUEST']._serialized_start=270
+  _globals['_RECORDSIGNEDINREQUEST']._serialized_end=405
+  _globals['_RECORDSIGNEDINRESPONSE']._serialized_start=407
+  _globals['_RECORDSIGNEDINRESPONSE']._serialized_end=464
+  _globals['_DISCONNECT']._serialized_start=467
+  _globals['_DISCONNECT']._serialized_end=613
+  _globals['_FINISHEDDISCONNECT']._serialized_start=615
+  _globals['_FINISHEDDISCONNECT']._serialized_end=726
+  _globals['_TAKEDISCONNECTSREQUEST']._serialized_start=728
+  _globals['_TAKEDISCONNECTSREQUEST']._serialized_end=846
+  _globals['_TAKEDISCONNECTSRESPONSE']._serialized_start=848
+  _globals['_TAKEDISCONNECTSRESPONSE']._serialized_end=934
+  _globals['_SETTLEDISCONNECTSREQUEST']._serialized_start=936
+  _globals['_SETTLEDISCONNECTSREQUEST']._serialized_end=1029
+  _globals['_SETTLEDISCONNECTSRESPONSE']._serialized_start=1031
+  _globals['_SETTLEDISCONNECTSRESPONSE']._serialized_end=1073
 # @@protoc_insertion_point(module_scope)

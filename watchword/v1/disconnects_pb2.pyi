@@ -29,11 +29,12 @@ class _DisconnectResultEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Disc
     DESCRIPTOR: _descriptor.EnumDescriptor
     DISCONNECT_RESULT_UNSPECIFIED: _DisconnectResult.ValueType  # 0
     DISCONNECT_RESULT_NEEDS_APPROVAL: _DisconnectResult.ValueType  # 1
-    """A synchronization has taken many users out of the permitted groups, and an operator must approve that."""
+    """A change has taken many users out of the permitted groups, and an operator must approve that."""
     DISCONNECT_RESULT_SENDING: _DisconnectResult.ValueType  # 2
     DISCONNECT_RESULT_ENDED: _DisconnectResult.ValueType  # 3
     """The next four are the answers of an application."""
     DISCONNECT_RESULT_NOTHING_OPEN: _DisconnectResult.ValueType  # 4
+    """The gateway has found no session by the name alone. One may be open all the same."""
     DISCONNECT_RESULT_REFUSED: _DisconnectResult.ValueType  # 5
     DISCONNECT_RESULT_NO_ANSWER: _DisconnectResult.ValueType  # 6
     DISCONNECT_RESULT_RETRYING: _DisconnectResult.ValueType  # 7
@@ -45,16 +46,21 @@ class _DisconnectResultEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Disc
     """The user has not signed in since the application began to take disconnects."""
     DISCONNECT_RESULT_UNREACHABLE: _DisconnectResult.ValueType  # 11
     """The application takes no disconnects."""
+    DISCONNECT_RESULT_PARTLY_ENDED: _DisconnectResult.ValueType  # 12
+    """The application has ended some sessions, and nobody has confirmed that these were all."""
+    DISCONNECT_RESULT_SHARED_NAME: _DisconnectResult.ValueType  # 13
+    """The name was not sent, because another user has signed in with it too."""
 
 class DisconnectResult(_DisconnectResult, metaclass=_DisconnectResultEnumTypeWrapper): ...
 
 DISCONNECT_RESULT_UNSPECIFIED: DisconnectResult.ValueType  # 0
 DISCONNECT_RESULT_NEEDS_APPROVAL: DisconnectResult.ValueType  # 1
-"""A synchronization has taken many users out of the permitted groups, and an operator must approve that."""
+"""A change has taken many users out of the permitted groups, and an operator must approve that."""
 DISCONNECT_RESULT_SENDING: DisconnectResult.ValueType  # 2
 DISCONNECT_RESULT_ENDED: DisconnectResult.ValueType  # 3
 """The next four are the answers of an application."""
 DISCONNECT_RESULT_NOTHING_OPEN: DisconnectResult.ValueType  # 4
+"""The gateway has found no session by the name alone. One may be open all the same."""
 DISCONNECT_RESULT_REFUSED: DisconnectResult.ValueType  # 5
 DISCONNECT_RESULT_NO_ANSWER: DisconnectResult.ValueType  # 6
 DISCONNECT_RESULT_RETRYING: DisconnectResult.ValueType  # 7
@@ -66,6 +72,10 @@ DISCONNECT_RESULT_NO_SIGN_IN: DisconnectResult.ValueType  # 10
 """The user has not signed in since the application began to take disconnects."""
 DISCONNECT_RESULT_UNREACHABLE: DisconnectResult.ValueType  # 11
 """The application takes no disconnects."""
+DISCONNECT_RESULT_PARTLY_ENDED: DisconnectResult.ValueType  # 12
+"""The application has ended some sessions, and nobody has confirmed that these were all."""
+DISCONNECT_RESULT_SHARED_NAME: DisconnectResult.ValueType  # 13
+"""The name was not sent, because another user has signed in with it too."""
 Global___DisconnectResult: _TypeAlias = DisconnectResult  # noqa: Y015
 
 @_typing.final
@@ -77,12 +87,18 @@ class DisconnectReceipt(_message.Message):
     APPLICATIONS_FIELD_NUMBER: _builtins.int
     RESULT_FIELD_NUMBER: _builtins.int
     AT_MS_FIELD_NUMBER: _builtins.int
+    IS_UNSUPPORTED_FIELD_NUMBER: _builtins.int
+    IS_UNUSED_FIELD_NUMBER: _builtins.int
     result: Global___DisconnectResult.ValueType
     at_ms: _builtins.int
-    """Unix time in milliseconds; 0 for the last three results."""
+    """Unix time in milliseconds; 0 for SIGNED_IN_AGAIN, NO_SIGN_IN and UNREACHABLE."""
+    is_unsupported: _builtins.bool
+    """For UNREACHABLE: their protocols have no disconnects. Otherwise these are not set up."""
+    is_unused: _builtins.bool
+    """Nothing was sent, and no recent sign-in of the user there is known."""
     @_builtins.property
     def applications(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """Their display names. Only the last three results can have several."""
+        """Their display names. Only a receipt without a time can have several."""
 
     def __init__(
         self,
@@ -90,10 +106,12 @@ class DisconnectReceipt(_message.Message):
         applications: _abc.Iterable[_builtins.str] | None = ...,
         result: Global___DisconnectResult.ValueType = ...,
         at_ms: _builtins.int = ...,
+        is_unsupported: _builtins.bool = ...,
+        is_unused: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["applications", b"applications", "at_ms", b"at_ms", "result", b"result"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["applications", b"applications", "at_ms", b"at_ms", "is_unsupported", b"is_unsupported", "is_unused", b"is_unused", "result", b"result"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -101,7 +119,7 @@ Global___DisconnectReceipt: _TypeAlias = DisconnectReceipt  # noqa: Y015
 
 @_typing.final
 class WaitingDisconnects(_message.Message):
-    """Disconnects that wait for People.ApproveConnector."""
+    """Disconnects that wait for People.ApproveConnector. Those that no directory has caused have the name "watchword/site"."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -136,6 +154,7 @@ class RecordSignedInRequest(_message.Message):
     APPLICATION_FIELD_NUMBER: _builtins.int
     NAME_FIELD_NUMBER: _builtins.int
     PLACE_FIELD_NUMBER: _builtins.int
+    WITHOUT_SESSION_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     user_id: _builtins.str
     application: _builtins.str
@@ -144,6 +163,8 @@ class RecordSignedInRequest(_message.Message):
     """The User-Name or the `sub`: up to 256 bytes."""
     place: _builtins.bytes
     """The gateway's IP address, or the `sid` if there is one: up to 16 bytes."""
+    without_session: _builtins.bool
+    """`place` is a random `sid` for a sign-in without a session. It counts only if the user has none there yet."""
     def __init__(
         self,
         *,
@@ -152,10 +173,11 @@ class RecordSignedInRequest(_message.Message):
         application: _builtins.str = ...,
         name: _builtins.bytes = ...,
         place: _builtins.bytes = ...,
+        without_session: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "name", b"name", "place", b"place", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "name", b"name", "place", b"place", "request_id", b"request_id", "user_id", b"user_id", "without_session", b"without_session"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -166,16 +188,20 @@ class RecordSignedInResponse(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     ADMITTED_FIELD_NUMBER: _builtins.int
+    PLACE_FIELD_NUMBER: _builtins.int
     admitted: _builtins.bool
     """Otherwise the user has just lost access, and the application must not get its acceptance."""
+    place: _builtins.bytes
+    """With `without_session`: the `sid` to use. If it is empty, use that of the request."""
     def __init__(
         self,
         *,
         admitted: _builtins.bool = ...,
+        place: _builtins.bytes = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["admitted", b"admitted"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["admitted", b"admitted", "place", b"place"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -190,14 +216,22 @@ class Disconnect(_message.Message):
     NAME_FIELD_NUMBER: _builtins.int
     PLACES_FIELD_NUMBER: _builtins.int
     IS_SIGN_OUT_FIELD_NUMBER: _builtins.int
+    IS_INCOMPLETE_FIELD_NUMBER: _builtins.int
+    SPARED_FIELD_NUMBER: _builtins.int
     disconnect_id: _builtins.bytes
     application: _builtins.str
     """These are as in RecordSignedInRequest."""
     name: _builtins.bytes
     is_sign_out: _builtins.bool
     """It concerns only the session in `places`. Otherwise all that is open under the name must end."""
+    is_incomplete: _builtins.bool
+    """A limit may have dropped places, so ask every gateway."""
     @_builtins.property
     def places(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]: ...
+    @_builtins.property
+    def spared(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
+        """The name has signed in again at these places, and those sessions must stay."""
+
     def __init__(
         self,
         *,
@@ -206,10 +240,12 @@ class Disconnect(_message.Message):
         name: _builtins.bytes = ...,
         places: _abc.Iterable[_builtins.bytes] | None = ...,
         is_sign_out: _builtins.bool = ...,
+        is_incomplete: _builtins.bool = ...,
+        spared: _abc.Iterable[_builtins.bytes] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "disconnect_id", b"disconnect_id", "is_sign_out", b"is_sign_out", "name", b"name", "places", b"places"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "disconnect_id", b"disconnect_id", "is_incomplete", b"is_incomplete", "is_sign_out", b"is_sign_out", "name", b"name", "places", b"places", "spared", b"spared"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -221,18 +257,22 @@ class FinishedDisconnect(_message.Message):
 
     DISCONNECT_ID_FIELD_NUMBER: _builtins.int
     RESULT_FIELD_NUMBER: _builtins.int
+    IS_PARTIAL_FIELD_NUMBER: _builtins.int
     disconnect_id: _builtins.bytes
     result: Global___DisconnectResult.ValueType
     """One of the four answers."""
+    is_partial: _builtins.bool
+    """With ENDED: not every place has confirmed it."""
     def __init__(
         self,
         *,
         disconnect_id: _builtins.bytes = ...,
         result: Global___DisconnectResult.ValueType = ...,
+        is_partial: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["disconnect_id", b"disconnect_id", "result", b"result"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["disconnect_id", b"disconnect_id", "is_partial", b"is_partial", "result", b"result"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -303,7 +343,9 @@ class SettleDisconnectsRequest(_message.Message):
     lease: _builtins.str
     epoch: _builtins.int
     allowed: _builtins.int
-    """If more users have left one application's permitted groups, their disconnects wait for an approval."""
+    """If more users have left one application's permitted groups, their disconnects wait for an approval.
+    The setting disconnects_max replaces this, unless it is 0.
+    """
     def __init__(
         self,
         *,

@@ -394,8 +394,11 @@ class PutPeopleRequest(_message.Message):
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     CHANGES_FIELD_NUMBER: _builtins.int
     LEASE_FIELD_NUMBER: _builtins.int
+    APPROVES_DISCONNECTS_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     """At most 56 visible ASCII characters. Each change gets a request id that consists of this one and its position."""
+    approves_disconnects: _builtins.bool
+    """Only for operators: the setting disconnects_max doesn't hold back the disconnects that these changes cause."""
     @_builtins.property
     def changes(self) -> _containers.RepeatedCompositeFieldContainer[Global___PersonChange]: ...
     @_builtins.property
@@ -408,10 +411,11 @@ class PutPeopleRequest(_message.Message):
         request_id: _builtins.str = ...,
         changes: _abc.Iterable[Global___PersonChange] | None = ...,
         lease: Global___HeldLease | None = ...,
+        approves_disconnects: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["lease", b"lease"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["changes", b"changes", "lease", b"lease", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["approves_disconnects", b"approves_disconnects", "changes", b"changes", "lease", b"lease", "request_id", b"request_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1033,20 +1037,24 @@ class ApproveConnectorRequest(_message.Message):
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     NAME_FIELD_NUMBER: _builtins.int
     RUN_FIELD_NUMBER: _builtins.int
+    SITE_REVISION_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     name: _builtins.str
     run: _builtins.str
     """The connector's id for the run: 1 to 64 visible ASCII characters."""
+    site_revision: _builtins.int
+    """Instead of `name` and `run`: approves the disconnects that this revision of the site file causes. Needs release 0.7.0."""
     def __init__(
         self,
         *,
         request_id: _builtins.str = ...,
         name: _builtins.str = ...,
         run: _builtins.str = ...,
+        site_revision: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["name", b"name", "request_id", b"request_id", "run", b"run"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["name", b"name", "request_id", b"request_id", "run", b"run", "site_revision", b"site_revision"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

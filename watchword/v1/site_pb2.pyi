@@ -683,6 +683,7 @@ class ApplicationDetails(_message.Message):
     SAML_FIELD_NUMBER: _builtins.int
     SINGLE_SIGN_ON_FIELD_NUMBER: _builtins.int
     SLO_URL_FIELD_NUMBER: _builtins.int
+    SWITCHES_SINGLE_SIGN_ON_FIELD_NUMBER: _builtins.int
     permanent_subject: _builtins.bool
     """For OpenID Connect: `subject = "permanent_id"`."""
     display_name: _builtins.str
@@ -693,6 +694,8 @@ class ApplicationDetails(_message.Message):
     """Likewise, for a new SAML or OpenID Connect application that `checks_passwords`. It needs release 0.6.0."""
     slo_url: _builtins.str
     """For a new SAML application. It is left out until all machines run release 0.6.0."""
+    switches_single_sign_on: _builtins.bool
+    """An existing application gets the value of `single_sign_on`. It needs release 0.7.0."""
     @_builtins.property
     def entity_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """For SAML."""
@@ -721,10 +724,11 @@ class ApplicationDetails(_message.Message):
         saml: Global___SamlChoices | None = ...,
         single_sign_on: _builtins.bool = ...,
         slo_url: _builtins.str = ...,
+        switches_single_sign_on: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["saml", b"saml"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["application_id", b"application_id", "display_name", b"display_name", "entity_ids", b"entity_ids", "groups", b"groups", "permanent_subject", b"permanent_subject", "saml", b"saml", "service_accounts", b"service_accounts", "single_sign_on", b"single_sign_on", "slo_url", b"slo_url"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application_id", b"application_id", "display_name", b"display_name", "entity_ids", b"entity_ids", "groups", b"groups", "permanent_subject", b"permanent_subject", "saml", b"saml", "service_accounts", b"service_accounts", "single_sign_on", b"single_sign_on", "slo_url", b"slo_url", "switches_single_sign_on", b"switches_single_sign_on"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -8,8 +8,9 @@ from grpc import aio
 from cluster.services.core import fields
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
-from cluster.state.disconnects import queue
-from cluster.state.disconnects.commands import RecordSignedIn, TakeDisconnects
+from cluster.state.core import features
+from cluster.state.disconnects import departures, queue, signed_in
+from cluster.state.disconnects.commands import RecordSignedIn, RecordWithoutSession, TakeDisconnects
 from cluster.state.disconnects.records import ANSWERS, DISCONNECTS, SWEEPS, Progress, taken_term
 from cluster.state.rules.deciding import folded
 from cluster.state.site.records import APPLICATIONS_MAX
@@ -27,16 +28,28 @@ class DisconnectCalls(challenges_pb2_grpc.ChallengesServicer):
     _gateway: StateGateway
     _wall_ms: Callable[[], int]
 
+    @property
+    def _is_upgraded(self) -> bool:
+        return self._gateway.state.identity.command_version >= features.EXACT_DISCONNECTS
+
+    def _progress_of(self, finished: messages.FinishedDisconnect) -> Progress:
+        is_partial = finished.is_partial and finished.result == messages.DISCONNECT_RESULT_ENDED and self._is_upgraded
+        return Progress.PARTLY_ENDED if is_partial else Progress(finished.result)
+
     async def RecordSignedIn(
         self, request: messages.RecordSignedInRequest, context: Context
     ) -> messages.RecordSignedInResponse:
-        command = RecordSignedIn(
+        is_standing = request.without_session and self._is_upgraded
+        command = (RecordWithoutSession if is_standing else RecordSignedIn)(
             fields.user_id(request.user_id), folded(request.application), request.name, request.place
         )
         result = self._gateway.if_unchanged(command)
         if result is None or not command.ANSWER.of(result):  # this node may not have the change that lets the user in
             result = await self._gateway.change(command, request.request_id, context)
-        return messages.RecordSignedInResponse(admitted=bool(command.ANSWER.of(result)))
+        answer = messages.RecordSignedInResponse(admitted=bool(command.ANSWER.of(result)))
+        if command.ANSWER.of(result) == RecordWithoutSession.RECORDED:
+            answer.place = signed_in.standing_index(self._gateway.state, command.user_id.encode(), command.application)
+        return answer
 
     async def TakeDisconnects(
         self, request: messages.TakeDisconnectsRequest, context: Context
@@ -44,14 +57,14 @@ class DisconnectCalls(challenges_pb2_grpc.ChallengesServicer):
         """Servers ask every second, which needs a log entry only if something is due."""
         if len(request.applications) > APPLICATIONS_MAX:
             raise invalid("applications", f"must be at most {APPLICATIONS_MAX:,}")
-        if not ANSWERS.issuperset(each.result for each in request.finished):
+        if not (ANSWERS - {Progress.PARTLY_ENDED}).issuperset(each.result for each in request.finished):
             raise invalid("finished", "must have the answers of applications")
         asked = {folded(each): each for each in request.applications}
-        finished = tuple((each.disconnect_id, Progress(each.result)) for each in request.finished)
+        finished = tuple((each.disconnect_id, self._progress_of(each)) for each in request.finished)
         command = TakeDisconnects(tuple(asked), finished)
         state, now_ms = self._gateway.state, self._wall_ms()
         has_work = (state.packed(SWEEPS, e.encode()) is not None or queue.due(state, e, now_ms, 1) for e in asked)
-        if not finished and not any(has_work):
+        if not (finished or any(has_work) or departures.complete_holds(state, asked, now_ms)):
             return messages.TakeDisconnectsResponse()
         result = await self._gateway.change(command, request.request_id, context)
         state, answer = self._gateway.state, messages.TakeDisconnectsResponse(more=bool(command.ANSWER.of(result)))
@@ -61,7 +74,9 @@ class DisconnectCalls(challenges_pb2_grpc.ChallengesServicer):
                     disconnect_id=key,
                     application=asked[each.application],
                     name=each.name,
-                    places=each.places,
+                    places=(place for place in each.places if place not in each.spared),
+                    is_incomplete=each.is_incomplete,
+                    spared=each.spared,
                     is_sign_out=each.is_sign_out,
                 )
         return answer

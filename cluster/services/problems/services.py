@@ -16,6 +16,7 @@ from cluster.state.challenges import reads as challenge_reads
 from cluster.state.challenges.records import HOUR_MS, LEASE_OF
 from cluster.state.clients.reads import get_client, list_leases
 from cluster.state.clients.records import CONNECTORS
+from cluster.state.disconnects.records import OF_SITE
 from cluster.state.mail import daily_limit
 from cluster.state.mail import reads as mail_reads
 from cluster.state.mail.records import AWAITED_MAILS, MAILS, NOTICE_MAILS
@@ -78,6 +79,7 @@ def of_state(state: State, now_ms: int) -> Iterator[SiteProblem]:
     yield from _of_connectors(state, now_ms)
     yield from _of_mail(state, now_ms)
     yield from _of_directories(state)
+    yield from _of_disconnects(state, OF_SITE, "undo the change")
     yield from unmatched.problems(state)
     yield from islice(groups.problems(state, now_ms), review.WARNINGS_MAX)
     yield from _of_phones(state)
@@ -151,6 +153,17 @@ def _of_mail(state: State, now_ms: int) -> Iterator[SiteProblem]:
         yield warning("mail_waits", text, since_ms=mail.created_ms, count=mail_reads.waiting(state))
 
 
+def _of_disconnects(state: State, lease: str, otherwise: str) -> Iterator[SiteProblem]:
+    for each in receipts.waiting(state, lease):
+        subject = f"{lease} {each.application} {each.run}"
+        approve = f"watchword directory approve {each.run}" + f" --lease {lease}" * (lease not in {DIRECTORY, OF_SITE})
+        text = (
+            f"{each.users} users left the permitted groups of {each.application}, and may still be connected:"
+            f" run `{approve}` to disconnect them, or {otherwise}"
+        )
+        yield warning("disconnects_wait", text, subject=subject, run=each.run, count=each.users)
+
+
 def _of_directories(state: State) -> Iterator[SiteProblem]:
     for key in state.keys(CONNECTORS):
         connector, name = state.read(CONNECTORS, key), key.decode()
@@ -159,14 +172,7 @@ def _of_directories(state: State) -> Iterator[SiteProblem]:
         if connector is not None and run is not None and run.run and run.run != connector.approved:
             text = f"{run.departures} users left {directory}: approve the change, or fix the directory"
             yield warning("run_waits", text, subject=name, run=run.run, count=run.departures, since_ms=memory.begun_ms)
-        for each in receipts.waiting(state, name):
-            subject = f"{name} {each.application} {each.run}"
-            approve = f"watchword directory approve {each.run}" + f" --lease {name}" * (name != DIRECTORY)
-            text = (
-                f"{each.users} users left the permitted groups of {each.application}, and may still be connected:"
-                f" run `{approve}` to disconnect them, or fix {directory}"
-            )
-            yield warning("disconnects_wait", text, subject=subject, run=each.run, count=each.users)
+        yield from _of_disconnects(state, name, f"fix {directory}")
         if memory.error:
             text = f"{directory} can't be synchronized: {memory.error}"
             level = critical if ACCOUNT_REFUSED in memory.error else warning

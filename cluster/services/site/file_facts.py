@@ -35,7 +35,9 @@ from watchword.text_files import UnusableFile
 from watchword.toml_files import bounded_toml_of
 
 LENGTH_MAX: Final = 400  # of a destination's text
-_OPTIONS: Final = frozenset({*DESTINATIONS, *DISCONNECTING, "provider", "token_url", "recipients", "directory"})
+_OPTIONS: Final = frozenset(
+    {*DESTINATIONS, *DISCONNECTING.values(), "provider", "token_url", "recipients", "directory"}
+)
 _WEB_ADDRESS: Final = re.compile(r"https?://[A-Za-z0-9.-]{1,253}(?::[0-9]{1,5})?")
 _IPV4: Final = re.compile(r"[0-9.]{7,15}")
 _PRIVATE: Final = re.compile(r"(?<=//)[^/?#]*@|\?.*")  # the parts of a URL that may hold a password

@@ -66,6 +66,7 @@ from cluster.state.site.commands import (
     RevertToRevision,
     SetMachine,
     SetSecret,
+    SwitchSingleSignOn,
 )
 from cluster.state.site.contents import content_of
 from cluster.state.site.kept_options import SamlChoices
@@ -174,7 +175,9 @@ class SiteService(AgentCalls):
             slo_url = given.details.slo_url if upgrades.takes_options_of_0_6(state) else ""
             if is_shared := given.details.single_sign_on:
                 session_cookie.check_machines(state)
-            if is_shared or slo_url:
+            if given.details.switches_single_sign_on:
+                command = SwitchSingleSignOn(replaces, name, wanted, request.new_secret, details, is_shared)
+            elif is_shared or slo_url:
                 command = AddWithSessions(
                     replaces, name, wanted, request.new_secret, details, choices, is_shared, slo_url
                 )

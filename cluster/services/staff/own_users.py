@@ -64,7 +64,7 @@ def limit(response: object, is_own: IsOwn) -> Generator[None, None, None]:
 
 def _limit_explanation(response: console.ExplainPersonResponse) -> None:
     kept = [each for each in response.hindrances if each.kind in _OF_ACCOUNTS]
-    for field in ("hindrances", "attempts", "browsers", "web_sessions", "disconnects"):
+    for field in ("hindrances", "attempts", "browsers", "web_sessions", "disconnects", "lacks_password_time"):
         response.ClearField(field)
     for each in kept:
         each.ClearField("client")

@@ -19,6 +19,7 @@ from cluster.services.views import (
 )
 from cluster.state.apply import State
 from cluster.state.browsers.commands import ForgetBrowser
+from cluster.state.browsers.forgetting import sessions_of
 from cluster.state.challenges.commands import CountryRule, SetCountries, VerifyCaller
 from cluster.state.challenges.jobs import BACKUP_MARK
 from cluster.state.clients import reads as client_reads
@@ -78,6 +79,7 @@ def explained(gateway: StateGateway, user_id: str, now_ms: int, *, has_quorum: b
     answer.browsers.extend(browser_messages(state, user_id, now_ms))
     answer.web_sessions.extend(web_session_messages(state, user_id, now_ms))
     answer.disconnects.extend(receipts.of_user(state, user_id, now_ms))
+    answer.lacks_password_time = sessions_of(state, user_id).lacks_password_time
     has_browsers = bool(answer.browsers or answer.web_sessions)
     answer.may_forget_browsers = has_browsers and gateway.trial(ForgetBrowser(user_id, "")).code is Code.OK
     answer.may.extend(map(messages.Remedy.ValueType, _allowed(gateway, user, tokens)))

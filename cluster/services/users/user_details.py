@@ -9,6 +9,7 @@ from typing import Any, Final, TypeAlias
 import msgspec
 from google.protobuf.descriptor import FieldDescriptor
 from grpc import aio
+from msgspec.structs import astuple
 
 from cluster.services import limits
 from cluster.services.challenges.phones import country_of, dialled_digits, last_digits
@@ -28,11 +29,13 @@ from cluster.state.challenges.commands import BeginFacts, TellFormerPhone
 from cluster.state.challenges.records import LEASE_OF, RANDOM_BYTES
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.commands import ApproveConnector, PutConnector, RequestSync
+from cluster.state.clients.records import Connector
 from cluster.state.core import expiring
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Result
 from cluster.state.disconnects import queue
-from cluster.state.disconnects.commands import SettleDisconnects
+from cluster.state.disconnects.commands import ApproveRevision, SettleDisconnects
+from cluster.state.disconnects.records import OF_SITE
 from cluster.state.first_factor.commands import ReportLockoutPolicy
 from cluster.state.mail import reads as mail_reads
 from cluster.state.mail.commands import FinishMail, Outcome, RetryMail, TakeMail, TakeUrgentMail
@@ -43,7 +46,7 @@ from cluster.state.settings.records import OathPin
 from cluster.state.sign_in import working_factors
 from cluster.state.users import local_groups
 from cluster.state.users import reads as user_reads
-from cluster.state.users.commands import InitialPin, MoveUser, Presence, PutUser, SetMembership
+from cluster.state.users.commands import InitialPin, MoveUser, Presence, PutReviewedUser, PutUser, SetMembership
 from cluster.state.users.details import changed_fields
 from cluster.state.users.fields import ALLOWED, FIELDS, GROUP_BYTES_MAX, PERSONAL_NAMES, PHONES
 from cluster.state.users.records import Method
@@ -77,8 +80,12 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         request_id = fields.visible_ascii("request_id", request.request_id, limits.USERS_REQUEST_ID_CHARACTERS_MAX)
         until = asyncio.get_running_loop().time() + budget_s(context.time_remaining)
         lease = lease_of(request)
+        is_reviewed = (
+            request.approves_disconnects and self._gateway.state.identity.command_version >= PutReviewedUser.SINCE
+        )
         answers = [
-            self._put(change, f"{request_id}.{place}", lease, until) for place, change in enumerate(request.changes)
+            self._put(change, f"{request_id}.{place}", lease, until, is_reviewed=is_reviewed)
+            for place, change in enumerate(request.changes)
         ]
         return messages.PutPeopleResponse(results=await asyncio.gather(*answers))
 
@@ -138,11 +145,13 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
             await self._gateway.answer(TellFormerPhone(user_id), f"{request_id}t", client, left_s, facts)
 
     async def _put(
-        self, change: messages.PersonChange, request_id: str, lease: tuple[str, int], until: float
+        self, change: messages.PersonChange, request_id: str, lease: tuple[str, int], until: float, *, is_reviewed: bool
     ) -> messages.PersonResult:
         """Apply one change and return its result."""
         try:
             command = self._command(change, lease)
+            if is_reviewed and not isinstance(command, MoveUser):
+                command = PutReviewedUser(*astuple(command))
             before_ms = user_reads.get_details(self._gateway.state, command.user_id).phones_changed_ms
             result = Result(Code.STALE)
             for attempt in range(TRIES_MAX):
@@ -221,6 +230,8 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
     ) -> messages.GetConnectorResponse:
         name = fields.lease_name(request.name)
         found = client_reads.get_connector(await self._gateway.fresh(context), name)
+        if name == OF_SITE:
+            found = Connector()
         if found is None:
             return messages.GetConnectorResponse()
         return messages.GetConnectorResponse(
@@ -265,6 +276,9 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
     async def ApproveConnector(
         self, request: messages.ApproveConnectorRequest, context: Context
     ) -> messages.ApproveConnectorResponse:
+        if request.site_revision:
+            await self._gateway.change(ApproveRevision(request.site_revision), request.request_id, context)
+            return messages.ApproveConnectorResponse()
         run = fields.visible_ascii("run", request.run, limits.RUN_CHARACTERS_MAX)
         command = ApproveConnector(fields.lease_name(request.name), run)
         await self._gateway.change(command, request.request_id, context)

@@ -29,6 +29,7 @@ class SessionRight(Enum):
     NONE = auto()
     UNTRUSTED = auto()  # any front end outside the site file, while the setting frontends_open_sessions is on
     TRUSTED = auto()
+    UNCHECKED = auto()  # every front end had it in release 0.6.0; its sessions count for both of the above
 
 
 def session_right(reads: Reads, client_short: str, roles: Collection[Role], service: str) -> SessionRight:
@@ -46,9 +47,8 @@ def session_right(reads: Reads, client_short: str, roles: Collection[Role], serv
 
 
 def right_at(reads: Reads, application: str, context: Context) -> SessionRight:
-    """Release 0.6.0 let every front end open sessions, so none of its sessions is trusted."""
     if context.command_version < features.OWN_FACTORS:
-        return SessionRight.UNTRUSTED
+        return SessionRight.UNCHECKED
     return session_right(reads, context.client_short, context.roles, context.service_of(application))
 
 

@@ -1,5 +1,10 @@
 """Lists and ends remembered browsers and sessions of single sign-on. Each revocation calls `forget_all`."""
 
+from collections.abc import Sequence
+from hmac import compare_digest
+
+from msgspec.structs import replace
+
 from cluster.state.browsers.commands import EndCause, ForgetBrowser, ForgetOwnBrowser
 from cluster.state.browsers.records import (
     BROWSERS,
@@ -10,6 +15,7 @@ from cluster.state.browsers.records import (
     WEB_SESSIONS,
     Browser,
     Browsers,
+    SpentSession,
     WebSession,
     WebSessions,
 )
@@ -30,19 +36,50 @@ def remembered(reads: Reads, user_id: str, now_ms: int) -> tuple[Browser, ...]:
     return tuple(each for each in own.browsers if now_ms < each.until_ms)
 
 
+def sessions_of(reads: Reads, user_id: str) -> WebSessions:
+    return reads.read(WEB_SESSIONS, user_id.encode()) or WebSessions()
+
+
 def web_sessions(reads: Reads, user_id: str, now_ms: int) -> tuple[WebSession, ...]:
     """The user's sessions that have not expired."""
-    own = reads.read(WEB_SESSIONS, user_id.encode()) or WebSessions()
-    return tuple(each for each in own.sessions if now_ms < each.until_ms)
+    return tuple(each for each in sessions_of(reads, user_id).sessions if now_ms < each.until_ms)
+
+
+def of_browser(reads: Reads, user_id: str, digest: bytes) -> list[SpentSession]:
+    """All sessions that a sign-out with this cookie concerns, including spent and expired ones."""
+    return [each for each in sessions_of(reads, user_id).for_sign_out if compare_digest(each.digest, digest)]
+
+
+def sign_out(transaction: Transaction, user_id: str, ended: Sequence[SpentSession], context: Context) -> None:
+    """Queue the logouts of these sessions, and forget them."""
+    for each in ended:
+        for application in each.applications:
+            queue.put_sign_out(transaction, user_id, application, bytes.fromhex(each.index_at(application)), context)
+    own = sessions_of(transaction, user_id)
+    live, spent = (e for e in own.sessions if e.as_spent not in ended), (e for e in own.spent if e not in ended)
+    transaction.write(WEB_SESSIONS, user_id.encode(), replace(own, sessions=tuple(live), spent=tuple(spent)))
+
+
+def sign_out_everywhere(transaction: Transaction, user_id: str, context: Context) -> None:
+    """Queue every logout that the user's applications can get."""
+    if context.command_version >= features.SPENT_SESSIONS:
+        sign_out(transaction, user_id, sessions_of(transaction, user_id).for_sign_out, context)
+        queue.put_all_sign_outs(transaction, user_id, context)
 
 
 def end_session(transaction: Transaction, user_id: str, ended: WebSession, cause: EndCause, context: Context) -> Event:
     """Only a sign-out reaches the session's applications."""
-    for application in ended.applications if cause is EndCause.SIGNED_OUT else ():
-        queue.put_sign_out(transaction, user_id, application, bytes.fromhex(ended.index_at(application)), context)
+    if cause is EndCause.SIGNED_OUT:
+        earlier = (each for each in sessions_of(transaction, user_id).spent if each.digest == ended.digest)
+        sign_out(transaction, user_id, (*earlier, ended.as_spent), context)
     left = tuple(each for each in web_sessions(transaction, user_id, context.now_ms) if each.digest != ended.digest)
-    transaction.write(WEB_SESSIONS, user_id.encode(), WebSessions(left, context.now_ms))
+    _keep_only(transaction, user_id, left, context)
     return context.change("web_session_ended", f"{ended.id} {cause.name.lower()}", user_id)
+
+
+def _keep_only(transaction: Transaction, user_id: str, left: tuple[WebSession, ...], context: Context) -> None:
+    own = sessions_of(transaction, user_id).keeping(left, context.command_version)
+    transaction.write(WEB_SESSIONS, user_id.encode(), replace(own, spent_ms=context.now_ms))
 
 
 def forget_all(transaction: Transaction, user_id: str, context: Context) -> None:
@@ -51,7 +88,7 @@ def forget_all(transaction: Transaction, user_id: str, context: Context) -> None
         return
     key = user_id.encode()
     if transaction.packed(WEB_SESSIONS, key) is not None:
-        transaction.write(WEB_SESSIONS, key, WebSessions(spent_ms=context.now_ms))
+        _keep_only(transaction, user_id, (), context)
     ages_ms = [context.now_ms - each.at_ms for each in transaction.read(ATTEMPTS, key) or ()]
     may_be_in_use = transaction.packed(FINISHED, key) is not None or any(each <= RECHECK_WITHIN_MS for each in ages_ms)
     if context.command_version >= features.RECHECKED_SIGN_INS and may_be_in_use:

@@ -3,6 +3,9 @@
 from hashlib import blake2b
 from typing import Final
 
+from msgspec.structs import replace
+
+from cluster.state.core import features
 from cluster.state.core.records import Record
 from cluster.state.core.store import DISCARDED, ENDED, KEPT, RESTORED, Table
 from cluster.state.sessions.records import Proof
@@ -18,6 +21,7 @@ _ID_BYTES: Final = 8
 SIGN_IN_ID_BYTES: Final = 8
 FINISHED_KEPT: Final = 4  # of one user
 WEB_SESSIONS_MAX: Final = 5  # of one user; one more replaces the one that has gone unchanged the longest
+SPENT_SESSIONS_MAX: Final = 10  # of one user; one more replaces the oldest
 APPLICATIONS_MAX: Final = 200  # of one session
 SESSION_MS_MAX: Final = 7 * 24 * 3600 * 1000
 
@@ -54,6 +58,21 @@ class Factor(Record, frozen=True):
     token_id: str
 
 
+class SpentSession(Record, frozen=True):
+    """What a sign-out needs of a session that can no longer sign in. It has no proof, so it admits nobody.
+
+    `digest` is that of the browser's present cookie, which may be a later session's.
+    """
+
+    digest: bytes
+    seed: bytes
+    applications: tuple[str, ...]
+
+    def index_at(self, application: str) -> str:
+        """The session's name at one application, which no other application can guess."""
+        return blake2b(application.encode(), key=self.seed, digest_size=16).hexdigest()
+
+
 class WebSession(Record, frozen=True):
     """A session of single sign-on. `digest` and `name` are as in Browser.
 
@@ -74,25 +93,46 @@ class WebSession(Record, frozen=True):
     opened_ms: int
     until_ms: int
     applications: tuple[str, ...]  # as rules know them
-    is_trusted: bool = False  # see `callers.SessionRight`
+    is_trusted: bool | None = None  # see `callers.SessionRight`; None if release 0.6.0 has opened it
 
     @property
     def id(self) -> str:
         return self.digest[:_ID_BYTES].hex()
 
+    @property
+    def as_spent(self) -> SpentSession:
+        return SpentSession(self.digest, self.seed, self.applications)
+
     def index_at(self, application: str) -> str:
-        """The session's name at one application, which no other application can guess."""
-        return blake2b(application.encode(), key=self.seed, digest_size=16).hexdigest()
+        return self.as_spent.index_at(application)
 
 
 class WebSessions(Record, frozen=True):
-    """A user's sessions. No sign-in up to `spent_ms` opens one, so an old form can't undo a sign-out."""
+    """A user's sessions. No sign-in up to `spent_ms` opens one, so an old form can't undo a sign-out.
+
+    `lacks_password_time`: the last full sign-in got no session, as the directory shows no time of the password change.
+    """
 
     sessions: tuple[WebSession, ...] = ()
     spent_ms: int = 0
+    spent: tuple[SpentSession, ...] = ()
+    lacks_password_time: bool = False
+
+    @property
+    def for_sign_out(self) -> tuple[SpentSession, ...]:
+        return (*self.spent, *(each.as_spent for each in self.sessions))
+
+    def keeping(self, sessions: tuple[WebSession, ...], command_version: int) -> "WebSessions":
+        """The record with only these sessions. All others become spent."""
+        if command_version < features.SPENT_SESSIONS:
+            return replace(self, sessions=sessions)
+        spent = tuple(each for each in self.for_sign_out if all(each.seed != one.seed for one in sessions))
+        return replace(self, sessions=sessions, spent=spent[-SPENT_SESSIONS_MAX:])
 
 
-WEB_SESSIONS: Final = Table("web_sessions", WebSessions, later_inner_fields=1, of_user=DISCARDED, revoked=ENDED)
+WEB_SESSIONS: Final = Table(
+    "web_sessions", WebSessions, later_fields=2, later_inner_fields=1, of_user=DISCARDED, revoked=ENDED
+)
 # By application: when a sign-in last got no session, because the directory shows no time of the password change.
 WITHOUT_SESSIONS: Final = Table("without_sessions", int)
 BROWSERS: Final = Table("browsers", Browsers, of_user=DISCARDED, revoked=ENDED)

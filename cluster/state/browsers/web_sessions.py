@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from cluster.state.browsers import forgetting
 from cluster.state.browsers.callers import SessionRight, right_at
-from cluster.state.browsers.commands import EndWebSession, FinishWithSession, FirstProof, UseWebSession
+from cluster.state.browsers.commands import EndCause, EndWebSession, FinishWithSession, FirstProof, UseWebSession
 from cluster.state.browsers.records import (
     APPLICATIONS_MAX,
     METHODS,
@@ -19,13 +19,16 @@ from cluster.state.browsers.records import (
     WEB_SESSIONS_MAX,
     WITHOUT_SESSIONS,
     Factor,
+    SpentSession,
     WebSession,
     WebSessions,
 )
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import RESULT_OK, Code, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.disconnects import signed_in
 from cluster.state.rules import devices, enforcement
 from cluster.state.rules.records import Rule
 from cluster.state.sessions.records import Proof
@@ -54,8 +57,12 @@ def usable(
     """Return the session if the caller may use it at the command's application."""
     if (session := find(reads, command.user_id, digest, context.now_ms)) is None:
         return None
-    needed = SessionRight.TRUSTED if session.is_trusted else SessionRight.UNTRUSTED
-    return session if right_at(reads, enforcement.place_of(command, context.access).key, context) is needed else None
+    right = right_at(reads, enforcement.place_of(command, context.access).key, context)
+    return (
+        session
+        if right is not SessionRight.NONE and session.is_trusted in {None, right is SessionRight.TRUSTED}
+        else None
+    )
 
 
 def methods_of(reads: Reads, user_id: str, session: WebSession, rule: Rule | None) -> list[Proof]:
@@ -122,7 +129,7 @@ def open_session(
         context.now_ms,
         factor.at_ms + command.lifetime_ms,
         _with(earlier.applications if earlier else (), application),
-        right is SessionRight.TRUSTED,
+        None if right is SessionRight.UNCHECKED else right is SessionRight.TRUSTED,
     )
     _store(transaction, command.user_id, command.session, session, context)
 
@@ -130,12 +137,15 @@ def open_session(
 def _shows_password_changes(
     transaction: Transaction, command: FinishWithSession, application: str, context: Context
 ) -> bool:
-    """Whether the directory shows password changes. This is also recorded for the application's page."""
+    """Whether the directory shows password changes. This is also recorded for the application's and the user's page."""
     key, is_shown = application.encode(), command.password_ms > 0
     if not is_shown and transaction.count(WITHOUT_SESSIONS) < APPLICATIONS_MAX:
         transaction.write(WITHOUT_SESSIONS, key, context.now_ms)
     elif is_shown and transaction.packed(WITHOUT_SESSIONS, key) is not None:
         transaction.delete(WITHOUT_SESSIONS, key)
+    own = forgetting.sessions_of(transaction, command.user_id)
+    if own.lacks_password_time == is_shown and context.command_version >= features.SPENT_SESSIONS:
+        transaction.write(WEB_SESSIONS, command.user_id.encode(), replace(own, lacks_password_time=not is_shown))
     return is_shown
 
 
@@ -174,9 +184,13 @@ def _with(applications: tuple[str, ...], application: str) -> tuple[str, ...]:
 
 
 def _store(transaction: Transaction, user_id: str, replaced: bytes, session: WebSession, context: Context) -> None:
-    own = transaction.read(WEB_SESSIONS, user_id.encode()) or WebSessions()
+    """The browser's spent sessions follow it to its new cookie."""
     others = (each for each in forgetting.web_sessions(transaction, user_id, context.now_ms) if each.digest != replaced)
-    transaction.write(WEB_SESSIONS, user_id.encode(), replace(own, sessions=(*others, session)[-WEB_SESSIONS_MAX:]))
+    own = forgetting.sessions_of(transaction, user_id).keeping(
+        (*others, session)[-WEB_SESSIONS_MAX:], context.command_version
+    )
+    spent = tuple(replace(each, digest=session.digest) if each.digest == replaced else each for each in own.spent)
+    transaction.write(WEB_SESSIONS, user_id.encode(), replace(own, spent=spent))
 
 
 @handles(EndWebSession)
@@ -184,11 +198,26 @@ def end_session(transaction: Transaction, command: EndWebSession, context: Conte
     """The answer is 1 if the session stays, because neither the user nor its application has asked for this."""
     own = forgetting.web_sessions(transaction, command.user_id, context.now_ms)
     session = next((each for each in own if compare_digest(each.digest, command.digest)), None)
-    if session is None:
+    user_id, ended = command.user_id, [session.as_spent] if session else []
+    if context.command_version >= features.SPENT_SESSIONS and command.cause is EndCause.SIGNED_OUT:
+        user_id, ended = _of_cookie(transaction, command)
+    reachable = {each.application for each in signed_in.of(transaction, user_id.encode()).signed_in}
+    if session is None and all(reachable.isdisjoint(each.applications) for each in ended):
         return Result(Code.OK, value=command.ANSWER.encode(0))
-    index = session.index_at(enforcement.place_of(command, context.access).key)
-    if command.index is not None and not compare_digest(command.index.encode(), index.encode()):
+    indexes = (each.index_at(enforcement.place_of(command, context.access).key) for each in ended)
+    if command.index is not None and not any(compare_digest(command.index.encode(), each.encode()) for each in indexes):
         return Result(Code.OK, value=command.ANSWER.encode(1))
+    if session is None:
+        forgetting.sign_out(transaction, user_id, ended, context)
+        return Result(Code.OK, value=command.ANSWER.encode(0))
     event = forgetting.end_session(transaction, command.user_id, session, command.cause, context)
     event = replace(event, application=command.application, address=command.address)
     return Result(Code.OK, value=command.ANSWER.encode(0), events=(event,))
+
+
+def _of_cookie(reads: Reads, command: EndWebSession) -> tuple[str, list[SpentSession]]:
+    """The cookie's user and sessions. It has the name from before a rename, so only its secret says whose it is."""
+    for user_id in (command.user_id, *resolver.renamed_from(reads, command.user_id)):
+        if found := forgetting.of_browser(reads, user_id, command.digest):
+            return user_id, found
+    return command.user_id, []

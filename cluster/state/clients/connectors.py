@@ -9,7 +9,7 @@ from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.disconnects import triggers
+from cluster.state.disconnects import departures
 
 
 @handles(PutConnector)
@@ -32,7 +32,7 @@ def approve_connector(transaction: Transaction, command: ApproveConnector, conte
     """
     if not 0 < len(command.run) <= RUN_CHARACTERS_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "run")
-    if triggers.approve(transaction, command.name, command.run, context):
+    if departures.approve(transaction, command.name, command.run, context):
         return context.changed("connector_approved", command.name)
     key = command.name.encode()
     before = transaction.read(CONNECTORS, key)

@@ -104,4 +104,6 @@ SITE_OPTIONS_AFTER_0_5: Final = 10  # the site file may have options that releas
 SITE_OPTIONS_AFTER_0_6: Final = 11  # the site file may have options that release 0.6.0 doesn't know
 OWN_FACTORS: Final = 11  # a client finishes only its own sign-ins, and only the sign-in pages have sessions
 OWN_SIGNED_IN: Final = 11  # a client displaces only its own records of the names that have signed in
+EXACT_DISCONNECTS: Final = 11  # shared names are not sent, and a sign-in spares only its own gateway or session
+SPENT_SESSIONS: Final = 11  # a session that can no longer sign in is kept for its sign-out
 LEAVERS_BY_ID: Final = 11  # only an account that has disabled an unmatched user enables or adopts that user

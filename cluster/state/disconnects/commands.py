@@ -21,6 +21,15 @@ class RecordSignedIn(Command, frozen=True):
     place: bytes = b""
 
 
+class RecordWithoutSession(RecordSignedIn, frozen=True):
+    """The same for an ID token without a session. `place` becomes the user's standing index, unless there is one."""
+
+    KIND = 1221
+    SINCE = 11
+    ACCESS = RecordSignedIn.ACCESS
+    RECORDED = 2  # the answer if the application is the caller's own, so that it may learn the index
+
+
 class TakeDisconnects(Command, frozen=True):
     """Records the answers to earlier messages, by their keys, and takes those that are due at these applications.
 
@@ -48,3 +57,13 @@ class SettleDisconnects(UnderLease, frozen=True):
     ANSWER = answers.NUMBER
     COST = 600
     allowed: int
+
+
+class ApproveRevision(Command, frozen=True):
+    """Approves the disconnects that a revision of the site file causes, even if its groups still wait."""
+
+    KIND = 1222
+    SINCE = 11
+    ACCESS = allow(Role.OPERATOR, effect=Effect.NONE)
+    COST = 600
+    revision: int

@@ -10,11 +10,24 @@ from typing import Any, Final, Protocol
 
 from msgspec.structs import replace
 
+from cluster.state.core import features
 from cluster.state.core.context import Context
 from cluster.state.core.results import Event
 from cluster.state.core.store import Table, Transaction
 from cluster.state.disconnects import signed_in
-from cluster.state.disconnects.records import DISCONNECTS, DONE, SIGNED_IN, Disconnect, Progress, SignedIn, name_term
+from cluster.state.disconnects.records import (
+    ANSWERS,
+    DISCONNECTS,
+    DONE,
+    HOLDS,
+    MESSAGE_PLACES_MAX,
+    SIGNED_IN,
+    Disconnect,
+    Progress,
+    SignedIn,
+    UserSignedIn,
+    name_term,
+)
 from cluster.state.members.trials import trial_of
 
 TAKEN_MS: Final = 20_000
@@ -25,6 +38,7 @@ ATTEMPTS_UNTIL_ALERT: Final = 6  # over a minute, so that a gateway's short outa
 # A client may still be completing a connection that was accepted earlier. So each disconnect is sent once more.
 REPEATED_MS: Final = 60_000
 SIGN_OUTS_MAX: Final = 100_000  # no sign-out joins a longer queue
+_ENDED: Final = frozenset({Progress.ENDED, Progress.PARTLY_ENDED})
 
 
 class InOrder(Protocol):
@@ -33,26 +47,67 @@ class InOrder(Protocol):
     def keys_from(self, table: Table[Any], key: bytes) -> Iterator[bytes]: ...
 
 
-def put(transaction: Transaction, user_id: str, one: SignedIn, context: Context) -> None:
-    """Queue a disconnect, in place of an earlier one for that name."""
-    for earlier in transaction.find_before(DISCONNECTS, name_term(one.application, one.name)):
-        transaction.delete(DISCONNECTS, earlier)
-    _put(transaction, Disconnect(one.application, one.name, one.places, user_id, context.now_ms), context)
+def put(transaction: Transaction, key: bytes, own: UserSignedIn, one: SignedIn, context: Context) -> None:
+    """Queue a disconnect for one of a user's names. It takes over from an earlier one for that name."""
+    is_exact = context.command_version >= features.EXACT_DISCONNECTS
+    is_incomplete, has_indexes = is_exact and signed_in.is_incomplete(own, one), _has_indexes(one, context)
+    one = signed_in.retire_standing(transaction, key, one)
+    message = Disconnect(
+        one.application, one.name, one.places, key.decode(), context.now_ms, is_incomplete=is_incomplete
+    )
+    if is_exact and signed_in.is_shared(transaction, key, one):
+        _put_sign_outs(transaction, key.decode(), one, one.places if has_indexes else (), context)
+        _put(transaction, replace(message, is_withheld=True), context)
+        signed_in.advance(transaction, key, one, Progress.SHARED_NAME, context)
+        return
+    for place in transaction.find_before(DISCONNECTS, name_term(one.application, one.name)):
+        if is_exact and (earlier := transaction.read(DISCONNECTS, place)) and not earlier.is_repetition:
+            places = tuple(dict.fromkeys((*message.places, *earlier.places)))[:MESSAGE_PLACES_MAX]
+            message = replace(message, places=places, is_incomplete=is_incomplete or earlier.is_incomplete)
+        transaction.delete(DISCONNECTS, place)
+    _put(transaction, message, context)
+    signed_in.advance(transaction, key, one, Progress.QUEUED, context)
+
+
+def _has_indexes(one: SignedIn, context: Context) -> bool:
+    """Whether the places are known to be sessions, each of which can be ended by itself, and not gateways."""
+    return bool(one.standing) or context.service_of(one.application) == "oidc"
 
 
 def is_added_to(transaction: Transaction) -> bool:
-    """Whether the transaction's command disconnects anybody."""
+    """Whether the transaction's command disconnects anybody, at once or after a hold."""
     written = (transaction.read(DISCONNECTS, key) for table, key in transaction.writes if table == DISCONNECTS.name)
-    return any(each is not None and not each.is_sign_out for each in written)
+    is_held = any(table == HOLDS.name for table, _ in transaction.writes)
+    return is_held or any(each is not None and not each.is_sign_out for each in written)
 
 
 def put_sign_out(transaction: Transaction, user_id: str, application: str, index: bytes, context: Context) -> None:
     """Queue the logout of one session of single sign-on, if the application has got its index and takes logouts."""
-    has_room = len(transaction.before(DISCONNECTS)) < SIGN_OUTS_MAX
-    for one in signed_in.of(transaction, user_id.encode()).signed_in:
-        if has_room and one.application == application and index in one.places:
-            _put(transaction, Disconnect(application, one.name, (index,), user_id, context.now_ms, True), context)
+    for one in (
+        each for each in signed_in.of(transaction, user_id.encode()).signed_in if each.application == application
+    ):
+        if context.command_version >= features.EXACT_DISCONNECTS:
+            if index in one.places or one.may_lack_places:
+                _put_sign_outs(transaction, user_id, one, (index,), context)
+        elif index in one.places and _put_sign_outs(transaction, user_id, one, (index,), context):
             signed_in.forget_place(transaction, user_id.encode(), one, index)
+
+
+def put_all_sign_outs(transaction: Transaction, user_id: str, context: Context) -> None:
+    """Queue a logout for every index that the user's applications have got, with a session or without."""
+    for one in signed_in.of(transaction, key := user_id.encode()).signed_in:
+        if _has_indexes(one, context):
+            _put_sign_outs(transaction, user_id, one, signed_in.retire_standing(transaction, key, one).places, context)
+
+
+def _put_sign_outs(
+    transaction: Transaction, user_id: str, one: SignedIn, indexes: tuple[bytes, ...], context: Context
+) -> bool:
+    """Returns whether the queue has room."""
+    has_room = len(transaction.before(DISCONNECTS)) < SIGN_OUTS_MAX
+    for each in indexes if has_room else ():
+        _put(transaction, Disconnect(one.application, one.name, (each,), user_id, context.now_ms, True), context)
+    return has_room
 
 
 def _put(transaction: Transaction, message: Disconnect, context: Context) -> None:
@@ -64,7 +119,8 @@ def _put(transaction: Transaction, message: Disconnect, context: Context) -> Non
 
 
 def _write(transaction: Transaction, message: Disconnect, due_ms: int) -> None:
-    whose = blake2b(message.name, key=message.places[0] if message.is_sign_out else b"", digest_size=16).digest()
+    name = message.name + b"\0" + message.user_id.encode() if message.is_withheld else message.name
+    whose = blake2b(name, key=message.places[0] if message.is_sign_out else b"", digest_size=16).digest()
     transaction.write(DISCONNECTS, _start(message.application, due_ms) + whose, message)
 
 
@@ -77,15 +133,17 @@ def due(reads: InOrder, application: str, now_ms: int, most: int) -> list[bytes]
     return list(islice(takewhile(lambda key: key < end, keys), most))
 
 
-def take(transaction: Transaction, application: str, context: Context) -> int:
-    """Begin an attempt with the messages that are due, and return their number."""
-    keys = due(transaction, application, context.now_ms, TAKEN_MAX)
+def take(transaction: Transaction, application: str, context: Context) -> tuple[int, list[Event]]:
+    """Begin an attempt with the messages that are due. Returns their number, and the events of withheld ones."""
+    keys, events = due(transaction, application, context.now_ms, TAKEN_MAX), []
     for key in keys:
         if (message := transaction.read(DISCONNECTS, key)) is not None:
             transaction.delete(DISCONNECTS, key)
-            if context.now_ms < message.created_ms + GIVEN_UP_MS:
+            if message.is_withheld:
+                events.append(_event(message, message.user_id, Progress.SHARED_NAME, context))
+            elif context.now_ms < message.created_ms + GIVEN_UP_MS:
                 _write(transaction, replace(message, taken_by=context.request_id), context.now_ms + TAKEN_MS)
-    return len(keys)
+    return len(keys), events
 
 
 def finish(transaction: Transaction, key: bytes, answer: Progress, context: Context) -> list[Event]:
@@ -99,24 +157,42 @@ def finish(transaction: Transaction, key: bytes, answer: Progress, context: Cont
         pause_ms = min(RETRY_MS << min(message.attempts - 1, 8), RETRY_MS_MAX)
         _write(transaction, message, context.now_ms + pause_ms)
     if message.is_sign_out:
+        if answer is Progress.ENDED and context.command_version >= features.EXACT_DISCONNECTS:
+            for user, one in _records_of(transaction, message):
+                if message.places[0] in one.places:
+                    signed_in.forget_place(transaction, user, one, message.places[0], was_full=one.may_lack_places)
         return []
+    if answer is Progress.ENDED and (message.is_incomplete or set(message.places) & set(message.spared)):
+        answer = Progress.PARTLY_ENDED
     if answer in DONE and not message.is_repetition:
         _write(transaction, replace(message, is_repetition=True), context.now_ms + REPEATED_MS)
     return _record(transaction, message, answer, context)
 
 
-def _record(transaction: Transaction, message: Disconnect, answer: Progress, context: Context) -> list[Event]:
-    """Write the receipt. A deleted user has only the event."""
-    user_id, before = message.user_id, Progress.ENDED
-    for key in (*transaction.find_before(SIGNED_IN, name_term(message.application, message.name)), user_id.encode()):
+def _records_of(transaction: Transaction, message: Disconnect) -> Iterator[tuple[bytes, SignedIn]]:
+    """The records with the message's name: those of renamed users, and that of the user who now has its `user_id`."""
+    renamed = transaction.find_before(SIGNED_IN, name_term(message.application, message.name))
+    for key in (*renamed, message.user_id.encode()):
         for one in signed_in.of(transaction, key).signed_in:
-            if (one.application, one.name) == (message.application, message.name) and one.progress > Progress.HELD:
-                user_id, before = key.decode(), one.progress
-                if not message.is_repetition or answer is Progress.ENDED:
-                    signed_in.advance(transaction, key, one, answer, context)
+            if (one.application, one.name) == (message.application, message.name):
+                yield key, one
+
+
+def _record(transaction: Transaction, message: Disconnect, answer: Progress, context: Context) -> list[Event]:
+    """Write the receipt. A deleted user has only the event, and so has one whose name has passed on."""
+    user_id, before, has_ended = message.user_id, Progress.ENDED, answer in _ENDED
+    for key, one in _records_of(transaction, message):
+        if one.progress in {Progress.QUEUED, *ANSWERS} and not one.is_passed_on:
+            user_id, before = key.decode(), one.progress
+            if not message.is_repetition or answer is Progress.ENDED or (has_ended and before not in _ENDED):
+                signed_in.advance(transaction, key, one, answer, context)
     if message.is_repetition:
-        is_news = answer is Progress.ENDED and before is not Progress.ENDED
+        is_news = has_ended and before not in _ENDED
     else:
         is_news = answer is not Progress.NO_ANSWER or message.attempts == ATTEMPTS_UNTIL_ALERT
+    return [_event(message, user_id, Progress.ENDED if has_ended else answer, context)] * is_news
+
+
+def _event(message: Disconnect, user_id: str, answer: Progress, context: Context) -> Event:
     event = context.change("user_disconnected" if answer in DONE else "disconnect_failed", answer.name.lower(), user_id)
-    return [replace(event, application=message.application)] * is_news
+    return replace(event, application=message.application)

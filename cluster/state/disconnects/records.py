@@ -5,28 +5,33 @@ from typing import Final
 
 from cluster.state.core.records import Record
 from cluster.state.core.store import DISCARDED, KEPT, Table
+from cluster.state.site.records import TURN
 
 NAME_BYTES_MAX: Final = 256
 PLACE_BYTES_MAX: Final = 16
 PLACES_MAX: Final = 5  # of one name; one more replaces the oldest
 NAMES_MAX: Final = 4  # of one user at one application; likewise
 SIGNED_IN_MAX: Final = 256  # of one user; likewise. This and NAMES_MAX apply to each client
+MESSAGE_PLACES_MAX: Final = 16  # that one message names, and that it spares
 FINISHED_MAX: Final = 256  # in one command
+OF_SITE: Final = TURN  # no connector can have this lease
 
 
 class Progress(IntEnum):
-    """How far a disconnect has come. The last four are answers, whose numbers match the gRPC API."""
+    """How far a disconnect has come. The numbers match the gRPC API."""
 
     NONE = 0  # the user may stay
     HELD = 1
     QUEUED = 2
     ENDED = 3
-    NOTHING_OPEN = 4
+    NOTHING_OPEN = 4  # the gateway has found nothing, which doesn't prove that nothing is open
     REFUSED = 5
     NO_ANSWER = 6
+    PARTLY_ENDED = 12
+    SHARED_NAME = 13
 
 
-DONE: Final = frozenset({Progress.ENDED, Progress.NOTHING_OPEN})
+DONE: Final = frozenset({Progress.ENDED, Progress.PARTLY_ENDED, Progress.NOTHING_OPEN})
 ANSWERS: Final = DONE | {Progress.REFUSED, Progress.NO_ANSWER}
 
 
@@ -37,6 +42,9 @@ class SignedIn(Record, frozen=True):
     - `hold`: the key in HOLDS, while it is HELD.
     - `is_renamed`: the user was renamed since, so the name may pass to another user.
     - `clients`: those that have recorded it. An empty name stands for the site's service, or for release 0.6.0.
+    - `is_passed_on`: another user has signed in with the name since the rename or the disconnect.
+    - `was_full`: `places` has been full, so one may have been dropped.
+    - `standing`: the index of all sign-ins without a session. It moves to `places` when its logout is sent.
     """
 
     application: str
@@ -47,6 +55,17 @@ class SignedIn(Record, frozen=True):
     hold: str = ""
     is_renamed: bool = False
     clients: tuple[str, ...] = ("",)
+    is_passed_on: bool = False
+    was_full: bool = False
+    standing: bytes = b""
+
+    @property
+    def may_lack_places(self) -> bool:
+        return self.was_full or len(self.places) >= PLACES_MAX
+
+    @property
+    def may_pass_on(self) -> bool:
+        return not self.is_passed_on and (self.is_renamed or self.progress in {Progress.QUEUED, *ANSWERS})
 
 
 class UserSignedIn(Record, frozen=True):
@@ -60,6 +79,10 @@ class Disconnect(Record, frozen=True):
     """A message in the queue. Its key has the application, and then the time at which it is due.
 
     A sign-out concerns only its one place. `taken_by` is the ID of the request that began the current attempt.
+
+    - `is_incomplete`: a limit may have dropped a name or a place.
+    - `spared`: the places where the name has signed in again since. They are not asked.
+    - `is_withheld`: the name is also another user's, so the message only becomes an event.
     """
 
     application: str
@@ -71,22 +94,40 @@ class Disconnect(Record, frozen=True):
     is_repetition: bool = False
     attempts: int = 0
     taken_by: str = ""
+    is_incomplete: bool = False
+    spared: tuple[bytes, ...] = ()
+    is_withheld: bool = False
 
 
 class DisconnectHold(Record, frozen=True):
-    """The users whom a directory has taken out of an application's permitted groups. The key is its ID.
+    """The users whom a change has taken out of an application's permitted groups. The key is its ID.
 
-    It collects them until the connector settles it. If they are too many, it `is_waiting` for an approval.
+    It collects them until the change is complete. If they are too many, it `is_waiting` for an approval.
+
+    - `lease`: that of the directory, or OF_SITE for all other changes.
+    - `revision`: of the site file that has changed these groups, until a later one changes them again.
+    - `changed_ms`: for OF_SITE, when it last got a user.
     """
 
     lease: str
     application: str
     since_ms: int
     is_waiting: bool = False
+    revision: int = 0
+    changed_ms: int = 0
 
 
 def name_term(application: str, name: bytes) -> bytes:
     return b"n" + application.encode() + b"\0" + name
+
+
+def holder_term(application: str, name: bytes) -> bytes:
+    """Many gateways ignore the case of a name."""
+    return b"u" + name_term(application, name.lower())
+
+
+def passing_term(application: str, name: bytes) -> bytes:
+    return b"p" + holder_term(application, name)
 
 
 def hold_term(hold: str) -> bytes:
@@ -98,27 +139,33 @@ def taken_term(request_id: str) -> bytes:
 
 
 def _terms_of_user(_key: bytes, packed: bytes) -> set[bytes]:
-    """Most records have no term, so the index stays small."""
     own = SIGNED_IN.decode(packed).signed_in
     renamed = {name_term(each.application, each.name) for each in own if each.is_renamed}
-    return renamed | {hold_term(each.hold) for each in own if each.hold}
+    holders = {holder_term(each.application, each.name) for each in own if not each.is_passed_on}
+    passing = {passing_term(each.application, each.name) for each in own if each.may_pass_on}
+    return renamed | holders | passing | {hold_term(each.hold) for each in own if each.hold}
 
 
 def _terms_of_message(_key: bytes, packed: bytes) -> list[bytes]:
     message = DISCONNECTS.decode(packed)
-    named = [] if message.is_sign_out else [name_term(message.application, message.name)]
+    terms = () if message.is_sign_out or message.is_withheld else (name_term, holder_term)
+    named = [each(message.application, message.name) for each in terms]
     return [*named, taken_term(message.taken_by)] if message.taken_by else named
 
 
 SIGNED_IN: Final[Table[UserSignedIn]] = Table(
     "signed_in",
     UserSignedIn,
-    later_inner_fields=1,
+    later_inner_fields=4,
     of_user=DISCARDED,
     revoked=KEPT,
     in_order=True,
     terms=_terms_of_user,
 )
-DISCONNECTS: Final[Table[Disconnect]] = Table("disconnects", Disconnect, in_order=True, terms=_terms_of_message)
-HOLDS: Final = Table("disconnect_holds", DisconnectHold)
+DISCONNECTS: Final[Table[Disconnect]] = Table(
+    "disconnects", Disconnect, later_fields=3, in_order=True, terms=_terms_of_message
+)
+HOLDS: Final = Table("disconnect_holds", DisconnectHold, later_fields=2)
+# By application: when the present period of `disconnects_max` began, and how many users it has let through.
+RELEASED: Final = Table("released_disconnects", tuple[int, int])
 SWEEPS: Final = Table("disconnect_sweeps", bytes)  # by application: the next user to compare with its permitted groups

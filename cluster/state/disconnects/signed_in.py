@@ -10,9 +10,10 @@ from cluster.state.core.names import services_of
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.disconnects.commands import RecordSignedIn
+from cluster.state.disconnects.commands import RecordSignedIn, RecordWithoutSession
 from cluster.state.disconnects.records import (
     DISCONNECTS,
+    MESSAGE_PLACES_MAX,
     NAME_BYTES_MAX,
     NAMES_MAX,
     PLACE_BYTES_MAX,
@@ -22,7 +23,9 @@ from cluster.state.disconnects.records import (
     Progress,
     SignedIn,
     UserSignedIn,
+    holder_term,
     name_term,
+    passing_term,
 )
 from cluster.state.rules import memberships, permitted
 from cluster.state.users import claims
@@ -38,6 +41,25 @@ def has_left(reads: Reads, application: str, key: bytes, now_ms: int) -> bool:
     return permitted.exclusion_of(reads, application, key.decode(), now_ms) is permitted.NO_MEMBER
 
 
+def is_shared(transaction: Transaction, key: bytes, one: SignedIn) -> bool:
+    """Whether a disconnect by this name could end another user's session."""
+    term = holder_term(one.application, one.name)
+    if one.is_passed_on or transaction.count_before(SIGNED_IN, term) > 1:
+        return True
+    others = (each for each in transaction.find_before(SIGNED_IN, term) if each != key)
+    return any(transaction.packed(SIGNED_IN, each) is not None for each in others)  # this command may have renamed it
+
+
+def is_incomplete(own: UserSignedIn, one: SignedIn) -> bool:
+    """Whether a limit may have dropped one of the user's names or places at this application."""
+    names = sum(each.application == one.application for each in own.signed_in)
+    return one.may_lack_places or names >= NAMES_MAX or len(own.signed_in) >= SIGNED_IN_MAX
+
+
+def standing_index(reads: Reads, key: bytes, application: str) -> bytes:
+    return next((e.standing for e in of(reads, key).signed_in if e.application == application and e.standing), b"")
+
+
 def is_callers(application: str, context: Context) -> bool:
     """A service of the site has only its own applications, and any other front end has none of the site's."""
     if services := services_of(context.client_short):
@@ -50,7 +72,7 @@ def check_application(application: str) -> None:
         raise Refused(Code.INVALID_ARGUMENT, "application")
 
 
-@handles(RecordSignedIn)
+@handles(RecordSignedIn, RecordWithoutSession)
 def record_signed_in(transaction: Transaction, command: RecordSignedIn, context: Context) -> Result:
     """Nothing is written if the user has signed in like this before, so most sign-ins need no log entry for it."""
     check_application(application := command.application)
@@ -63,27 +85,75 @@ def record_signed_in(transaction: Transaction, command: RecordSignedIn, context:
     is_out = not claims.is_active(transaction, command.user_id, context.now_ms)
     if is_user and (is_out or has_left(transaction, application, key, context.now_ms)):
         return Result(Code.OK, value=command.ANSWER.encode(0))
-    term = name_term(application, command.name)
-    for late in transaction.find(DISCONNECTS, term):  # it would end this sign-in
-        transaction.delete(DISCONNECTS, late)
-    for former in transaction.find(SIGNED_IN, term):
-        if former != key:
-            own = of(transaction, former)
-            _write(transaction, former, (e for e in own.signed_in if name_term(e.application, e.name) != term))
+    if context.command_version >= features.EXACT_DISCONNECTS:
+        if isinstance(command, RecordWithoutSession):
+            command = replace(command, place=standing_index(transaction, key, application) or command.place)
+            admitted = Result(Code.OK, value=command.ANSWER.encode(command.RECORDED))
+        _spare(transaction, key, command)
+        _pass_on(transaction, key, command)
+    else:
+        _take_name(transaction, key, name_term(application, command.name))
     if is_user:
         _add(transaction, key, command, context)
     return admitted
 
 
+def _spare(transaction: Transaction, key: bytes, command: RecordSignedIn) -> None:
+    """Keep waiting messages from ending this sign-in. They go on elsewhere, and for the user's other spellings."""
+    for place in transaction.find(DISCONNECTS, holder_term(command.application, command.name)):
+        late = transaction.read(DISCONNECTS, place)
+        if late is None or command.place in late.spared:
+            continue
+        own = (each for each in of(transaction, key).signed_in if each.application == command.application)
+        if late.name != command.name and any(each.name == late.name and not each.is_passed_on for each in own):
+            continue
+        spared = (*late.spared, command.place)
+        if (late.is_incomplete or set(late.places) - set(spared)) and len(spared) <= MESSAGE_PLACES_MAX:
+            transaction.write(DISCONNECTS, place, replace(late, spared=spared))
+        else:
+            transaction.delete(DISCONNECTS, place)
+
+
+def _pass_on(transaction: Transaction, key: bytes, command: RecordSignedIn) -> None:
+    """Users who were renamed or disconnected lose the name. They keep its record, so their receipts say so."""
+    term = passing_term(command.application, command.name)
+    for former in (each for each in transaction.find(SIGNED_IN, term) if each != key):
+        for one in of(transaction, former).signed_in:
+            if one.may_pass_on and passing_term(one.application, one.name) == term:
+                _replace(transaction, former, one, replace(one, is_passed_on=True))
+
+
+def _take_name(transaction: Transaction, key: bytes, term: bytes) -> None:
+    """As release 0.6.0 did, drop the name's waiting messages and the records of renamed users."""
+    for late in transaction.find(DISCONNECTS, term):
+        transaction.delete(DISCONNECTS, late)
+    for former in transaction.find(SIGNED_IN, term):
+        if former != key:
+            own = of(transaction, former)
+            _write(transaction, former, (e for e in own.signed_in if name_term(e.application, e.name) != term))
+
+
+def _with_sign_in(before: SignedIn, command: RecordSignedIn, *, is_exact: bool) -> SignedIn:
+    """Places whose end the application has confirmed are forgotten."""
+    places, standing = () if is_exact and before.progress is Progress.ENDED else before.places, before.standing
+    if isinstance(command, RecordWithoutSession):
+        standing = command.place
+    elif command.place and command.place not in places:
+        places = (*places, command.place)
+    return SignedIn(
+        command.application, command.name, places[-PLACES_MAX:], was_full=before.was_full, standing=standing
+    )
+
+
 def _add(transaction: Transaction, key: bytes, command: RecordSignedIn, context: Context) -> None:
-    """A client that exceeds a limit gives up its own oldest record, which stays if another client has it too."""
+    """A client that exceeds a limit gives up the record that it has used least recently. Other clients keep theirs."""
     own, has_shares = of(transaction, key).signed_in, context.command_version >= features.OWN_SIGNED_IN
+    is_exact = context.command_version >= features.EXACT_DISCONNECTS
     client = context.client_short if has_shares and not services_of(context.client_short) else ""
-    before = next((each for each in own if (each.application, each.name) == (command.application, command.name)), None)
-    places, clients = (before.places, tuple(sorted({*before.clients, client}))) if before else ((), (client,))
-    if command.place and command.place not in places:
-        places = (*places, command.place)[-PLACES_MAX:]
-    if (after := SignedIn(command.application, command.name, places, clients=clients)) == before:
+    names = [each for each in own if each.application == command.application]
+    before = next((each for each in names if each.name == command.name), SignedIn("", b"", clients=()))
+    after = replace(_with_sign_in(before, command, is_exact=is_exact), clients=tuple(sorted({*before.clients, client})))
+    if after == before and not (is_exact and len(names) >= NAMES_MAX and before is not names[-1]):
         return
     others = [each for each in own if each is not before]
     share = [e for e in others if not has_shares or (client in e.clients and is_callers(e.application, context))]
@@ -97,21 +167,35 @@ def _write(transaction: Transaction, key: bytes, signed_in: Iterable[SignedIn]) 
     transaction.write(SIGNED_IN, key, replace(of(transaction, key), signed_in=tuple(signed_in)))
 
 
+def _replace(transaction: Transaction, key: bytes, one: SignedIn, after: SignedIn) -> None:
+    """A deleted user has no record to change."""
+    if one in (own := of(transaction, key).signed_in):
+        _write(transaction, key, (after if each == one else each for each in own))
+
+
 def advance(
     transaction: Transaction, key: bytes, one: SignedIn, progress: Progress, context: Context, hold: str = ""
 ) -> None:
     """Record the progress of the disconnect for one of a user's names."""
-    after = replace(one, progress=progress, changed_ms=context.now_ms if progress else 0, hold=hold)
-    _write(transaction, key, (after if each == one else each for each in of(transaction, key).signed_in))
+    _replace(
+        transaction, key, one, replace(one, progress=progress, changed_ms=context.now_ms if progress else 0, hold=hold)
+    )
 
 
-def forget_place(transaction: Transaction, key: bytes, one: SignedIn, place: bytes) -> None:
+def retire_standing(transaction: Transaction, key: bytes, one: SignedIn) -> SignedIn:
+    """Make the standing index an ordinary place, so that the next sign-in gets another one. Returns the record."""
+    if not one.standing:
+        return one
+    _replace(transaction, key, one, after := replace(one, places=(*one.places, one.standing), standing=b""))
+    return after
+
+
+def forget_place(transaction: Transaction, key: bytes, one: SignedIn, place: bytes, *, was_full: bool = False) -> None:
     """A session that was signed out must not displace an open one."""
-    after = replace(one, places=tuple(each for each in one.places if each != place))
-    _write(transaction, key, (after if each == one else each for each in of(transaction, key).signed_in))
+    _replace(transaction, key, one, replace(one, places=tuple(e for e in one.places if e != place), was_full=was_full))
 
 
 def follow_rename(transaction: Transaction, key: bytes) -> None:
-    """The old names stay, since what is open has them. They are dropped when another user signs in with them."""
+    """The old names stay, since what is open has them. They pass on when another user signs in with them."""
     if own := of(transaction, key).signed_in:
         _write(transaction, key, (replace(each, is_renamed=True) for each in own))

@@ -226,6 +226,7 @@ def report_sign_in(transaction: Transaction, command: ReportSignIn, context: Con
         session.user_id,
         lambda other, each: other != command.session and (ends_all or own_rights.is_single(each)),
     )
+    forgetting.sign_out_everywhere(transaction, session.user_id, context)
     forgetting.forget_all(transaction, session.user_id, context)
     event = ChangeEvent(
         "sign_in_reported",

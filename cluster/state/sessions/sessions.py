@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from cluster.state.app.records import ACTIVATIONS
 from cluster.state.browsers.records import BROWSERS, WEB_SESSIONS
 from cluster.state.core import expiring, features, shares
-from cluster.state.core.context import Context, Reads
+from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.results import Code, Event, Refused
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Store, Transaction
 from cluster.state.sessions.records import (
@@ -132,8 +132,11 @@ def drop(transaction: Transaction, user_id: str) -> None:
     """End the user's sessions, link, activation codes and remembered browsers, when the user is deleted or renamed."""
     if transaction.packed(BROWSERS, user_id.encode()) is not None:
         transaction.delete(BROWSERS, user_id.encode())
-    if transaction.packed(WEB_SESSIONS, user_id.encode()) is not None:
-        transaction.delete(WEB_SESSIONS, user_id.encode())
+    if (browsers := transaction.read(WEB_SESSIONS, user_id.encode())) is not None:
+        if (left := browsers.keeping((), command_version_of(transaction))).spent:  # a renamed user can still sign out
+            transaction.write(WEB_SESSIONS, user_id.encode(), left)
+        else:
+            transaction.delete(WEB_SESSIONS, user_id.encode())
     own = transaction.read(OWN_ACCESS, user_id.encode())
     if own is not None:
         for each in own.sessions:

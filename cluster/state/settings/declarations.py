@@ -814,6 +814,22 @@ class Settings(Record, frozen=True):
         risk=said("every front end can open single sign-on sessions for applications outside the site file"),
         remedy="tighten",
     )
+    disconnects_max: int = _declare(
+        0,
+        Range(0, 1_000_000),
+        Group.SECURITY,
+        Needs.PASSKEY,
+        said("Disconnects without an approval, per application in ten minutes"),
+        meaning="How many users who leave an application's permitted groups within ten minutes are"
+        " [disconnected without an approval](disconnects.md#approve-many-disconnects). 0: only a directory is limited,"
+        " by its `departures_max`.",
+        since=11,
+        initial=5,
+        affects="If a directory, or a script or import without --yes, takes more users out of an application's"
+        " permitted groups, their disconnects wait for an approval. For these, departures_max no longer counts.",
+        risk=said("a mistake in a script or an import can disconnect all users of an application"),
+        remedy="tighten",
+    )
 
     @property
     def pin_rules(self) -> pins.Rules:

@@ -29,6 +29,7 @@ from cluster.state.site.commands import (
     AddWithSessions,
     ChangeApplication,
     ChangeDetailedApplication,
+    SwitchSingleSignOn,
 )
 from cluster.state.site.peers import has_plain_peers, is_plain_url, wrong_details
 from cluster.state.site.records import (
@@ -84,7 +85,7 @@ def add_saml_application(transaction: Transaction, command: AddSamlApplication, 
 
 @handles(AddWithSessions)
 def add_with_sessions(transaction: Transaction, command: AddWithSessions, context: Context) -> Result:
-    """Only for a new application, since an existing one would admit more easily than an operator has set it up to."""
+    """Only for a new application."""
     wanted = command.application
     if wanted is None or wanted.kind not in WEB_KINDS or not wanted.checks_passwords:
         raise Refused(Code.INVALID_ARGUMENT, "single_sign_on")
@@ -93,6 +94,16 @@ def add_with_sessions(transaction: Transaction, command: AddWithSessions, contex
     if not upgrades.takes_options_of_0_6(transaction):
         raise Refused(Code.FAILED_PRECONDITION, "machine_outdated")
     return add_saml_application(transaction, command, context)
+
+
+@handles(SwitchSingleSignOn)
+def switch_single_sign_on(transaction: Transaction, command: SwitchSingleSignOn, context: Context) -> Result:
+    before = index_of(transaction).editable.get(command.name)
+    if before is None or before.application.kind not in WEB_KINDS:
+        raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
+    if not upgrades.takes_options_of_0_6(transaction):
+        raise Refused(Code.FAILED_PRECONDITION, "machine_outdated")
+    return change_detailed_application(transaction, command, context)
 
 
 @handles(ChangeDetailedApplication)
@@ -303,6 +314,10 @@ def _kept_lines(reads: Reads, command: ChangeApplication, before: Editable | Non
         return b""
     if before is not None:
         lines = kept_options.lines_in(former or b"")
+        if isinstance(command, SwitchSingleSignOn):
+            lines = (
+                lines.replace(kept_options.SINGLE_SIGN_ON, b"") + kept_options.SINGLE_SIGN_ON * command.single_sign_on
+            )
         if b"acs_indexes" in lines and wanted.peers != before.application.peers:  # they would no longer fit
             raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
         if kept_options.SINGLE_SIGN_ON in lines and not wanted.checks_passwords:

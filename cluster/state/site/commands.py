@@ -98,6 +98,15 @@ class AddWithSessions(AddSamlApplication, frozen=True):
     slo_url: str = ""
 
 
+class SwitchSingleSignOn(ChangeDetailedApplication, frozen=True):
+    """Changes an existing SAML or OpenID Connect application, and turns its single sign-on on or off."""
+
+    KIND = 1224
+    SINCE = 11
+    ACCESS = ChangeApplication.ACCESS
+    single_sign_on: bool = False
+
+
 class PermitGroups(Command, frozen=True):
     """Sets the permitted groups of an application in revision `replaces`. Without any, everyone may enter.
 

@@ -57,8 +57,8 @@ LOOK: Final = ("contact", "logo", "logo_has_name", "accent_color", "help_url")
 ENTRA_NAME: Final = "Microsoft"  # the default of the option `application`, which for other kinds is the table's name
 # The options that name outside servers, in the table of any service.
 DESTINATIONS: Final = ("servers", "server", "host", "url")
-# The options of applications that say where these take disconnects.
-DISCONNECTING: Final = ("disconnect_servers", "backchannel_logout_uri")
+# By the kind of application: the option that says where it takes disconnects.
+DISCONNECTING: Final = {"radius": "disconnect_servers", "oidc": "backchannel_logout_uri"}
 # The services that stay off while their table has `confirmed = false`, and where that table is in the site file.
 CONFIRMED: Final = "confirmed"
 CONFIRMABLE: Final = {"offsite": "backups.offsite", "syslog": "syslog"}

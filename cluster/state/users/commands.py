@@ -105,6 +105,14 @@ class MoveUser(PutUser, frozen=True):
     former_source_id: str = ""
 
 
+class PutReviewedUser(PutUser, frozen=True):
+    """As PutUser, after an operator has confirmed the import. Its disconnects need no further approval."""
+
+    KIND = 1223
+    SINCE = 11
+    ACCESS = allow(Role.OPERATOR, key=True, effect=Effect.ACCOUNT)
+
+
 class InitialPin(Record, frozen=True):
     """The `generated` part of PutUser. It is used only if the user needs a PIN."""
 

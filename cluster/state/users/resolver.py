@@ -48,7 +48,7 @@ def resolve(reads: Reads, name: str, directory_id: str = "", other_names: Sequen
         return Identity(Match.USER, owners[0])
     if exists:
         return Identity(Match.USER, name, is_reassigned or (bool(owners) and name not in owners))
-    similar = (*namesakes(reads, name), *_renamed_from(reads, name), *(e for e in other_names if _exists(reads, e)))
+    similar = (*namesakes(reads, name), *renamed_from(reads, name), *(e for e in other_names if _exists(reads, e)))
     is_ambiguous = owners or any(not _is_other_account(reads, each, directory_id) for each in similar)
     return Identity(Match.AMBIGUOUS if is_ambiguous else Match.NOBODY, name)
 
@@ -114,7 +114,7 @@ def keep_former_name(transaction: Transaction, former: str, user_id: str) -> Non
     transaction.write(FORMER_NAMES, user_id.encode(), (*earlier, former)[-FORMER_NAMES_MAX:])
 
 
-def _renamed_from(reads: Reads, name: str) -> list[str]:
+def renamed_from(reads: Reads, name: str) -> list[str]:
     return [
         key.decode()
         for key in reads.find(FORMER_NAMES, split_name(name.encode())[0])

@@ -44,7 +44,7 @@ class Cluster(Users, Protocol):
     ) -> Sequence[PlannedChange]: ...
 
     async def put_people(
-        self, changes: Sequence[PersonChange], *, lease: HeldLease | None, request_id: str
+        self, changes: Sequence[PersonChange], *, lease: HeldLease | None, request_id: str, approves_disconnects: bool
     ) -> Sequence[WatchwordError | None]: ...
 
 
@@ -61,7 +61,7 @@ def _batches(rows: Iterable[UserRow | Problem], rows_max: int) -> Iterator[_Batc
 
 
 class UserImport:
-    """The import of one file. `plan` is filled in by `check`."""
+    """The import of one file. `plan` is filled in by `check`. Set `is_approved` if an operator confirms the plan."""
 
     def __init__(
         self,
@@ -74,6 +74,7 @@ class UserImport:
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
         self.plan = Plan()
+        self.is_approved = False
         self._file = file
         self._users = users
         self._report = report
@@ -191,8 +192,8 @@ class UserImport:
                 checkpoint.store()
 
     async def _change(self, cluster: Cluster, checkpoint: Checkpoint, lease: HeldLease | None) -> Outcome:
-        # A request with another lease epoch needs another request id. Repeating a change is harmless.
-        run = f"{checkpoint.run}.{lease.epoch}" if lease is not None else checkpoint.run
+        # A request with another lease epoch or approval needs another request id. Repeating a change is harmless.
+        run = f"{checkpoint.run}.{lease.epoch}" if lease is not None else checkpoint.run + "a" * self.is_approved
         count = wrong = 0
         store_at_s, pace = -math.inf, Pace(cluster, self._monotonic, self._sleep)
         checked, size = self._checked, self._file.size_bytes
@@ -225,7 +226,10 @@ class UserImport:
             changes = [row.change for row in users]
             # The cluster remembers a refusal by its request id, so each further attempt needs another id.
             this = f"{request_id}.{attempt}" if attempt else request_id
-            errors = await with_retries(partial(cluster.put_people, changes, lease=lease, request_id=this), self._sleep)
+            put = partial(
+                cluster.put_people, changes, lease=lease, request_id=this, approves_disconnects=self.is_approved
+            )
+            errors = await with_retries(put, self._sleep)
             failed = [(row, error) for row, error in zip(users, errors, strict=True) if error is not None]
             refused += [_refusal(row, error) for row, error in failed if error.reason != OUTBOX_FULL]
             users = [row for row, error in failed if error.reason == OUTBOX_FULL]

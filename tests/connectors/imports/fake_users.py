@@ -37,7 +37,12 @@ class Cluster:
         return [PlannedChange(self._refusal(change.user_id), "added") for change in changes]
 
     async def put_people(
-        self, changes: Sequence[PersonChange], *, lease: HeldLease | None, request_id: str
+        self,
+        changes: Sequence[PersonChange],
+        *,
+        lease: HeldLease | None,
+        request_id: str,
+        approves_disconnects: bool = False,
     ) -> list[WatchwordError | None]:
         if len(self.calls) == self.calls_max:
             self.unanswered.append(request_id)
