@@ -128,12 +128,16 @@ def test_overwritten_and_hidden_copies_in_minio_restore_the_cluster(minio, new_h
     made = set_up(host, tmp_path)
     add_offsite(host, "a-mistyped-secret", **table, interval_s=1)
     done, kit = new_kit(host, made, tmp_path, "--offsite-account", "reader", secret=SECRET)
-    assert "finds no backup of this cluster" in done.stderr
-    assert host.run("secret", "set", "offsite", stdin=SECRET).code == 0
+    assert done.document["found_offsite_backup"] is False
+    said = host.run("kit", "create", "--from", kit, stdin=done.document["passphrase"])
+    assert "finds no backup of this cluster" in said.stderr
+    shutil.copy(kit, host.kit)
+    (tmp_path / "secret").write_text(SECRET)
+    assert host.run("secret", "set", "offsite", "--file", tmp_path / "secret").code == 0
     add_bob(host)
     until_copied(host)
     done, kit = new_kit(host, done.document, tmp_path)
-    assert "warning" not in done.stderr
+    assert done.document["found_offsite_backup"]
     until_copied(host)
     destroy(host)
     shutil.rmtree(tmp_path / "backups")

@@ -55,9 +55,9 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
     has_wiki = (stored.directory / "wiki.json").exists()
     for name in kept:
         old, new = stored.stored(name), stored.answer(*PRINTED[name].split())
-        if name == "staff":  # a report may gain columns, and some clusters got these two afterward
+        if name == "staff":  # a report may gain columns, and some clusters got these afterward
             new["columns"] = new["columns"][: len(old["columns"])]
-            new["rows"] = [row for row in new["rows"] if row["who"] not in {"vpn", "hanna"}]
+            new["rows"] = [row for row in new["rows"] if row["who"] not in {"vpn", "hanna", "till"}]
         if name == "carla" and has_saml:  # she joined this group afterward
             new["groups"].remove("local:Berlin")
         if name == "site":

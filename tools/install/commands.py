@@ -269,7 +269,7 @@ async def create(
 
     A new kit does not make a lost one useless: see docs/disaster-recovery.md#the-recovery-kit-is-lost.
 
-    With --json: {"file", "passphrase", "has_root_key", "offsite": {"url", "can_write"}}
+    With --json: {"file", "passphrase", "has_root_key", "offsite": {"url", "can_write"}, "found_offsite_backup"}
     """
     from tools.install import kit_offsite, kits
 
@@ -284,7 +284,9 @@ async def create(
             made = await kits.create(client, host, opened, reader)
     document = {"file": str(made.file), "passphrase": made.passphrase, "has_root_key": made.has_root_key}
     offsite = {"url": reader.access.options.url, "can_write": reader.can_write} if reader else None
-    session.output.answer(document | {"offsite": offsite}, *made.lines())
+    session.output.answer(
+        document | {"offsite": offsite, "found_offsite_backup": reader.has_backup if reader else None}, *made.lines()
+    )
     if reader and not reader.has_backup:
         session.output.note(
             "warning: the kit's account finds no backup of this cluster off site; when `watchword status` shows an"

@@ -6,6 +6,7 @@ import tempfile
 from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
+from random import Random
 
 from agent.offsite.access import Stored
 from agent.offsite.copying import Copier, incarnation_of
@@ -24,7 +25,8 @@ from tools.restore.fetching import Fetching, Wanted
 IDENTITY = Identity("c1" * 16, 1, "a1" * 16)
 START_MS = 1_700_000_000_000
 RECOVERY = new_recovery_key(os.urandom)
-RING = replace(KeyRing.generate(new_kek(os.urandom), os.urandom), recipients=(RECOVERY.recipient,))
+KEK = new_kek(Random(0).randbytes)  # the same in every process
+RING = replace(KeyRing.generate(KEK, os.urandom), recipients=(RECOVERY.recipient,))
 KIT_KEYS = OpeningKeys((RING.kek, RECOVERY))
 STRANGE = KeyRing.generate(new_kek(os.urandom), os.urandom)
 PUBLIC = replace(STRANGE, recipients=(RECOVERY.recipient,))  # anyone who has seen the site file can seal with this
