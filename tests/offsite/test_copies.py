@@ -216,3 +216,12 @@ def test_an_earlier_incarnation_with_a_former_key_is_not_looked_at(tmp_path, sto
 def test_an_earlier_target_gets_its_backup_and_all_that_follows(tmp_path, store, node, until):
     node.backup(14).copy().backup(15).archive(16, 17).copy()
     assert fetch(store, tmp_path, until=until)[0] == {n: it for n, it in node.contents().items() if "-1-14-" not in n}
+
+
+def test_unreadable_files_keep_no_other_from_being_copied(tmp_path):
+    store = LocalStore(tmp_path / "far")
+    folder = Folder(tmp_path, store).backup(2).archive(3, 4).copy().archive(5, 6).backup(6).archive(7, 9).backup(8)
+    for pattern in ("*05-*06.archive", "*-8-*.backup"):
+        next(folder.path.glob(pattern)).write_bytes(b"")
+    folder.copy()
+    assert sorted(described_by(each.name).last for each in store.path.iterdir()) == [2, 4, 6, 9]

@@ -4,7 +4,12 @@ import shutil
 
 import pytest
 
+from cluster.node.backup.directory_check import check_directory
 from cluster.node.backup.sharing import Folder
+from cluster.state.members.commands import RemoveMember
+from cluster.state.members.membership import members_of
+from datastore.backup_files import BackupFiles
+from datastore.errors import WrongKey
 from tests.recovery.aging_site import DAY, HOUR, AgingSite
 from tests.support.node.stopped import flip
 
@@ -76,6 +81,32 @@ def test_a_share_that_is_away_is_no_loss(site, tmp_path, state):
     site.mounted_as = Folder.SHARED
     site.look()
     assert (site.has_reported_loss, site.period.from_ms) == (False, began_ms)
+
+
+def test_a_backup_that_is_ahead_of_an_idle_archive_makes_no_gap(site):
+    site.run(2 * HOUR + 60, step_s=60)
+    status = site.nodes[0].status()
+    assert status.backup_index > status.archived_index
+    assert (site.period.gaps, site.period.until_ms) == ((), site.now_ms - 1)
+
+
+def test_the_loss_in_a_removed_nodes_folder_is_no_problem(site):
+    site.nodes.pop(0)
+    empty(site)
+    assert site.loss
+    staying, leaving = members_of(site.state)
+    site.commit(RemoveMember(leaving))
+    site.state.configure(site.state.position.index + 1, 1, site.now_ms, [staying], [])
+    assert site.loss is None
+
+
+def test_a_folder_with_files_under_a_former_key_is_good(site):
+    site.replace_lost_kit()
+    site.wait(HOUR)
+    (checked,) = check_directory(BackupFiles(), str(site.share), site.kits[-1][1].opening)
+    assert (checked.ok, checked.with_former_key > 0) == (True, True)
+    with pytest.raises(WrongKey):
+        check_directory(BackupFiles(), str(site.share), site.kits[0][1].opening)
 
 
 def test_a_new_folder_is_no_loss(site, tmp_path):

@@ -258,6 +258,7 @@ class AutomaticBackups:
         covered = self._archiver.through(seen.covered) if is_own and seen and seen.covered is not None else None
         point_s = None if covered is None else seconds_behind(covered, log.applied_index, now_ms, log.stamp_after)
         point_ms = None if point_s is None else now_ms - round(1000 * point_s) - 1
+        archived = self._archiver.through(seen.tip) if seen else 0
         return BackupStatus(
             archived_index=seen.tip if seen else None,
             archive_lag_s=self._archiver.lag_s(now_ms),
@@ -269,9 +270,9 @@ class AutomaticBackups:
             backup_failing=bool(self._backup_problems.names),
             folder=self._sharing.folder,
             was_shared=self._sharing.was_shared,
-            is_idle=is_own and seen is not None and self._archiver.through(seen.tip) >= log.applied_index,
+            is_idle=is_own and seen is not None and archived >= log.applied_index,
             is_stopped=is_stopped,
-            restorable=None if is_stopped else self._period.restorable(point_ms),
+            restorable=None if is_stopped else self._period.restorable(point_ms, archived),
         )
 
     async def last_turn(self, within_s: float) -> None:

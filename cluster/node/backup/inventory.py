@@ -35,6 +35,7 @@ class Stock:
     intact: tuple[Intact, ...]
     damaged: frozenset[str]
     spans: tuple[Span, ...]
+    tips: dict[int, int]  # the last entry that an archive file is named for, by incarnation
 
 
 class Inventory:
@@ -45,8 +46,10 @@ class Inventory:
     def take(self, incarnations: Collection[str]) -> Stock:
         """The files of these incarnations. Raises DatastoreError, also if one is merged or pruned meanwhile."""
         found: dict[str, Intact | None] = {}
-        for holding in list_directory(self._files, self._path, self._cluster_id).holdings:
-            for path, check in paced(self._checks(holding), self._pause) if holding.name in incarnations else ():
+        listed = list_directory(self._files, self._path, self._cluster_id).holdings
+        holdings = [each for each in listed if each.name in incarnations]
+        for holding in holdings:
+            for path, check in paced(self._checks(holding), self._pause):
                 found[path] = None
                 with suppress(StorageFailed):  # that is not remembered, since it may pass
                     found[path] = self._verdicts.of(path, check)
@@ -55,7 +58,8 @@ class Inventory:
         self._ends.keep(found)
         intact = tuple(filter(None, found.values()))
         spans = spans_of(intact, lambda file: self._ends.of(file.path, partial(self._end_ms, file)))
-        return Stock(intact, frozenset(path for path, each in found.items() if each is None), tuple(spans))
+        tips = {each.incarnation_counter: max((it.last_index for it in each.archives), default=0) for each in holdings}
+        return Stock(intact, frozenset(path for path, each in found.items() if each is None), tuple(spans), tips)
 
     def _checks(self, holding: Holding) -> Iterator[tuple[str, Callable[[], Intact | None]]]:
         """Backups that the operator has named don't count, since they are the operator's to delete."""

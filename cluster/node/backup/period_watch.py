@@ -75,6 +75,7 @@ class PeriodWatch:
         self._newest: DatedBackup | None = None
         self._spans: list[Span] | None = None  # of the last look; None if it has failed
         self._opens_from_ms: int | None = 0
+        self._tip = 0  # the last entry in this incarnation's archive files, at the last look
         self._known: BackupFolder | None = None  # the cluster's record, with what was archived since
         self._is_suspicious = self._has_new_loss = False
 
@@ -104,12 +105,16 @@ class PeriodWatch:
                 return [ring.kek.id, parse_recipient("the kit", kit.recipient).id]
         return [ring.kek.id, *(each.id for each in ring.recipients)]
 
-    def restorable(self, point_ms: int | None) -> Restorable | None:
-        """None without a successful look. `point_ms` is the recovery point, which moves on between two looks."""
+    def restorable(self, point_ms: int | None, archived_index: int) -> Restorable | None:
+        """None without a successful look. `point_ms` is the recovery point, which moves on between two looks.
+
+        By now, the archive has the data of all entries up to `archived_index`.
+        """
         if self._spans is None:
             return None
         spans, own = [*self._spans[-SPANS_MAX:]], self._applied.state.identity.incarnation_counter
         if spans and spans[-1].incarnation == own and point_ms is not None:
+            spans = periods.with_waiting_entries(spans, max(self._tip, self._applied.base_index), archived_index)
             newest = self._newest  # the archiver's recovery point rests on it
             if newest is not None and spans[-1].first_index <= newest.index <= spans[-1].last_index:
                 spans[-1] = replace(spans[-1], until_ms=max(point_ms, spans[-1].from_ms))
@@ -134,6 +139,7 @@ class PeriodWatch:
     def _looked(self, stock: Stock, opens_from_ms: int | None) -> None:
         self._next_at, self._opens_from_ms = self._monotonic() + LOOK_S, opens_from_ms
         self._directory.damaged, state = stock.damaged, self._applied.state
+        self._tip = stock.tips.get(state.identity.incarnation_counter, 0)
         recorded = folders_of(state).get(self._member_id)
         known = self._known or (recorded if recorded and recorded.path == self._path else None)
         self._spans = spans = [*periods.with_known_ends(stock.spans, known.spans if known else ())]

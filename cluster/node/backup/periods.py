@@ -95,6 +95,20 @@ def opens_from_ms(files: Iterable[Intact], key_ids: Collection[str]) -> int | No
     return next((each.backup_ms for each in later if each.backup_ms), None)
 
 
+def with_waiting_entries(spans: Sequence[Span], after_index: int, last_index: int) -> list[Span]:
+    """Join the latest backups to the span before them, if the entries in this range are no gap.
+
+    A backup is often ahead of the archive: for seconds at a busy site, and by entries without data at an idle one.
+    """
+    joined = [*spans]
+    while len(joined) > 1 and joined[-2].incarnation == joined[-1].incarnation:
+        if not after_index <= joined[-2].last_index < joined[-1].last_index <= last_index:
+            break
+        last = joined.pop()
+        joined[-1] = replace(joined[-1], last_index=last.last_index)
+    return joined
+
+
 def periods_of(spans: Iterable[Span]) -> list[tuple[int, int]]:
     """The restorable times, oldest first. The old side of a failover counts only until the new one has begun."""
     found: list[tuple[int, int]] = []
