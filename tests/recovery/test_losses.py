@@ -84,7 +84,9 @@ def test_a_share_that_is_away_is_no_loss(site, tmp_path, state):
 
 
 def test_a_backup_that_is_ahead_of_an_idle_archive_makes_no_gap(site):
-    site.run(2 * HOUR + 60, step_s=60)
+    site.work()
+    site.clock.seconds += HOUR
+    site.run(60, step_s=5)
     status = site.nodes[0].status()
     assert status.backup_index > status.archived_index
     assert (site.period.gaps, site.period.until_ms) == ((), site.now_ms - 1)

@@ -15,8 +15,9 @@ from tests.support.offsite.folders import LocalStore
 from tools.restore.fetching import Fetching, Wanted
 
 COPY = """
-import inspect, pathlib, shutil, sys
-from agent.offsite.copying import Copier
+import importlib, inspect, pathlib, shutil, sys
+(module,) = pathlib.Path().glob("*/offsite/copying.py")
+Copier = importlib.import_module(f"{module.parts[0]}.offsite.copying").Copier
 assert pathlib.Path(inspect.getfile(Copier)).is_relative_to(pathlib.Path.cwd())
 _, folder, incarnation, far = sys.argv
 own = [incarnation] * ("incarnation" in inspect.signature(Copier).parameters)

@@ -17,7 +17,7 @@ WRONG_KEY = 3
     ("words", "problem"),
     [
         (("--dir", "new"), "needs the recovery kit"),
-        (("--kit", "kit", "--trial"), "a trial replaces no keys"),
+        (("--kit", "kit", "--trial"), "a rehearsal replaces no keys"),
         (("--kit", "kit", "--unsafe-keep-one-time-codes"), "the intruder may have issued"),
     ],
 )

@@ -16,7 +16,7 @@ from tests.support.end_to_end.running import wait_for
 
 
 class Operations:
-    """The kernel checks the modes for other users. As with NFS, an open file stays usable for whoever has it."""
+    """Other users may do everything. As with NFS, an open file stays usable for whoever has it."""
 
     use_ns = True
 
@@ -32,6 +32,10 @@ class Operations:
         found = os.lstat(self._folder + path if path == "/" or path in self._open.values() else self._at(path))
         values = {name: getattr(found, name) for name in ("st_mode", "st_nlink", "st_uid", "st_gid", "st_size")}
         return values | {"st_mtime": found.st_mtime_ns}
+
+    def access(self, path, mode):
+        self._at(path)
+        return 0
 
     def opendir(self, path):
         self._at(path)
@@ -93,7 +97,7 @@ if __name__ == "__main__":
     import mfusepy
 
     os.umask(0)
-    options = {"allow_other": True, "default_permissions": True, "attr_timeout": 0, "entry_timeout": 0}
+    options = {"allow_other": True, "attr_timeout": 0, "entry_timeout": 0}
     mfusepy.FUSE(
         Operations(sys.argv[1], mfusepy.fuse_get_context), sys.argv[2], foreground=True, nothreads=True, **options
     )

@@ -17,7 +17,10 @@ if TYPE_CHECKING:
 
 archives = group("archive", "List and verify the files of the continuous archive.")
 Directory = Annotated[
-    Path, typer.Argument(metavar="DIR", help="The directory of a node's [backups] table.", show_default=False)
+    Path,
+    typer.Argument(
+        metavar="DIR", readable=False, help="The directory of a node's [backups] table.", show_default=False
+    ),
 ]
 COLUMNS = ("INCARNATION", "BACKUPS", "FROM INDEX", "TO INDEX", "ARCHIVES", "GAPS", "OLDEST BACKUP", "LAST WRITTEN")
 CORE = ("INCARNATION", "BACKUPS", "GAPS", "OLDEST BACKUP", "LAST WRITTEN")

@@ -91,6 +91,7 @@ def verify(
         Path,
         typer.Argument(
             metavar="FILE|DIR",
+            readable=False,  # root may have to read it as the owner of its folder
             help="A backup, a copy of mfa.data, or a directory of backups and archives.",
             show_default=False,
         ),
@@ -141,7 +142,12 @@ def verify(
 
 DirectoryArgument = Annotated[
     Path,
-    typer.Argument(metavar="[DIR]", show_default=False, help="The backup directory. Default: the current directory."),
+    typer.Argument(
+        metavar="[DIR]",
+        readable=False,
+        show_default=False,
+        help="The backup directory. Default: the current directory.",
+    ),
 ]
 COLUMNS = ("FILE", "AGE", "ENTRY", "CLUSTER", "INCARNATION", "BYTES", "VERIFIED", "CREATED")
 CORE = ("FILE", "AGE", "VERIFIED")

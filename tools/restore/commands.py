@@ -86,6 +86,7 @@ SourceArgument = Annotated[
     Path | None,
     typer.Argument(
         metavar="[SOURCE]",
+        readable=False,  # root may have to read it as the owner of its folder
         help="A backup, a copy of mfa.data, a stopped node's directory, or a directory of backups and archives. With"
         " --kit, the default is the off-site storage.",
         show_default=False,

@@ -21,6 +21,7 @@ def drill(
         typer.Option(
             "--from",
             metavar="FILE|DIR",
+            readable=False,
             help="Test this backup, copy of mfa.data, or folder of backups.",
             show_default=False,
         ),
