@@ -14,7 +14,7 @@ _STAYED, _KICKED, _OPEN = "stays connected", "without cause", "stays open"
 
 # fmt: off
 MUTANTS = (
-    *_of(OUT, "rules/test_disconnect_histories.py::test_a_random_history[1]",
+    *_of(OUT, "rules/test_disconnect_histories.py::test_one_gateways_confirmation_does_not_speak_for_another",
          ("receipt-by-one-ack", disconnects._disconnect, " and not is_confirmed", " and False", "receipt is false")),
     *_of(OUT, f"{_QUEUE}a_sign_in_at_another_gateway_does_not_save_a_thief",
          ("disconnect-saves-thief", signed_in._spare, "len(spared) <= MESSAGE_PLACES_MAX", "False", _STAYED)),

@@ -185,3 +185,17 @@ async def test_a_random_history(org, monkeypatch, seed):
         error.add_note("\n".join(history.steps))
         raise
     assert history.seen["ended tunnel"] or all(each.needs != BY_NAME for each in history.gateways)
+
+
+async def test_one_gateways_confirmation_does_not_speak_for_another(org, monkeypatch):
+    history = History(org, 0)
+    monkeypatch.setattr(disconnects, "exchange", history.exchange)
+    await history.start()
+    for gateway, needs in zip(history.gateways, (BY_NAME, BY_ADDRESS), strict=True):
+        gateway.needs, gateway.cause = needs, 503
+    account = next(iter(history.users))
+    while not all(each.tunnels for each in history.gateways):
+        await history.sign_in(account)
+    await history.revoke(account)
+    await history.finish()
+    assert history.seen["PARTLY_ENDED"]
