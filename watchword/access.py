@@ -9,12 +9,13 @@ from watchword.results import AlwaysTrue
 ALL_METHODS: Final = ALL
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, init=False)
 class AccessContext:
     """What access rules match. Pass the same value as `access` to every call of one sign-in.
 
     - `key`: the name by which rules know the application.
     - `user_address`: the user's own IP address, if it can be trusted. Never that of a proxy or an application server.
+      Leave it out, or pass None, if it is unknown.
     - `password_checked`: the user's password was correct. Only then does a rule exempt the user.
     - `page_methods`: only for a sign-in that ends with `finish_sign_in`, the methods that the application accepts.
 
@@ -26,6 +27,18 @@ class AccessContext:
     user_address: str = ""
     password_checked: bool = False
     page_methods: tuple[str, ...] = ()
+
+    def __init__(
+        self,
+        key: str = "",
+        user_address: str | None = "",
+        password_checked: bool = False,
+        page_methods: tuple[str, ...] = (),
+    ) -> None:
+        object.__setattr__(self, "key", key)
+        object.__setattr__(self, "user_address", user_address or "")
+        object.__setattr__(self, "password_checked", password_checked)
+        object.__setattr__(self, "page_methods", page_methods)
 
 
 @dataclass(frozen=True, slots=True)

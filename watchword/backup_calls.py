@@ -91,4 +91,5 @@ class BackupCalls(Calls):
                 failed.append(error)
             finally:
                 call.cancel()
+            self._failed(stubs, failed[-1])
         raise preferred(failed)

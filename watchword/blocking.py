@@ -1,7 +1,7 @@
 """A blocking client for programs without asyncio. Less common calls are available through `run`.
 
-One event loop in a dedicated thread serves the callers of all threads. Threads do not survive a fork, so a process that
-forks must create its client afterward.
+One event loop in a dedicated thread serves the callers of all threads. It starts with the first call, so a
+server may create the client at import, and fork its workers afterward.
 """
 
 import asyncio
@@ -12,11 +12,12 @@ from concurrent.futures import CancelledError
 from types import TracebackType
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
+from watchword import runtime
 from watchword.access import AccessContext
 from watchword.client import TIMEOUT_S, Client
 from watchword.coalesce import IN_FLIGHT_MAX, CoalescingVerifier
 from watchword.credentials import Credentials
-from watchword.errors import Unavailable
+from watchword.errors import Unavailable, WatchwordError
 from watchword.profile import Profile
 from watchword.verification import Verification
 
@@ -39,11 +40,9 @@ class BlockingClient:
 
     def __init__(self, profile: Profile, *, timeout_s: float = TIMEOUT_S) -> None:
         self.client = Client(profile, timeout_s=timeout_s)
-        self._loop = asyncio.new_event_loop()
         self._closing = threading.Lock()  # held while a call is started, and while the client is closed
         self._closed = False
-        self._thread = threading.Thread(target=self._loop.run_forever, name="watchword-client", daemon=True)
-        self._thread.start()
+        self._running: tuple[asyncio.AbstractEventLoop, threading.Thread] | None = None
 
     def __enter__(self) -> Self:
         return self
@@ -59,24 +58,36 @@ class BlockingClient:
             if self._closed:
                 return
             self._closed = True
-        if not self._thread.is_alive():
-            return  # this process was forked, and the thread exists only in its parent
-        asyncio.run_coroutine_threadsafe(self._end(), self._loop).result()
-        self._loop.call_soon_threadsafe(self._loop.stop)
-        self._thread.join()
-        self._loop.close()
+        if self._running is None or not self._running[1].is_alive():
+            return  # it was never used, or only by the process from which this one was forked
+        loop, thread = self._running
+        asyncio.run_coroutine_threadsafe(self._end(), loop).result()
+        loop.call_soon_threadsafe(loop.stop)
+        thread.join()
+        loop.close()
+
+    def _loop(self) -> asyncio.AbstractEventLoop:
+        if self._closed:
+            raise Unavailable("the client is closed", reason="CLOSED", advice="make a new client")
+        if self._running is None:
+            loop = asyncio.new_event_loop()
+            thread = threading.Thread(target=loop.run_forever, name="watchword-client", daemon=True)
+            thread.start()
+            self._running = loop, thread
+        loop, thread = self._running
+        if not thread.is_alive():
+            raise runtime.forked()
+        return loop
 
     def run(self, coroutine: Coroutine[Any, Any, R]) -> R:
         """Wait for a coroutine that runs in the client's loop."""
-        with self._closing:
-            if self._closed or not self._thread.is_alive():
-                coroutine.close()
-                raise Unavailable(
-                    "the client is closed, or was made before this process was forked",
-                    reason="CLOSED",
-                    advice="make a new client in each process",
-                )
-            started = asyncio.run_coroutine_threadsafe(coroutine, self._loop)
+        try:
+            runtime.check_process()
+            with self._closing:
+                started = asyncio.run_coroutine_threadsafe(coroutine, self._loop())
+        except WatchwordError:
+            coroutine.close()
+            raise
         try:
             return started.result()
         except CancelledError:
@@ -151,6 +162,7 @@ class BlockingClient:
     has_quorum = _blocking(Client.has_quorum)
     report_failed_servers = _blocking(Client.report_failed_servers)
     assess = _blocking(Client.assess)
+    email_setup_link = _blocking(Client.email_setup_link)
     begin = _blocking(Client.begin)
     get_enrollment = _blocking(Client.get_enrollment)
     await_ = _blocking(Client.await_)

@@ -109,6 +109,13 @@ class BrowserCalls(Calls):
         with newer_call():
             return await self._call(lambda stubs: stubs.challenges.RequestSetupLink, request)
 
+    async def email_setup_link(
+        self, user_id: str, *, access: AccessContext | None = None, request_id: str | None = None
+    ) -> bool:
+        """Have the link emailed that `assess` has offered with "EMAIL_LINK". False if the user gets none now."""
+        sign_in = SignInDescription(user_id, access or AccessContext(), "")
+        return (await self.request_setup_link(sign_in, by_email=True, request_id=request_id)).granted
+
     async def forget_browser(self, user_id: str, browser_id: str, *, request_id: str | None = None) -> None:
         """Forget one of a user's browsers, which `explain_person` lists. For the helpdesk."""
         request = browsers.ForgetBrowserRequest(

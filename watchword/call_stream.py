@@ -7,9 +7,11 @@ Nothing is sent before the node has said that the stream is open. If it does not
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress
+from contextvars import Context
 from dataclasses import dataclass
 from itertools import count, islice
 from typing import Any, Final, TypeAlias
+from weakref import WeakSet
 
 import grpc
 import grpc.aio
@@ -49,11 +51,34 @@ class SharingChannel:
     """Wraps a channel for the generated stubs, and makes their unary calls on a stream where that is possible."""
 
     def __init__(self, channel: grpc.aio.Channel) -> None:
-        self.unary_stream, self.stream_stream = channel.unary_stream, channel.stream_stream
         self._channel = channel
         self._begin = CallsStub(channel).Stream
         self._carried: dict[object, tuple[str, Callable[[bytes], Any]]] = {}
         self._streams: list[_Stream] = []  # only the last one takes calls
+        self._other_streams: WeakSet[grpc.aio.Call] = WeakSet()
+
+    def unary_stream(self, path: str, **options: Any) -> object:
+        return self._tracked(self._channel.unary_stream(path, **options))
+
+    def stream_stream(self, path: str, **options: Any) -> object:
+        return self._tracked(self._channel.stream_stream(path, **options))
+
+    def _tracked(self, method: Callable[..., grpc.aio.Call]) -> object:
+        def begin(*arguments: Any, **options: Any) -> grpc.aio.Call:
+            self._other_streams.add(call := method(*arguments, **options))
+            return call
+
+        return begin
+
+    @property
+    def has_streams(self) -> bool:
+        """Whether a stub's stream, such as a backup, is in progress."""
+        return any(not each.done() for each in self._other_streams)
+
+    def retire(self) -> None:
+        """End the shared stream after its last call, since a node allows each client only a few."""
+        for stream in self._streams:
+            stream.retire()
 
     def unary_unary(self, path: str, **options: Any) -> object:
         method: object = self._channel.unary_unary(path, **options)
@@ -96,7 +121,9 @@ class SharingChannel:
         if self._streams and now < self._streams[-1].refused_until:
             return None
         if not self._streams or self._streams[-1].is_retired:
-            self._streams = [*(each for each in self._streams if not each.reader.done()), _Stream(self._begin())]
+            # The stream serves all callers, so it must not inherit the context of the first, such as its trace.
+            stream = Context().run(lambda: _Stream(self._begin()))
+            self._streams = [*(each for each in self._streams if not each.reader.done()), stream]
         return self._streams[-1]
 
 
@@ -125,7 +152,7 @@ class _Stream:
         self._is_silent = False
         self._changed = asyncio.Event()  # wakes the writer
         self._writer: asyncio.Task[None] | None = None  # None until the stream is open
-        self._aging = self._loop.call_later(STREAM_S, self._retire)
+        self._aging = self._loop.call_later(STREAM_S, self.retire)
         self.reader = self._loop.create_task(self._read())
         self.reader.add_done_callback(self._release)
 
@@ -146,7 +173,7 @@ class _Stream:
                 self._canceled.append(number)
                 self._changed.set()
             if self.is_retired:
-                self._retire()
+                self.retire()
 
     async def finish(self) -> None:
         """Let the node end an idle stream.
@@ -154,7 +181,7 @@ class _Stream:
         gRPC reports the end of a canceled stream later, with a traceback if its event loop is closed by then.
         """
         if self._writer is not None and not self._waiting:
-            self._retire()
+            self.retire()
             await asyncio.wait({self.reader}, timeout=END_S_MAX)
 
     def _expire(self, pending: _Pending, messages_before: int) -> None:
@@ -163,7 +190,7 @@ class _Stream:
             # Otherwise calls would pile up for a frozen node, which would carry them out when it wakes up.
             self._is_silent = self.is_retired = True
 
-    def _retire(self) -> None:
+    def retire(self) -> None:
         self.is_retired = True
         self._changed.set()
         if self._is_silent and not self._waiting:

@@ -8,7 +8,7 @@ import grpc
 import grpc.aio
 from google.protobuf.message import Message
 
-from watchword import errors
+from watchword import errors, runtime
 from watchword.call_stream import SharingChannel
 from watchword.failover import FailoverPolicy
 from watchword.incarnation import IncarnationMemory
@@ -30,6 +30,8 @@ from watchword.v1.self_service_pb2_grpc import SelfServiceStub
 from watchword.v1.site_pb2_grpc import SiteStub
 from watchword.v1.store_app_pb2_grpc import StoreAppStub
 
+TIMEOUT_S_MAX = 30.0  # the cluster remembers request ids for 60 s, so a retry within this time is safe
+
 # A connection that has been silent for the first time is pinged, and closed unless it answers within the second. That
 # ends all its calls and streams, and the next call connects again. Nodes of all releases allow a ping every 5 s.
 PING_AFTER_MS = 5_500
@@ -50,6 +52,8 @@ CHANNEL_OPTIONS: tuple[tuple[str, int], ...] = (
     ("grpc.initial_reconnect_backoff_ms", 100),
     ("grpc.min_reconnect_backoff_ms", 2_000),
     ("grpc.max_reconnect_backoff_ms", 1_000),
+    # Otherwise a new channel would share the connection of the one that it replaces.
+    ("grpc.use_local_subchannel_pool", 1),
     # Passcodes must not pass through a proxy that happens to be set in the environment.
     ("grpc.enable_http_proxy", 0),
 )
@@ -69,7 +73,8 @@ class Stubs:
     def __init__(self, endpoint: str, credentials: grpc.ChannelCredentials) -> None:
         target, named = target_of(endpoint)
         options = (*CHANNEL_OPTIONS, ("grpc.default_authority", named)) if named else CHANNEL_OPTIONS
-        self.channel = SharingChannel(grpc.aio.secure_channel(target, credentials, options=options))
+        runtime.channels.add(opened := grpc.aio.secure_channel(target, credentials, options=options))
+        self.endpoint, self.channel = endpoint, SharingChannel(opened)
         channel = cast("grpc.aio.Channel", self.channel)
         self.authentication = AuthenticationStub(channel)
         self.administration = AdministrationStub(channel)
@@ -107,8 +112,12 @@ class Calls:
     ) -> Response:
         raise NotImplementedError
 
-    def _in_turn(self) -> list[tuple[str, Stubs]]:
+    def _in_turn(self) -> Iterator[tuple[str, Stubs]]:
         """All endpoints with their stubs, in the order in which the next call tries them."""
+        raise NotImplementedError
+
+    def _failed(self, stubs: Stubs, error: errors.WatchwordError) -> None:
+        """Report a call without a decision, so that the next one may get a new connection."""
         raise NotImplementedError
 
     def _request_id(self, given: str | None) -> str:

@@ -13,12 +13,12 @@ import asyncio
 import secrets
 import time
 import weakref
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from types import TracebackType
-from typing import Self, TypeVar
+from typing import NamedTuple, Self, TypeVar
 
 import grpc
 import grpc.aio
@@ -32,18 +32,19 @@ from watchword.app_calls import AppCalls
 from watchword.authority_calls import AuthorityCalls
 from watchword.backup_calls import BackupCalls
 from watchword.browser_calls import BrowserCalls
-from watchword.calls import Stubs
+from watchword.calls import TIMEOUT_S_MAX, Stubs
 from watchword.challenge import Challenge
 from watchword.challenge_calls import ChallengeCalls
 from watchword.client_calls import ClientCalls
 from watchword.coalesce import IN_FLIGHT_MAX, CoalescingVerifier
 from watchword.codes import CodeCalls
+from watchword.connections import Connections
 from watchword.console_calls import ConsoleCalls
 from watchword.continuation_calls import ContinuationCalls
-from watchword.credentials import Credentials, load_credentials
+from watchword.credentials import CredentialFiles, Credentials, load_credentials
 from watchword.errand_calls import ErrandCalls
 from watchword.event_calls import EventCalls
-from watchword.failover import Failover, FailoverPolicy, RetryBudget
+from watchword.failover import Attempt, Failover, FailoverPolicy, RetryBudget
 from watchword.first_factor_calls import FirstFactorCalls
 from watchword.group_calls import GroupCalls
 from watchword.grpc_errors import RETRIED, details_of, preferred
@@ -64,20 +65,45 @@ from watchword.shared_name import SharedName
 from watchword.site_calls import SiteCalls
 from watchword.token_calls import TokenCalls
 from watchword.v1 import administration_pb2 as administration
+from watchword.v1 import authentication_pb2, challenges_pb2
 from watchword.v1 import cluster_pb2 as cluster
-from watchword.v1.challenges_pb2 import BeginRequest
 from watchword.verification import Verification, name_of, text, verification_of, verify_request
 
-__all__ = ["AccessContext", "Challenge", "Client", "Requirement", "Verification", "name_of", "text", "verification_of"]
+__all__ = [
+    "TIMEOUT_S_MAX",
+    "AccessContext",
+    "Challenge",
+    "Client",
+    "Requirement",
+    "Verification",
+    "name_of",
+    "text",
+    "verification_of",
+]
 
 TIMEOUT_S = 10.0
-TIMEOUT_S_MAX = 30.0  # the cluster remembers request ids for 60 s, so a retry within this time is safe
 REQUEST_BYTES_MAX = 64 * 1024
+
+# The requests of sign-ins, which go to a second node if the first is silent. Await has no request ID.
+HEDGED = frozenset(
+    method.input_type
+    for module in (authentication_pb2, challenges_pb2)
+    for service in module.DESCRIPTOR.services_by_name.values()
+    for method in service.methods
+    if "request_id" in method.input_type.fields_by_name
+)
 
 _RANDOM = secrets.SystemRandom()
 
 Request = TypeVar("Request", bound=Message)
 Response = TypeVar("Response", bound=Message)
+
+
+class _Undecided(NamedTuple):
+    """How an attempt ended without a decision. It has no error if it was skipped."""
+
+    error: errors.Unavailable | None
+    retry_after_s: float = 0.0
 
 
 class Client(
@@ -112,7 +138,8 @@ class Client(
     """A client of one cluster, for one event loop. Close it, or use it as a context manager.
 
     `timeout_s` limits a call including all its attempts, and is at most 30 s. All methods raise the errors of
-    `watchword.errors`. With `prefer_leader`, calls go to the leader if it is near and no PIN must be hashed.
+    `watchword.errors`. With `prefer_leader`, calls go to the leader if it is near and no PIN must be hashed. Unless
+    it is given `credentials`, the client follows changes of the profile's certificate files.
 
     Methods that change something take a `request_id`, and generate a random one by default. To repeat a call after
     `Unavailable`, pass the same `request_id` both times.
@@ -138,9 +165,9 @@ class Client(
             )
         self._endpoints = profile.endpoints
         self._shared_name = SharedName(profile.endpoints, self._use)
+        files = None if credentials else CredentialFiles(profile)
         credentials = credentials or load_credentials(profile, datetime.now(UTC))
-        self._credentials = grpc.ssl_channel_credentials(credentials.ca, credentials.key, credentials.certificate)
-        self._pem = credentials
+        self._connections = Connections(credentials, files, self._shared_name.look_up)
         self._incarnations = IncarnationMemory(profile.incarnation_file)
         self._timeout_s = timeout_s
         self._policy = policy or FailoverPolicy()
@@ -149,8 +176,6 @@ class Client(
         self._random = random
         self._new_request_id = new_request_id
         self._sleep = sleep
-        self._stubs: dict[str, Stubs] = {}
-        self._retired: list[Stubs] = []
         self._verifiers: weakref.WeakSet[CoalescingVerifier] = weakref.WeakSet()
         # The endpoint that the next call tries first: random at the start, to spread clients over the nodes, then the
         # one that answered last, unless a nearer one serves.
@@ -166,20 +191,20 @@ class Client(
         await self.close()
 
     async def close(self) -> None:
+        try:
+            self._connections.check()
+        except errors.WatchwordError:
+            return  # nothing of this client runs in this process and event loop
         for verifier in self._verifiers:
             verifier.abandon()
         await self._shared_name.close()
         await self._nearness.close()
-        stubs, self._stubs, self._retired = [*self._stubs.values(), *self._retired], {}, []
-        await asyncio.gather(*(each.channel.close() for each in stubs))
+        await self._connections.close()
 
     def use_credentials(self, credentials: Credentials) -> None:
         """Use a renewed certificate for all new calls. Calls and streams in progress keep their connections."""
-        if credentials != self._pem:
-            self._pem = credentials
-            self._credentials = grpc.ssl_channel_credentials(credentials.ca, credentials.key, credentials.certificate)
-            self._retired += self._stubs.values()
-            self._stubs = {}
+        self._connections.files = None
+        self._connections.use(credentials)
 
     def use_endpoints(self, endpoints: Sequence[str]) -> None:
         """Use these nodes for all new calls. Calls and streams in progress continue."""
@@ -248,6 +273,7 @@ class Client(
             random=self._random,
             new_request_id=self._new_request_id,
             incarnations=self._incarnations,
+            connections=self._connections,
         )
         self._verifiers.add(verifier)
         return verifier
@@ -335,6 +361,7 @@ class Client(
         self, *, timeout_s: float | None = None
     ) -> dict[str, cluster.GetStatusResponse | errors.WatchwordError]:
         """The status of the cluster as each node sees it, or the error that its endpoint gave. Each is asked once."""
+        await self._connections.prepare()
         request = cluster.GetStatusRequest()
         timeout_s = min(timeout_s or self._timeout_s, self._policy.attempt_s_max)
 
@@ -356,6 +383,7 @@ class Client(
 
     async def has_quorum(self) -> bool:
         """Whether a node reports a quorum. The first such report counts, so a silent node delays nothing."""
+        await self._connections.prepare()
         asked = [asyncio.create_task(self._status_at(index)) for index in range(len(self._endpoints))]
         try:
             for answer in asyncio.as_completed(asked):
@@ -384,11 +412,18 @@ class Client(
     async def _status_at(self, index: int) -> cluster.GetStatusResponse | None:
         """The status from one endpoint; None if it gives none, or is a node from before a restore."""
         endpoint = self._endpoints[index % len(self._endpoints)]
-        stub = self._stubs_of(endpoint).cluster
-        with suppress(grpc.aio.AioRpcError, errors.OlderIncarnation):
-            call = stub.GetStatus(cluster.GetStatusRequest(), timeout=self._policy.attempt_s_max)
+        stubs = self._stubs_of(endpoint)
+        try:
+            call = stubs.cluster.GetStatus(cluster.GetStatusRequest(), timeout=self._policy.attempt_s_max)
             status: cluster.GetStatusResponse = await call
             self._incarnations.check(await call.trailing_metadata(), endpoint)
+        except grpc.aio.AioRpcError as error:
+            self._failed(stubs, checked_error(error, endpoint, self._incarnations))
+        except errors.OlderIncarnation as older:
+            self._failed(stubs, older)
+        else:
+            if not status.quorum:
+                self._connections.leave(stubs, is_silent=False)
             return status
         return None
 
@@ -422,59 +457,100 @@ class Client(
         if request.ByteSize() > REQUEST_BYTES_MAX:
             raise errors.InvalidArgument(f"the request is larger than {REQUEST_BYTES_MAX} bytes", advice="shorten it")
         deadline = self._monotonic() + min(self._timeout_s, timeout_s or self._timeout_s)
+        await self._connections.prepare()
         policy = replace(self._policy, attempt_s_max=attempt_s_max) if attempt_s_max else self._policy
         endpoints = self._endpoints  # they may be replaced meanwhile
         usual = self._nearness.choose(self._first % len(endpoints))
-        leader = None if isinstance(request, BeginRequest) and request.pin else self._nearness.leader
+        leader = None if isinstance(request, challenges_pb2.BeginRequest) and request.pin else self._nearness.leader
         first = (usual if leader is None else leader) % len(endpoints)  # a copy of a client keeps its earlier endpoints
         failover = Failover(policy, len(endpoints), first, deadline, self._random)
+        is_hedged = request.DESCRIPTOR in HEDGED and not attempt_s_max
         failed: list[errors.Unavailable] = []
-        while (attempt := failover.next(self._monotonic())) is not None:
-            if attempt.delay_s > 0:
-                await self._sleep(attempt.delay_s)
-            endpoint = endpoints[attempt.endpoint]
-            try:
-                stubs = self._stubs_of(endpoint)
-                response: Response
-                response, metadata = await stubs.channel.call(method(stubs), request, attempt.timeout_s, self._metadata)
-                self._incarnations.check(metadata, endpoint)
-            except errors.OlderIncarnation as older:
-                failed.append(older)
-                failover.failed()
-            except grpc.aio.AioRpcError as rpc_error:
-                error = checked_error(rpc_error, endpoint, self._incarnations)
-                is_older = isinstance(error, errors.OlderIncarnation)
-                if not (is_older or rpc_error.code() in RETRIED) or not isinstance(error, errors.Unavailable):
-                    raise error from rpc_error
-                failed.append(error)
-                overloaded = isinstance(error, errors.Overloaded)
-                if overloaded and not self._budget.refused():
+        running: dict[asyncio.Task[Response | _Undecided], int] = {}  # with the index of the endpoint
+        in_use: set[Stubs] = set()
+        is_due, newest, hedge_at = True, None, None
+        try:
+            while True:
+                if is_due and (attempt := failover.next(self._monotonic())) is not None:
+                    newest = asyncio.create_task(self._try(method, request, endpoints, attempt, in_use))
+                    running[newest] = attempt.endpoint
+                    hedge_at = self._monotonic() + attempt.delay_s + policy.hedge_s if is_hedged else None
+                if not running:
                     break
-                wait_s = 0.0 if is_older else details_of(rpc_error).retry_after_s
-                failover.failed(overloaded=overloaded, retry_after_s=wait_s)
-            else:
-                if attempt.endpoint != leader:  # so that clients spread over the nodes again if PINs are turned on
-                    self._first = attempt.endpoint
-                self._budget.answered()
-                return response
-            self._nearness.failed(attempt.endpoint)
-            self._shared_name.look_up()
-            if len(endpoints) == 1 < len(self._endpoints):  # the addresses of the name have become known
-                endpoints = self._endpoints
-                failover = Failover(policy, len(endpoints), 1, deadline, self._random)
+                wait_s = None if hedge_at is None else hedge_at - self._monotonic()
+                done, _ = await asyncio.wait(running, timeout=wait_s, return_when=asyncio.FIRST_COMPLETED)
+                if not done:
+                    is_due, hedge_at = self._budget.hedge(), None
+                    continue
+                index, outcome = running.pop(task := done.pop()), task.result()
+                if not isinstance(outcome, _Undecided):
+                    if index != leader:  # so that clients spread over the nodes again if PINs are turned on
+                        self._first = index
+                    if index != first:
+                        self._nearness.failed(first)
+                    self._budget.answered()
+                    return outcome
+                failed += filter(None, [outcome.error])
+                overloaded = isinstance(outcome.error, errors.Overloaded)
+                is_due = (not overloaded or self._budget.refused()) and task is newest
+                failover.failed(overloaded=overloaded, retry_after_s=outcome.retry_after_s)
+                self._nearness.failed(index)
+                self._shared_name.look_up()
+                if len(endpoints) == 1 < len(self._endpoints):  # the addresses of the name have become known
+                    endpoints = self._endpoints
+                    failover = Failover(policy, len(endpoints), 1, deadline, self._random)
+        finally:
+            for task in running:
+                if not task.cancel() and not task.cancelled():
+                    task.exception()  # otherwise asyncio would log it
         raise preferred(failed) if failed else errors.NoAnswerInTime("the call timed out before it reached a node")
 
-    def _in_turn(self) -> list[tuple[str, Stubs]]:
+    async def _try(
+        self,
+        method: Callable[["Stubs"], grpc.aio.UnaryUnaryMultiCallable[Request, Response]],
+        request: Request,
+        endpoints: Sequence[str],
+        attempt: Attempt,
+        in_use: set[Stubs],
+    ) -> Response | _Undecided:
+        """Make one attempt. `in_use` has the connections on which other attempts of the call still wait."""
+        if attempt.delay_s > 0:
+            await self._sleep(attempt.delay_s)
+        endpoint = endpoints[attempt.endpoint]
+        if (stubs := self._stubs_of(endpoint)) in in_use:
+            self._connections.leave(stubs, is_silent=True)
+            if (stubs := self._stubs_of(endpoint)) in in_use:
+                return _Undecided(None)
+        in_use.add(stubs)
+        try:
+            response: Response
+            response, metadata = await stubs.channel.call(method(stubs), request, attempt.timeout_s, self._metadata)
+            self._incarnations.check(metadata, endpoint)
+        except errors.OlderIncarnation as older:
+            self._failed(stubs, older)
+            return _Undecided(older)
+        except grpc.aio.AioRpcError as rpc_error:
+            error = checked_error(rpc_error, endpoint, self._incarnations)
+            is_older = isinstance(error, errors.OlderIncarnation)
+            if not (is_older or rpc_error.code() in RETRIED) or not isinstance(error, errors.Unavailable):
+                raise error from rpc_error
+            self._failed(stubs, error)
+            return _Undecided(error, 0.0 if is_older else details_of(rpc_error).retry_after_s)
+        finally:
+            in_use.remove(stubs)
+        return response
+
+    def _in_turn(self) -> Iterator[tuple[str, Stubs]]:
+        self._connections.check()
         first = self._nearness.choose(self._first % len(self._endpoints))
         endpoints = self._endpoints[first:] + self._endpoints[:first]
-        return [(endpoint, self._stubs_of(endpoint)) for endpoint in endpoints]
+        return ((endpoint, self._stubs_of(endpoint)) for endpoint in endpoints)
 
     def _stubs_of(self, endpoint: str) -> Stubs:
-        stubs = self._stubs.get(endpoint)
-        if stubs is None:
-            stubs = self._stubs[endpoint] = Stubs(endpoint, self._credentials)
-            self._shared_name.look_up()
-        return stubs
+        return self._connections.to(endpoint)
+
+    def _failed(self, stubs: Stubs, error: errors.WatchwordError) -> None:
+        self._connections.failed(stubs, error)
 
     def _request_id(self, given: str | None) -> str:
         return self._new_request_id() if given is None else text("request_id", given)

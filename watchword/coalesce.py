@@ -10,6 +10,8 @@ a node does not answer a request, the next node gets it with the same request id
 
 import asyncio
 from collections.abc import Callable, Sequence
+from contextvars import Context
+from functools import partial
 from types import TracebackType
 from typing import Self
 
@@ -18,6 +20,8 @@ import grpc.aio
 
 from watchword import errors
 from watchword.access import AccessContext
+from watchword.calls import Stubs
+from watchword.connections import Connections
 from watchword.failover import FailoverPolicy, RetryBudget
 from watchword.grpc_errors import RETRIED, details_of, failed_of, preferred
 from watchword.incarnation import IncarnationMemory, checked_error
@@ -62,9 +66,12 @@ class CoalescingVerifier:
         incarnations: IncarnationMemory,
         nearness: Nearness | None = None,
         on_failure: Callable[[], None] = lambda: None,
+        connections: Connections | None = None,
     ) -> None:
         assert in_flight_max > 0, "at least one request must be allowed"
         self._begin = begin
+        self._connections = connections
+        self._streams: dict[VerifyStream, Stubs | None] = {}  # all that have not ended, each with its connection
         self._endpoints = [_Endpoint(name) for name in endpoints]
         self._first = first
         self._nearness = nearness or Nearness()
@@ -131,6 +138,8 @@ class CoalescingVerifier:
             raise errors.InvalidArgument(f"the request is larger than {BATCH_BYTES_MAX} bytes", advice="shorten it")
         loop = asyncio.get_running_loop()
         deadline = loop.time() + self._timeout_s
+        if self._connections is not None:
+            await self._connections.prepare()
         await self._enter(deadline)
         try:
             pending = Pending(request, size, deadline, loop.create_future())
@@ -143,16 +152,15 @@ class CoalescingVerifier:
         """Accept no further requests, wait for those in progress (at most the time of a call), and end the streams."""
         self._closed = True
         await self._idle.wait()
-        await asyncio.gather(*(each.stream.finish() for each in self._endpoints if each.stream is not None))
+        await asyncio.gather(*(each.finish() for each in self._streams))
 
     def abandon(self) -> None:
         """Accept no further requests, and end the streams at once. Requests in progress fail with `Unavailable`."""
         self._closed = True
         for pending in self._pending.values():
             self._fail(pending, _closed())
-        for endpoint in self._endpoints:
-            if endpoint.stream is not None:
-                endpoint.stream.abandon()
+        for stream in self._streams:
+            stream.abandon()
 
     def use_endpoints(self, names: Sequence[str], first: int) -> None:
         """Use these nodes from now on. The streams to those that stay are kept."""
@@ -183,7 +191,7 @@ class CoalescingVerifier:
         After a call was canceled, its id stays reserved for the same request until the node answers or the stream
         ends.
         """
-        sent = (each.stream.unanswered.get(pending.request_id) for each in self._endpoints if each.stream is not None)
+        sent = (each.unanswered.get(pending.request_id) for each in self._streams)
         if pending.request_id in self._pending or any(
             other is not None and other.request != pending.request for other in sent
         ):
@@ -202,6 +210,8 @@ class CoalescingVerifier:
             return await pending.answer
         finally:
             timer.cancel()
+            if pending.hedging is not None:
+                pending.hedging.cancel()
             pending.answer.cancel()  # a request that was not sent yet is dropped if its caller was canceled
             del self._pending[pending.request_id]
             if not self._pending:
@@ -224,8 +234,21 @@ class CoalescingVerifier:
         if endpoint.retry_at > loop.time():
             loop.call_at(endpoint.retry_at, self._dispatch, pending)
             return
-        pending.attempts += 1
-        self._stream_to(endpoint).send(pending)
+        stream = self._stream_to(endpoint)
+        if stream.unanswered.get(pending.request_id) is not pending:  # a hedged request may still wait there
+            pending.attempts += 1
+            stream.send(pending)
+            if pending.hedging is not None:
+                pending.hedging.cancel()
+            pending.hedging = loop.call_later(self._policy.hedge_s, self._hedge, endpoint, stream, pending)
+
+    def _hedge(self, endpoint: _Endpoint, stream: VerifyStream, pending: Pending) -> None:
+        """Ask the next node as well, if this one is silent."""
+        if stream in self._streams and stream.is_silent_since(pending) and self._budget.hedge():
+            if pending.attempts >= len(self._endpoints):
+                self._report(stream, errors.NoAnswerInTime(f"{endpoint.name} is silent"))
+            self._avoid(endpoint, stream)
+            self._dispatch(pending)
 
     def _choose(self, now: float) -> _Endpoint:
         """Choose the preferred or last used node, else the next one not in backoff, else the one to retry soonest."""
@@ -251,21 +274,32 @@ class CoalescingVerifier:
     # Streams
 
     def _stream_to(self, endpoint: _Endpoint) -> VerifyStream:
-        if endpoint.stream is None:
-            endpoint.stream = VerifyStream(
-                endpoint.name,
-                lambda: self._begin(endpoint.name),
-                attempt_s=self._policy.attempt_s_max,
-                silence_s=self._policy.attempt_s_max + SILENCE_S_MORE,
-                check=lambda metadata: self._incarnations.check(metadata, endpoint.name),
-                on_result=lambda pending, result: self._result(endpoint, pending, result),
-                on_end=lambda stream, error: self._ended(endpoint, stream, error),
-            )
-        return endpoint.stream
+        stubs = None if self._connections is None else self._connections.to(endpoint.name)
+        if endpoint.stream is not None:
+            if self._streams[endpoint.stream] is stubs:
+                return endpoint.stream
+            endpoint.stream.retire()
+        stream = Context().run(  # it serves all callers, so it belongs to no caller's trace
+            VerifyStream,
+            endpoint.name,
+            partial(self._begin, endpoint.name),
+            attempt_s=self._policy.attempt_s_max,
+            silence_s=self._policy.attempt_s_max + SILENCE_S_MORE,
+            check=lambda metadata: self._incarnations.check(metadata, endpoint.name),
+            on_result=partial(self._result, endpoint),
+            on_end=partial(self._ended, endpoint),
+        )
+        endpoint.stream, self._streams[stream] = stream, stubs
+        return stream
 
-    def _result(self, endpoint: _Endpoint, pending: Pending, result: VerifyResult) -> None:
+    def _report(self, stream: VerifyStream, error: errors.WatchwordError) -> None:
+        """Have the stream's connection replaced, if that may help."""
+        if self._connections is not None and (stubs := self._streams[stream]) is not None:
+            self._connections.failed(stubs, error)
+
+    def _result(self, endpoint: _Endpoint, stream: VerifyStream, pending: Pending, result: VerifyResult) -> None:
         if result.WhichOneof("outcome") == "error":
-            self._result_failed(endpoint, pending, result)
+            self._result_failed(endpoint, stream, pending, result)
             return
         endpoint.failures, endpoint.retry_at = 0, 0.0
         self._budget.answered()
@@ -273,22 +307,25 @@ class CoalescingVerifier:
             # A missing or unknown decision counts as a rejection.
             pending.answer.set_result(verification_of(result.response))
 
-    def _result_failed(self, endpoint: _Endpoint, pending: Pending, result: VerifyResult) -> None:
+    def _result_failed(self, endpoint: _Endpoint, stream: VerifyStream, pending: Pending, result: VerifyResult) -> None:
         failed = failed_of(result.error, endpoint.name)
+        self._report(stream, failed.error)
         if failed.code not in RETRIED or not isinstance(failed.error, errors.Unavailable):
             self._fail(pending, failed.error)
         elif isinstance(failed.error, errors.Overloaded):
-            self._avoid(endpoint)  # other nodes may have capacity: each hashes the PINs of its own requests
+            self._avoid(endpoint, stream)  # other nodes may have capacity: each hashes the PINs of its own requests
             if self._budget.refused():
                 self._try_again(pending, failed.error, max(failed.retry_after_s, self._backoff_s(1)))
             else:
                 self._fail(pending, preferred([*pending.failures, failed.error]))
         else:
-            self._avoid(endpoint)
+            self._avoid(endpoint, stream)
             self._try_again(pending, failed.error)
 
-    def _avoid(self, endpoint: _Endpoint) -> None:
+    def _avoid(self, endpoint: _Endpoint, stream: VerifyStream) -> None:
         """Prefer other nodes for a while, longer after each failure in a row. Simultaneous failures count once."""
+        if endpoint.stream not in (stream, None):
+            return  # the endpoint has a new connection, which may lead to another node
         now = asyncio.get_running_loop().time()
         self._on_failure()
         if endpoint.retry_at <= now:
@@ -304,12 +341,14 @@ class CoalescingVerifier:
             endpoint.stream = None
         unanswered = [pending for pending in stream.unanswered.values() if not pending.answer.done()]
         error = _end_error(ended, endpoint.name, self._incarnations)
+        self._report(stream, error)
+        del self._streams[stream]
         if not isinstance(error, errors.Unavailable):
             for pending in unanswered:
                 self._fail(pending, error)
             return
         if ended is not None or unanswered:
-            self._avoid(endpoint)
+            self._avoid(endpoint, stream)
         for pending in unanswered:
             self._fail(pending, error) if self._closed else self._try_again(pending, error)
 

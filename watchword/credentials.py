@@ -42,6 +42,32 @@ def load_credentials(profile: Profile, now: datetime) -> Credentials:
     return credentials
 
 
+class CredentialFiles:
+    """Notices when the files that a profile names are replaced. Create it before they are first read."""
+
+    def __init__(self, profile: Profile) -> None:
+        self._profile = profile
+        self._read = self._versions()
+
+    def changed(self) -> Credentials | None:
+        """The new contents, if there are any. Unusable files are read again the next time: a copy may be under way."""
+        if (versions := self._versions()) == self._read:
+            return None
+        try:
+            credentials = load_credentials(self._profile, datetime.now(UTC))
+        except CredentialsError:
+            return None
+        self._read = versions
+        return credentials
+
+    def _versions(self) -> list[tuple[int, int, int]] | None:
+        paths = self._profile.ca_file, self._profile.certificate_file, self._profile.key_file
+        try:
+            return [(each.st_ino, each.st_ctime_ns, each.st_size) for each in map(Path.stat, paths)]
+        except OSError:
+            return None
+
+
 _CORRECT_THE_PROFILE = "correct the profile, or ask an operator for a new certificate"
 
 

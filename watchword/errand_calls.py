@@ -57,6 +57,7 @@ class ErrandCalls(Calls):
                 return
             finally:
                 call.cancel()
+            self._failed(stubs, failed[-1])
             if began:
                 break
         raise preferred(failed)

@@ -42,6 +42,12 @@ class CredentialsError(ProfileError):
     expired = False  # whether a certificate's expiry is the cause
 
 
+class UnsupportedRuntime(WatchwordError):
+    """gRPC can't work where the call was made: under gevent, or in a second event loop. Nothing was sent."""
+
+    reason = "UNSUPPORTED_RUNTIME"
+
+
 class NotAllowed(WatchwordError):
     """The cluster does not accept this certificate, or its roles do not allow the call."""
 

@@ -55,4 +55,5 @@ class EventCalls(Calls):
                 return
             finally:
                 call.cancel()
+            self._failed(stubs, failed[-1])
         raise preferred(failed)

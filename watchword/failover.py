@@ -3,6 +3,7 @@
 All attempts of a call carry the same request id, so retries are safe: the cluster repeats its first response.
 """
 
+import math
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -13,12 +14,14 @@ class FailoverPolicy:
 
     `attempt_s_max` is shorter than a call, so that a node that hangs costs only a part of the call's time. The wait
     before a further round begins with `backoff_first_s` and doubles up to `backoff_s_max`. Half of it is random.
+    After `hedge_s` without an answer, a call of a sign-in goes to the next node as well, and the first answer counts.
     """
 
     attempt_s_max: float = 2.5
     attempt_s_min: float = 0.05
     backoff_first_s: float = 0.05
     backoff_s_max: float = 1.0
+    hedge_s: float = 1.0
 
     def __post_init__(self) -> None:
         assert 0 < self.attempt_s_min <= self.attempt_s_max
@@ -30,21 +33,52 @@ class RetryBudget:
 
     Each refusal takes one from the budget, and each answer returns a tenth. Below half of the budget, refused calls are
     not retried. Otherwise each would return up to ten times and prolong the overload (gRFC A6, "throttling").
+
+    Hedged attempts have a budget of their own, to which each answer adds a twentieth. A refusal empties it.
     """
 
     MOST = 100.0
     ANSWER = 0.1
+    ANSWER_FOR_HEDGES = 0.05
 
     def __init__(self) -> None:
-        self._left = self.MOST
+        self._left = self._hedges = self.MOST
 
     def answered(self) -> None:
         self._left = min(self.MOST, self._left + self.ANSWER)
+        self._hedges = min(self.MOST, self._hedges + self.ANSWER_FOR_HEDGES)
+
+    def hedge(self) -> bool:
+        """Count a hedged attempt, if one is allowed."""
+        if is_allowed := self._hedges >= 1.0:
+            self._hedges -= 1.0
+        return is_allowed
 
     def refused(self) -> bool:
         """Count a refusal; return whether to retry the call."""
-        self._left = max(0.0, self._left - 1.0)
+        self._left, self._hedges = max(0.0, self._left - 1.0), 0.0
         return self._left > self.MOST / 2
+
+
+class ReconnectBudget:
+    """Limits how often the connection to one endpoint is replaced, since each TLS handshake costs a node time."""
+
+    AT_ONCE = 8
+    EVERY_S = 5.0
+
+    def __init__(self) -> None:
+        self._full_at = self._overloaded_at = -math.inf
+
+    def overloaded(self, now: float) -> None:
+        self._overloaded_at = now
+
+    def take(self, now: float, *, is_silent: bool) -> bool:
+        """Count a new connection, if one is allowed. A recent overload explains a silence, and so allows none."""
+        is_explained = is_silent and now - self._overloaded_at < self.EVERY_S
+        if is_explained or self._full_at - now > (self.AT_ONCE - 1) * self.EVERY_S:
+            return False
+        self._full_at = max(self._full_at, now) + self.EVERY_S
+        return True
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,6 +11,7 @@ import asyncio
 import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
+from contextvars import Context
 from typing import Final
 
 from watchword.v1.cluster_pb2 import NODE_ROLE_LEADER, GetStatusResponse
@@ -73,7 +74,7 @@ class Nearness:
         self._used = self._near[self._spread % len(self._near)] if self._near and usual not in self._near else usual
         self._used_at = time.monotonic()
         if self._may_watch and (self._watching is None or self._watching.done()):
-            self._watching = asyncio.get_running_loop().create_task(self._watch())
+            self._watching = asyncio.get_running_loop().create_task(self._watch(), context=Context())  # in no trace
         return self._used
 
     def failed(self, endpoint: int) -> None:

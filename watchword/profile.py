@@ -9,6 +9,7 @@
 Relative paths start at the directory of the profile.
 """
 
+import os
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -38,17 +39,23 @@ class Profile:
     kek_file: Path | None = None
     incarnation_file: Path | None = None  # see `watchword.incarnation`
 
+    def __post_init__(self) -> None:
+        for name in (*REQUIRED_FILES, "kek_file", "incarnation_file"):
+            if isinstance(path := getattr(self, name), str):
+                object.__setattr__(self, name, Path(path))
+
     def at(self, endpoint: str) -> "Profile":
         """This profile with a single endpoint."""
         return replace(self, endpoints=(checked_endpoint(endpoint),))
 
 
-def load_profile(path: Path) -> Profile:
+def load_profile(path: str | os.PathLike[str]) -> Profile:
     """Read a profile.
 
     Raises:
         ProfileError: the file is missing, unreadable or wrong.
     """
+    path = Path(path)
     try:
         with path.open("rb") as file:
             data = file.read(PROFILE_BYTES_MAX + 1)

@@ -68,7 +68,7 @@ def describe_client(
     """Fill in the field `client` of a request."""
     if application or address:
         client.application = text("application", application)
-        client.address = text("address", address)
+        client.address = text("address", address or "")
     if access is not None:
         client.application_key = text("access.key", access.key)
         client.user_address = text("access.user_address", access.user_address)

@@ -46,6 +46,7 @@ class Pending:
     failures: list[errors.Unavailable] = field(default_factory=list)
     sent_at: float = 0.0  # when a stream last accepted it
     attempts: int = 0
+    hedging: asyncio.TimerHandle | None = None
 
     @property
     def request_id(self) -> str:
@@ -73,7 +74,7 @@ class VerifyStream:
         attempt_s: float,
         silence_s: float,
         check: Callable[[Metadata], None],
-        on_result: Callable[[Pending, VerifyResult], None],
+        on_result: Callable[["VerifyStream", Pending, VerifyResult], None],
         on_end: Callable[["VerifyStream", Exception | None], None],
     ) -> None:
         self.endpoint = endpoint
@@ -105,10 +106,18 @@ class VerifyStream:
         if self._watch is None:
             self._watch = self._loop.call_later(self._silence_s, self._check_silence)
 
-    async def finish(self) -> None:
-        """Send no further requests, and wait a short time for the stream to end."""
+    def is_silent_since(self, pending: Pending) -> bool:
+        """Whether the request waits here, and the node has sent nothing since it was sent."""
+        return self.unanswered.get(pending.request_id) is pending and self._heard_at <= pending.sent_at
+
+    def retire(self) -> None:
+        """Send no further requests. The node ends the stream when it has answered the others."""
         self._finishing = True
         self._more.set()
+
+    async def finish(self) -> None:
+        """Send no further requests, and wait a short time for the stream to end."""
+        self.retire()
         # gRPC may confirm the last write after the stream's end, and needs a running event loop for that.
         await asyncio.wait({self._reader, self._writer}, timeout=END_S_MAX)
         self._writer.cancel()
@@ -164,7 +173,7 @@ class VerifyStream:
                 for result in message.results:
                     pending = self.unanswered.pop(result.request_id, None)
                     if pending is not None:
-                        self._on_result(pending, result)
+                        self._on_result(self, pending, result)
         except errors.OlderIncarnation as older:
             error = older
             self._call.cancel()

@@ -1,7 +1,6 @@
 """The blocking client has the same answers and errors, in any thread."""
 
 import re
-import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -48,18 +47,6 @@ def test_it_has_every_call_that_the_manual_makes() -> None:
     calls = set(re.findall(r"client\.([a-z_]+)\(", (Path(__file__).parents[2] / "docs/client.md").read_text()))
     assert {"assess", "verify"} <= calls
     assert {name for name in calls if not hasattr(BlockingClient, name)} == set()
-
-
-def test_a_client_from_before_a_fork_is_refused(fake_cluster: FakeCluster) -> None:
-    """The thread of the event loop exists only in the parent, so a call would block for ever."""
-    fake_cluster.start(1)
-    client = BlockingClient(fake_cluster.profile())
-    thread, client._thread = client._thread, threading.Thread()
-    with pytest.raises(errors.Unavailable, match="before this process was forked: make a new client in each process"):
-        client.verify("alice", "755224")
-    client.close()
-    client._thread, client._closed = thread, False
-    client.close()
 
 
 def test_closing_ends_waiting_calls_of_other_threads(fake_cluster: FakeCluster) -> None:

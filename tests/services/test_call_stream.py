@@ -236,7 +236,9 @@ async def test_a_new_certificate_begins_a_new_stream(node, client_of, authority)
     leaf = authority.leaf(client_uri("new"))
     async with client_of(node) as client:
         await client.verify("alice", "1")
-        client.use_credentials(replace(client._pem, certificate=leaf.certificate_pem, key=leaf.key_pem))
+        client.use_credentials(
+            replace(client._connections.credentials, certificate=leaf.certificate_pem, key=leaf.key_pem)
+        )
         assert (await client.verify("alice", "1")).token_id == client_uri("new")
 
 

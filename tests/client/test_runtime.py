@@ -1,0 +1,57 @@
+"""After a fork and in a second event loop, a call works or fails at once, and the process ends normally."""
+
+import subprocess
+import sys
+
+import pytest
+
+from watchword.v1 import authentication_pb2 as authentication
+
+PROGRAM = """
+import asyncio, os, signal, sys
+from watchword.blocking import BlockingClient
+from watchword.client import Client
+from watchword.errors import WatchwordError
+from watchword.profile import load_profile
+
+def fork():
+    if os.fork():
+        status = os.wait()[1]
+        assert BlockingClient(profile).verify("parent").accepted
+        sys.exit(os.waitstatus_to_exitcode(status))
+    signal.alarm(60)
+    assert len(os.listdir("/proc/self/task")) == 1, "gRPC has restarted its threads, which can abort this process"
+
+async def once():
+    async with client:
+        return await client.verify("alice")
+
+profile = load_profile(sys.argv[1])
+blocking, client = BlockingClient(profile), Client(profile)
+{before}
+try:
+    print({call}.accepted)
+except WatchwordError as error:
+    print(error.reason, error.advice)
+blocking.close()
+asyncio.run(client.close())
+"""
+OLD, NEW = "blocking.verify('alice')", "BlockingClient(profile).verify('alice')"
+IN_LOOP, FORKED = "asyncio.run(client.verify('alice'))", "CLOSED make the first call after the fork"
+CASES = {
+    "created before a fork": ("fork()", OLD, "True"),
+    "used before a fork": (f"{OLD}; fork()", OLD, FORKED),
+    "another one was used before a fork": (f"{OLD}; fork()", NEW, FORKED),
+    "another one was closed before a fork": (f"{OLD}; blocking.close(); fork()", NEW, "True"),
+    "a second loop": (IN_LOOP, IN_LOOP, "UNSUPPORTED_RUNTIME use watchword.blocking.BlockingClient"),
+    "closed in each loop": ("asyncio.run(once())", "asyncio.run(once())", "True"),
+}
+
+
+@pytest.mark.parametrize(("before", "call", "said"), CASES.values(), ids=CASES)
+def test_a_call_works_or_names_the_way_out(fake_cluster, before: str, call: str, said: str) -> None:
+    (node,) = fake_cluster.start(1)
+    node.answers["Verify"] = [authentication.VerifyResponse(decision=authentication.DECISION_ACCEPT)]
+    command = [sys.executable, "-c", PROGRAM.format(before=before, call=call), fake_cluster.profile_path()]
+    done = subprocess.run(command, env={}, capture_output=True, text=True, timeout=100, check=False)
+    assert (done.returncode, done.stdout[: len(said)]) == (0, said), done.stdout + done.stderr

@@ -1,0 +1,46 @@
+"""A TCP load balancer without health checks, which counts its connections."""
+
+import asyncio
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager, closing, suppress
+from dataclasses import dataclass
+
+from tests.support.client.fake_cluster import FakeNode
+
+
+@dataclass
+class Balancer:
+    endpoint: str = ""
+    opened: int = 0
+    open: int = 0
+
+
+async def _copy(source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
+    with closing(sink), suppress(OSError):
+        while data := await source.read(65536):
+            sink.write(data)
+
+
+@asynccontextmanager
+async def balancing(nodes: Sequence[FakeNode]) -> AsyncIterator[Balancer]:
+    """Each connection goes to the next node, beginning with the first."""
+    balancer, tasks = Balancer(), []
+
+    async def forward(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        node = nodes[balancer.opened % len(nodes)]
+        balancer.opened += 1
+        balancer.open += 1
+        with closing(writer):
+            from_node, to_node = await asyncio.open_connection(*node.endpoint.split(":"))
+            await asyncio.gather(_copy(reader, to_node), _copy(from_node, writer))
+        balancer.open -= 1
+
+    server = await asyncio.start_server(lambda *ends: tasks.append(asyncio.create_task(forward(*ends))), "127.0.0.1")
+    balancer.endpoint = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+    try:
+        yield balancer
+    finally:
+        server.close()
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)

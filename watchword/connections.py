@@ -1,0 +1,114 @@
+"""A client's connections: one to each endpoint, which is replaced if its node fails or the certificate changes.
+
+An endpoint may be a load balancer, which chooses a node for each connection. A node that is cut off from its peers
+keeps its connections open, so only a new connection reaches another one. The former connection stays open until its
+calls have ended.
+"""
+
+import asyncio
+import math
+import time
+from collections import defaultdict
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final
+
+import grpc
+
+from watchword import errors, runtime
+from watchword.calls import TIMEOUT_S_MAX, Stubs
+from watchword.credentials import CredentialFiles, Credentials
+from watchword.failover import ReconnectBudget
+
+# The reasons with which a node says that another one would do better. With the others, it may only be busy.
+UNFIT: Final = frozenset({"NO_QUORUM", "OLDER_INCARNATION", "STOPPING", "OUT_OF_SERVICE", "CATCHING_UP", "NOT_FILLED"})
+SILENT: Final = frozenset({errors.NoAnswerInTime.reason, "OUTCOME_UNKNOWN"})
+LINGER_S: Final = TIMEOUT_S_MAX  # no single call takes longer
+FILES_AGAIN_S: Final = 1.0
+FILES_WAIT_S: Final = 0.1  # a call doesn't wait any longer for a slow disk
+
+
+class Connections:
+    """Shared by a client, its copies and its verifiers. Without `files`, only `use` changes the certificate."""
+
+    def __init__(self, credentials: Credentials, files: CredentialFiles | None, on_new: Callable[[], None]) -> None:
+        self.credentials = credentials
+        self.files = files
+        self._on_new = on_new
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._current: dict[str, Stubs] = {}
+        self._retired: dict[Stubs, asyncio.Task[None]] = {}
+        self._budgets = defaultdict[str, ReconnectBudget](ReconnectBudget)
+        self._read_at = time.monotonic()
+
+    def check(self) -> None:
+        """Raise an error unless the connections work in this process and its running event loop."""
+        runtime.check_process()
+        if self._loop is not None and self._loop is not asyncio.get_running_loop():
+            raise errors.UnsupportedRuntime(
+                "this client belongs to another event loop, which may be closed",
+                advice="use watchword.blocking.BlockingClient, or open and close a client in each loop",
+            )
+
+    async def prepare(self) -> None:
+        """Begin a call: check the process, and take up changed certificate files."""
+        self.check()
+        if self.files is not None and time.monotonic() - self._read_at >= FILES_AGAIN_S:
+            self._read_at = math.inf  # until this reading has ended
+            with suppress(RuntimeError):  # Python starts no thread once the main one has ended
+                reading = asyncio.get_running_loop().run_in_executor(None, self.files.changed)
+                reading.add_done_callback(self._files_read)
+                await asyncio.wait({reading}, timeout=FILES_WAIT_S)
+
+    def _files_read(self, reading: asyncio.Future[Credentials | None]) -> None:
+        self._read_at = time.monotonic()
+        if self.files is not None and not reading.cancelled() and (credentials := reading.result()) is not None:
+            self.use(credentials)
+
+    def to(self, endpoint: str) -> Stubs:
+        """The connection for a call that begins now."""
+        self.check()
+        if endpoint not in self._current:
+            self._loop, pem = asyncio.get_running_loop(), self.credentials
+            self._current[endpoint] = Stubs(endpoint, grpc.ssl_channel_credentials(pem.ca, pem.key, pem.certificate))
+            self._on_new()
+        return self._current[endpoint]
+
+    def use(self, credentials: Credentials) -> None:
+        if credentials != self.credentials:
+            self.credentials = credentials
+            for stubs in list(self._current.values()):
+                self._retire(stubs)
+
+    def failed(self, stubs: Stubs, error: errors.WatchwordError) -> None:
+        """Replace the connection if its error says that this may help."""
+        if isinstance(error, errors.Overloaded):
+            self._budgets[stubs.endpoint].overloaded(time.monotonic())
+        elif error.reason in UNFIT | SILENT:
+            self.leave(stubs, is_silent=error.reason in SILENT)
+
+    def leave(self, stubs: Stubs, *, is_silent: bool) -> None:
+        """Make a new connection for the next call, within the budget. Calls that fail together cause only one."""
+        is_current = self._current.get(stubs.endpoint) is stubs
+        if is_current and self._budgets[stubs.endpoint].take(time.monotonic(), is_silent=is_silent):
+            self._retire(stubs)
+
+    def _retire(self, stubs: Stubs) -> None:
+        assert self._loop is not None, "it has made the connection"
+        del self._current[stubs.endpoint]
+        stubs.channel.retire()
+        self._retired[stubs] = self._loop.create_task(self._close_when_idle(stubs))
+
+    async def _close_when_idle(self, stubs: Stubs) -> None:
+        await asyncio.sleep(LINGER_S)
+        while stubs.channel.has_streams:  # noqa: ASYNC110 - there is no hurry
+            await asyncio.sleep(LINGER_S)
+        await stubs.channel.close()
+        del self._retired[stubs]
+
+    async def close(self) -> None:
+        stubs, waiting = [*self._current.values(), *self._retired], [*self._retired.values()]
+        self._current, self._retired, self._loop = {}, {}, None
+        for task in waiting:
+            task.cancel()
+        await asyncio.gather(*(each.channel.close() for each in stubs))
