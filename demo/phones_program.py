@@ -5,34 +5,41 @@ import ssl
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 import structlog
 
-from agent.directory import load_kept
 from cluster.node.bootstrap import CA_FILE
+from cluster.node.configuration.options import load_configuration
+from cluster.node.errors import NodeError
+from cluster.node.key_ring import load_keks
+from cluster.node.restore.source import read_node
 from cluster.node.signals import handling_signals
+from cluster.services.challenges.challenges import challenge_id
+from cluster.state.apply import State
+from cluster.state.challenges.records import CHALLENGES
 from connectors.sms.running import LEASE as TEXTS
 from connectors.voice.running import LEASE as VOICE
-from demo import agent
+from datastore.errors import DatastoreError
+from datastore.files import RealFiles
+from datastore.recipients import OpeningKeys
 from demo.files import DevelopmentDirectory
 from demo.program import is_listening, until_serving
-from demo.telephones.app import LOOK_S, run_users
+from demo.telephones.app import run_users
 from demo.telephones.behavior import Behavior, behavior_of
 from demo.telephones.handset import Handset
 from demo.telephones.message_center import MessageCenter
 from demo.telephones.telephone import Telephones
-from frontends.site.services import PAGES
 from tools.nodes.development_layout import LOOPBACK
 from watchword.client import Client
-from watchword.credentials import Credentials
-from watchword.errors import NoAnswerInTime, WatchwordError
 from watchword.profile import load_profile
 
 if TYPE_CHECKING:
     from demo.tour.routes import Demo
 
 RETRY_S: Final = 0.3
+READINGS: Final = 3
 
 
 async def run(
@@ -100,28 +107,23 @@ async def _run_apps(
         ready()
         return
     tls = ssl.create_default_context(cafile=place.path / CA_FILE)
-    await run_users(operator, partial(_number_shown, operator, place), app, tls, ready, tell)
+    await run_users(operator, partial(_number_shown, place), app, tls, ready, tell)
 
 
-async def _look(screen: Client, question_id: str) -> str:
-    """A node answers a poll just before its deadline, which it misses if the machine is busy for a moment."""
-    while True:
-        with suppress(NoAnswerInTime):
-            return (await screen.await_(question_id, timeout_s=LOOK_S)).number
+async def _number_shown(place: DevelopmentDirectory, question_id: str) -> str:
+    """Return the number that the user sees.
 
-
-async def _number_shown(operator: Client, place: DevelopmentDirectory, question_id: str) -> str:
-    """Return the number that the user sees. Only the front end that began the sign-in receives it.
-
-    That is the command line or one of the agent's programs, so this asks with the certificate of each.
+    The cluster tells it only to the front end that began the sign-in, which may be a developer's own program. So the
+    simulated user reads it from the files of the demo's nodes.
     """
-    if number := await _look(operator, question_id):
-        return number
-    profile, kept = load_profile(place.profile), load_kept(place.path / agent.DIRECTORY)
-    for services, (key, chain) in kept.certificates.items() if kept else ():
-        if {"radius", *PAGES} & set(services.split("+")):
-            with suppress(WatchwordError):
-                async with Client(profile, credentials=Credentials(profile.ca_file.read_bytes(), chain, key)) as screen:
-                    if number := await _look(screen, question_id):
-                        return number
+    for file in [*place.configurations().values()] * READINGS:
+        with suppress(NodeError, DatastoreError):  # the node may be replacing a file
+            state = await asyncio.to_thread(_stored_state, file)
+            if challenge := state.read(CHALLENGES, challenge_id(question_id)):
+                return challenge.answer
     return ""
+
+
+def _stored_state(file: Path) -> State:
+    node, files = load_configuration(file), RealFiles()
+    return read_node(files, node.directory, OpeningKeys(load_keks(node, files))).state

@@ -22,7 +22,7 @@ METHODS: Final = {
     "People": ("PutPeople", "CheckPeople", "SetMembership"),
     "Phones": ("TestPhone", "BlockUser", "UnblockUser"),
     "Authentication": ("Verify", "ChangePin"),
-    "Challenges": ("Assess", "Begin", "Await", "Cancel"),
+    "Challenges": ("Assess", "Begin", "Await", "Cancel", "RequestSetupLink"),
     "Console": ("FindPeople", "ListGroups", "ListSignIns", "GetReport"),
 }
 

@@ -31,6 +31,7 @@ MACHINE_PROBLEMS_MAX: Final = 32  # in an agent's report
 # How front ends up to release 0.5.0, and directory connectors, report that the service account is refused.
 BIND_NAME_REFUSED: Final = "it refuses ldap.bind_name, or its password"
 ACCOUNT_REFUSED: Final = "refuses the account"
+ENDS_CRITICAL_MS: Final = 3 * 86_400_000  # before a credential expires
 ARCHIVE_LAGS_MS: Final = 10 * 60_000
 
 
@@ -141,6 +142,16 @@ def of_cluster(answers: Answers) -> Iterator[SiteProblem]:
             yield warning("endpoint_failed", str(answer), subject=at)
     yield from _of_servers(statuses.values())
     yield from _of_loads(statuses.values())
+    outdated = (each for status in statuses.values() for each in status.outdated_certificates)
+    for old in sorted(outdated, key=lambda each: each.valid_until_ms):
+        advice = "it was renewed, but the old one is still in use; deploy the new one to every copy of the profile"
+        yield certificate_ends(old.client, old.valid_until_ms, best.wall_ms, advice)
+
+
+def certificate_ends(client: str, until_ms: int, now_ms: int, advice: str) -> SiteProblem:
+    level = critical if until_ms < now_ms + ENDS_CRITICAL_MS else warning
+    text = f"the certificate of {client} is expiring: {advice}"
+    return level("certificate_ends", text, until_ms=until_ms, subject=client)
 
 
 def _why_away(peer: NodeStatus, answer: GetStatusResponse | WatchwordError | None, *, is_explained: bool) -> str:

@@ -88,6 +88,11 @@ def request_of(key_file: Path) -> bytes:
     return signed_request(key)
 
 
+def check_replaceable(file: Path) -> None:
+    """Replace a certificate by itself, so that none is issued that can't be stored. Raises CredentialsError."""
+    replace_certificate(file, file.read_bytes())
+
+
 def replace_certificate(file: Path, chain: bytes) -> None:
     """Replace the file in one step, so that a program reads either the old or the new certificate."""
     beside = file.with_name(f".{file.name}.{os.getpid()}")
@@ -101,9 +106,11 @@ def replace_certificate(file: Path, chain: bytes) -> None:
         beside.replace(file)
         _sync(file.parent)
     except OSError as error:
-        beside.unlink(missing_ok=True)
+        with contextlib.suppress(OSError):
+            beside.unlink()
         raise CredentialsError(
-            f"{file} cannot be replaced ({error.strerror})", advice="make its directory writable, and repeat"
+            f"{file} cannot be replaced ({error.strerror})",
+            advice="make its directory writable, or renew a copy of the directory and deploy that",
         ) from error
 
 

@@ -225,12 +225,12 @@ class Node:
             log=log,
         )
         self._gateway = StateGateway(LocalReplicatedState(self._consensus))
+        self._views = ClusterViews(self._consensus)
         self._hashes = HashPool()
         self._sign_ins = SignIns(self._gateway, self._hashes, os.urandom)
         self._authentication, self._phones, self._self_service = self._user_servicers()
         self._automatic_backups: AutomaticBackups | None = None
         self._backups_task: asyncio.Task[None] | None = None
-        self._views = ClusterViews(self._consensus)
         self._status = StatusWithReports(self._views, self._clock.wall_ms)
         self._policy = SnapshotPolicy(
             self._consensus.journal, self._options.snapshots, prepared.opened.data_file.position.index
@@ -284,6 +284,7 @@ class Node:
             incarnation=f"{self._opened.identity.incarnation_counter}-{self._opened.identity.incarnation_id}",
             log=self._log,
             on_call=measures.called,
+            on_certificate=self._views.presented.note,
         )
 
     def _user_servicers(self) -> tuple[AuthenticationService, PhoneServicers, SelfService]:
@@ -294,7 +295,7 @@ class Node:
             own.submit(ReturnLease(name, epoch, until_ms), f"return-{name}-{epoch}", lambda _outcome: None)
 
         beginner = Beginner(self._gateway, self._hashes, os.urandom)
-        challenges = ChallengesService(self._gateway, beginner, room, self._clock.wall_ms)
+        challenges = ChallengesService(self._gateway, beginner, room, self._clock.wall_ms, self._views.is_cut_off)
         app = AppService(self._gateway, passkeys, room, self._clock.wall_ms)
         phones = PhoneServicers(
             challenges,
@@ -455,6 +456,10 @@ class Node:
     async def _watch_health(self) -> None:
         while True:
             self._set_serving(serving=self._views.is_ready())
+            takes_calls = self._views.serving or (self._views.takes_calls and self._views.awaits_election())
+            if takes_calls != self._views.takes_calls:
+                self._views.takes_calls = takes_calls
+                self._health.set_serving(serving=takes_calls)
             await asyncio.sleep(HEALTH_INTERVAL_S)
 
     def _task_ended(self, task: asyncio.Task[None]) -> None:
@@ -466,7 +471,6 @@ class Node:
         if serving != self._views.serving:
             self._views.serving = serving
             self._log.info("serving" if serving else "not_serving")
-            self._health.set_serving(serving=serving)
 
     async def _maintain(self) -> None:
         """Write data files when they are due, and compare the clock with the other nodes'."""
@@ -559,6 +563,8 @@ class Node:
         for task in self._tasks:
             task.cancel()
         self._set_serving(serving=False)
+        self._views.takes_calls = False
+        self._health.close()
         self._authentication.streams.drain()
         self._call_streams.drain()
         self._consensus.observation.waiting_room.close()
@@ -597,6 +603,8 @@ class Node:
         for task in self._tasks:
             task.cancel()
         self._set_serving(serving=False)
+        self._views.takes_calls = False
+        self._health.close()
         self._authentication.streams.drain()
         self._call_streams.drain()
         self._consensus.observation.waiting_room.close()

@@ -8,6 +8,7 @@ from typing import Final
 from cluster.node.backup.automatic_backups import AutomaticBackups
 from cluster.node.backup.period_watch import Restorable
 from cluster.node.backup.sharing import Folder
+from cluster.node.certificates.presented import PresentedCertificates
 from cluster.node.clock import log_ahead_ms
 from cluster.node.consensus.consensus import Consensus
 from cluster.node.peer_problems import PeerProblems
@@ -48,17 +49,27 @@ class ClusterViews:
         self.archiving = archiving
         self.offsite: Callable[[], OffsiteCopy | None] = lambda: None
         self.peer_problems = PeerProblems(consensus)
-        self.serving = False  # what the health service answers
+        self.presented = PresentedCertificates(consensus.clock.wall_ms)
+        self.serving = False
+        self.takes_calls = False  # what the health checks answer: it serves, or did so until an election began
 
     def is_ready(self) -> bool:
         """Whether this node may serve: there is a quorum, its state has caught up, and nothing forbids it."""
+        return self._is_fit() and (status := self._consensus.engine.status()).quorum and status.caught_up
+
+    def awaits_election(self) -> bool:
+        """Whether this node lacks nothing but a leader, and no longer than an election takes. Calls wait for that."""
+        engine = self._consensus.engine
+        return self._is_fit() and not engine.is_behind() and not engine.is_cut_off()
+
+    def is_cut_off(self) -> bool:
+        return self._consensus.engine.is_cut_off()
+
+    def _is_fit(self) -> bool:
         consensus = self._consensus
         if consensus.failed or consensus.replica.out_of_service:
             return False
-        if log_ahead_ms(consensus.state.position.stamp_ms, consensus.clock.wall_ms()):
-            return False
-        status = consensus.engine.status()
-        return status.quorum and status.caught_up
+        return not log_ahead_ms(consensus.state.position.stamp_ms, consensus.clock.wall_ms())
 
     def cluster_status(self) -> cluster_pb2.GetStatusResponse:
         """Return the cluster's status. Fields that this node does not know are left unset."""
@@ -95,6 +106,7 @@ class ClusterViews:
             last_backup=last_backup(consensus.state),
             has_sign_ins=consensus.clock.wall_ms() - consensus.state.signed_in_ms < SIGN_INS_WITHIN_MS,
             waiting_changes=consensus.state.count(WAITING_CHANGES),
+            outdated_certificates=self.presented.outdated(consensus.state),
             unsafe_settings=[
                 cluster_pb2.UnsafeSetting(name=name, text=warning)
                 for name, warning in unsafe_settings(consensus.state.settings, consensus.state.identity.command_version)

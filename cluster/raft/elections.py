@@ -40,7 +40,7 @@ class Elections:
         self._random = random
         self.core: Core  # set by the engine, which the core needs first
         # A node that has just started does not know whether there is a leader, so at first it assumes that there is.
-        self._leader_heard = clock.monotonic()
+        self.leader_heard = clock.monotonic()
         self._pre_ballot: Ballot | None = None
         self._next_round = 0.0
         self._clocks_wanted = -math.inf
@@ -49,12 +49,12 @@ class Elections:
 
     # -- the leader --------------------------------------------------------------------------------------------------
     def heard_leader(self) -> None:
-        self._leader_heard = self._monotonic()
+        self.leader_heard = self._monotonic()
         self._pre_ballot = None
 
     def leader_is_live(self) -> bool:
         """Whether this node leads, or has heard from a leader within the shortest election timeout."""
-        recent = self._monotonic() - self._leader_heard < self._settings.election_timeout_min
+        recent = self._monotonic() - self.leader_heard < self._settings.election_timeout_min
         return self.core.is_leader or recent
 
     # -- campaigning -------------------------------------------------------------------------------------------------

@@ -330,6 +330,10 @@ class Engine:
     def status(self) -> EngineStatus:
         return self._status_reader.status()
 
+    def is_cut_off(self) -> bool:
+        """Whether this member has been out of touch with a majority for longer than an election."""
+        return self._status_reader.is_cut_off()
+
     def is_behind(self) -> bool:
         """Whether this member lags far behind the commit index, because it is catching up or was offline."""
         return self._status_reader.is_behind()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from typing import Final, Literal
@@ -20,6 +21,8 @@ from datastore.journal import Journal
 
 LAG_ENTRIES_MAX: Final = 64
 """How far behind its leader's commit index a follower may be and still count as caught up."""
+ELECTION_S: Final = 1.1
+"""How long an election may take after the longest timeout, including a second ballot after most split votes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,6 +129,15 @@ class StatusReader:
             return self.core.leader is not None and self.elections.leader_is_live()
         heard = sum(1 for peer in self.membership.other_voters if self._was_heard(peer, now))
         return heard + 1 >= self.membership.majority
+
+    def is_cut_off(self) -> bool:
+        if self.core.is_leader:
+            return False  # it steps down sooner
+        # A former leader counts from the last answers of a majority, and not from when it stepped down.
+        progress, needed = self.replication.progress, self.membership.majority - 1
+        answers = sorted(progress[peer].heard for peer in self.membership.other_voters if peer in progress)
+        heard = max(self.elections.leader_heard, answers[-needed] if 0 < needed <= len(answers) else -math.inf)
+        return self.clock.monotonic() - heard > self.settings.election_timeout_max + ELECTION_S
 
     def _was_heard(self, peer: str, now: float) -> bool:
         """Whether this follower has answered us, as its leader, within an election timeout."""

@@ -24,7 +24,6 @@ from demo.telephones.passkey import Browser
 from watchword.client import Client
 from watchword.errors import NotFound, WatchwordError
 
-LOOK_S: Final = 1.0
 RETRY_S: Final = 1.0
 TIMEOUT_S: Final = 20.0  # longer than the server's long poll
 

@@ -10,7 +10,7 @@ from tests.support.api.scripts import _version
 __all__ = ["_version"]  # fixtures
 
 SIGN_IN = (
-    *(f"Challenges/{name}" for name in ("Assess", "Begin", "Await", "Cancel")),
+    *(f"Challenges/{name}" for name in ("Assess", "Begin", "Await", "Cancel", "RequestSetupLink")),
     *(f"Authentication/{name}" for name in ("Verify", "ChangePin")),
 )
 

@@ -12,10 +12,10 @@ from random import Random
 
 from tests.faults.load import Load
 from tests.faults.nemeses import Nemesis
-from tests.faults.proxy import Proxy
 from tests.faults.record import word
 from tests.linearizability.operations import Operation, write
 from tests.support.faults.fleet import Fleet
+from tests.support.faults.proxy import Proxy
 
 LOG = logging.getLogger(__name__)
 

@@ -56,7 +56,7 @@ async def test_healthz_is_ok_while_the_node_runs_and_readyz_while_it_serves(lone
     assert answer_of(healthz(sources(lone))) == (HTTPStatus.OK, {"status": "ok", "events": "ok", "files": "ok"})
     status, document = answer_of(readyz(sources(lone)))
     assert (status, document["reason"]) == (HTTPStatus.SERVICE_UNAVAILABLE, "starting or stopping")
-    lone.views.serving = True
+    lone.views.serving = lone.views.takes_calls = True
     assert answer_of(readyz(sources(lone))) == (HTTPStatus.OK, {"status": "serving", "reason": ""})
 
 

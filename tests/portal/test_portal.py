@@ -581,7 +581,7 @@ def test_a_vpn_user_is_recommended_a_method_that_works_there(site: Web, cluster:
     cluster.own.uses_gateway = True
     assert recommended() == ["Authenticator app"]
     visitor.post("/add/app", token_id="app", code=CODE)
-    assert recommended() == ["Passkey"]
+    assert recommended() == []
 
 
 def test_further_authenticator_apps_get_names_that_tell_them_apart(site: Web, cluster: FakePortalCluster) -> None:

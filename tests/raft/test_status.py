@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from cluster.raft.messages import CLOCK_WANTED, Append, Heartbeat, PreVote, SnapshotChunk
 from cluster.raft.status import LAG_ENTRIES_MAX
 from tests.raft.stage import EPOCH_MS, START_INDEX, Stage, entries, member
@@ -89,3 +91,19 @@ def test_a_request_for_the_clock_is_answered_and_changes_nothing() -> None:
     stage.settle()
     assert stage.bodies("c") == [PreVote(0, False)]
     assert a.engine.status() == before
+
+
+@pytest.mark.parametrize("isolated", ["a", "b"], ids=["the leader", "a follower"])
+def test_only_an_isolated_member_counts_as_cut_off_and_within_three_seconds(isolated: str) -> None:
+    stage = Stage("abc")
+    stage.elect("a")
+    stage.run(5.0)
+    stage.isolate(isolated)
+    seen = set()
+    for _ in range(28):
+        stage.run(0.1)
+        seen |= {name for name in "abc" if stage[name].engine.is_cut_off()}
+    assert seen == {isolated}
+    stage.heal()
+    stage.run(0.5)
+    assert not stage[isolated].engine.is_cut_off()

@@ -168,3 +168,9 @@ async def test_the_portal_knows_who_is_permitted_where_passkeys_do_not_work(org:
     assert not (await org.role("portal").get_self(phished)).uses_gateway
     await org.operator.set_membership("anna", "Remote", member=True)
     assert (await org.role("portal").get_self(phished)).uses_gateway
+
+
+async def test_passkeys_do_not_work_at_a_program_either(org: Organization, phished: bytes) -> None:
+    assert not (await org.role("portal").get_self(phished)).uses_gateway
+    await org.manage('[applications.shop]\nkind = "program"\n')
+    assert (await org.role("portal").get_self(phished)).uses_gateway

@@ -16,11 +16,13 @@ from msgspec.msgpack import encode
 from cluster.services.problems.services import DAY_MS, of_api_key
 from cluster.state.challenges.commands import BeginChallenge, BeginFacts
 from cluster.state.challenges.records import CHALLENGES, RANDOM_BYTES
-from cluster.state.core import codec
+from cluster.state.core import codec, features
 from cluster.state.core.commands import VERSION
 from cluster.state.core.records import AccessContext as Claimed
 from cluster.state.core.results import Reason
+from cluster.state.mail import reads as mail_reads
 from cluster.state.rules.commands import Assess
+from cluster.state.sessions.records import PHONE_TRIES
 from cluster.state.sign_in import attempts, failure_budget
 from cluster.state.sign_in.commands import Verify
 from cluster.state.sign_in.records import FAILURES, FAILURES_APART
@@ -42,6 +44,7 @@ from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1 import people_pb2 as people
 from watchword.v1.administration_pb2 import ROLE_FRONTEND, ROLE_OPERATOR, ROLE_PROGRAM
 from watchword.v1.authentication_pb2_grpc import AuthenticationStub
+from watchword.v1.browsers_pb2 import RequestSetupLinkRequest, RequestSetupLinkResponse
 from watchword.v1.calls_pb2 import CallBatch, StreamedCall
 from watchword.v1.calls_pb2_grpc import CallsStub
 from watchword.v1.console_pb2 import REPORT_KIND_EXEMPTIONS, GetReportRequest
@@ -70,13 +73,14 @@ action = "skip"
 name = "Others"
 unenrolled = "forward"
 """
-SIGN_IN = {"Assess", "Begin", "Await", "Cancel", "Verify", "VerifyStream", "ChangePin"}
+SIGN_IN = {"Assess", "Begin", "Await", "Cancel", "Verify", "VerifyStream", "ChangePin", "RequestSetupLink"}
 RESPONSES = {
     "Challenges/Assess": (challenges.AssessRequest, challenges.Requirement),
     "Challenges/Begin": (challenges.BeginRequest, challenges.Challenge),
     "Authentication/Verify": (authentication.VerifyRequest, authentication.VerifyResponse),
     "Authentication/ChangePin": (authentication.ChangePinRequest, authentication.ChangePinResponse),
 }
+LINK = {"Challenges/RequestSetupLink": (RequestSetupLinkRequest, RequestSetupLinkResponse)}
 _numbers = count()
 
 
@@ -108,7 +112,7 @@ class Caller:
         self.relay = self.org.server.channel_of(self.org.server.authority.leaf(client_uri("api")))
 
     async def call(self, method: str, request: Any) -> Any:
-        path, response = f"/watchword.v1.{method}", RESPONSES[method][1]
+        path, response = f"/watchword.v1.{method}", (RESPONSES | LINK)[method][1]
         request.request_id = f"request-{next(_numbers)}"
         data = request.SerializeToString()
         if self.route == "key":
@@ -203,6 +207,27 @@ async def test_no_request_passes_a_deny_rule_or_the_permitted_groups(org, route,
     assert {each.application for each in events} == {"shop"}, "another application was recorded"
     for method in (each for each in methods if each.startswith("Authentication")):
         assert (await shop.call(method, request_for(org, method, "anna"))).decision == authentication.DECISION_ACCEPT
+
+
+@pytest.mark.parametrize("options", [CHECKED, SHOP], ids=["password", "no password"])
+async def test_a_setup_link_is_only_emailed_and_only_as_offered(org, route, options):
+    await hire(org, "anna")
+    for user in ("anna", "new", "denied", "outsider"):
+        await org.operator.put_people([people.PersonChange(user_id=user, person={"mail": f"{user}@example.org"})])
+        if user in {"new", "denied"}:
+            await org.operator.set_membership(user, "staff", member=True)
+    await org.apply(RULES.replace('"forward"', '"enroll"'))
+    shop, draw = await caller_of(org, route, f'{options}permitted_groups = ["local:staff"]\n'), random.Random(route)
+    granted, before = [], len(org.node.recorded)
+    for user, _ in product(("anna", "new", "denied", "outsider", "unknown"), range(20)):
+        claim(request := RequestSetupLinkRequest(user_id=user), draw)
+        answer = await shop.call(*LINK, request)
+        assert answer == RequestSetupLinkResponse(granted=answer.granted and request.by_email)
+        granted += [user] * answer.granted
+    assert granted == ["new"] * PHONE_TRIES * (options == CHECKED)
+    assert bool(mail_reads.waiting(org.node.state)) == bool(granted)
+    asked = [each.application for each in org.node.recorded[before:] if each.kind == "setup_link_requested"]
+    assert asked == ["shop"] * len(granted)
 
 
 async def test_apply_does_not_rely_on_the_node_that_got_the_request(org):
@@ -324,7 +349,7 @@ async def test_programs_are_limited_and_wait_for_the_upgrade(org, tmp_path):
     with pytest.raises(errors.InvalidArgument, match=f"at most {PROGRAMS_MAX} applications"):
         await org.manage(many + SHOP)
     (tmp_path / "held").mkdir()
-    async with organization(tmp_path / "held", RecordingNode(command_version=VERSION - 1)) as held:
+    async with organization(tmp_path / "held", RecordingNode(command_version=features.PROGRAMS - 1)) as held:
         assert await reason(held.manage(SHOP)) == "CLUSTER_VERSION"
         assert await reason(certificate(held)) == "CLUSTER_VERSION"
 

@@ -266,6 +266,19 @@ def test_renew_replaces_the_certificate_file(watchword: Run, node: FakeNode, fak
     assert old.public_key() == new.public_key()
 
 
+def test_renew_asks_for_no_certificate_that_it_cannot_store(watchword: Run, node: FakeNode, monkeypatch) -> None:
+    def read_only(*_: object, **__: object) -> None:
+        raise OSError(30, "Read-only file system")
+
+    node.answers["RenewClient"] = [renewed]
+    with monkeypatch.context() as patch:
+        patch.setattr("agent.machine.client_files._write", read_only)
+        patch.setattr(Path, "unlink", read_only)
+        code, _, error = watchword("client", "renew")
+    assert (code, node.asked("RenewClient")) == (2, [])
+    assert "renew a copy" in error
+
+
 def test_a_timer_renews_what_ends_soon_on_this_machine(
     watchword: Run, node: FakeNode, fake_cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:

@@ -279,17 +279,20 @@ async def renew(
     client = await _renewed(session)
     until = moment(valid_until_ms(client) or 0)
     session.output.answer(client_document(client, now_ms()), f"renewed {client.name}, valid until {until}")
-    session.output.note("restart any server or connector that uses this profile, so that it loads the new certificate")
+    session.output.note(
+        "deploy it to every copy of this profile, and restart what uses it, except programs with the Python client"
+    )
     return ExitCode.OK
 
 
 async def _renewed(session: Session) -> "administration.Client":
-    from agent.machine.client_files import replace_certificate, request_of
+    from agent.machine.client_files import check_replaceable, replace_certificate, request_of
     from agent.machine.ownership import handing_over
 
     profile = session.profile()
     with handing_over(profile.certificate_file.parent):
         async with session.client() as client:
+            check_replaceable(profile.certificate_file)
             answer = await client.renew_client(request_of(profile.key_file))
         replace_certificate(profile.certificate_file, answer.certificate_chain)
     return answer.client

@@ -48,6 +48,7 @@ _USER: Final = {"userId": "alice"}
 _CHALLENGE: Final = {"challengeId": "0123456789abcdef" * 3}
 _REQUIRED: Final = {
     "AssessRequest": _USER,
+    "RequestSetupLinkRequest": _USER,
     "BeginRequest": _USER | {"session": "bmV3IHJhbmRvbSBieXRlcw=="},
     "AwaitRequest": _CHALLENGE,
     "CancelRequest": _CHALLENGE,

@@ -186,7 +186,8 @@ class ChallengesServicer:
         raise NotImplementedError('Method not implemented!')
 
     def RequestSetupLink(self, request, context):
-        """Gives a user the setup link that Assess has offered.
+        """Gives a user the setup link that Assess has offered. Programs and API keys can only have it emailed, which needs
+        command version 11.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

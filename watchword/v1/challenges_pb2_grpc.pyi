@@ -76,7 +76,9 @@ class ChallengesStub:
     TakeDisconnects: _grpc.UnaryUnaryMultiCallable[_disconnects_pb2.TakeDisconnectsRequest, _disconnects_pb2.TakeDisconnectsResponse]
     """Internal: Records the answers to earlier disconnects, and returns those that are due. It needs command version 10."""
     RequestSetupLink: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.RequestSetupLinkRequest, _browsers_pb2.RequestSetupLinkResponse]
-    """Gives a user the setup link that Assess has offered."""
+    """Gives a user the setup link that Assess has offered. Programs and API keys can only have it emailed, which needs
+    command version 11.
+    """
     Begin: _grpc.UnaryUnaryMultiCallable[_challenges_pb2.BeginRequest, _challenges_pb2.Challenge]
     """Begins a challenge, or joins the open one of the same session. Call it only after the first factor was checked:
     otherwise anyone who knows a user name can trigger phone calls. A retry with the same request_id, at any node, does
@@ -135,7 +137,9 @@ class ChallengesAsyncStub(ChallengesStub):
     TakeDisconnects: _aio.UnaryUnaryMultiCallable[_disconnects_pb2.TakeDisconnectsRequest, _disconnects_pb2.TakeDisconnectsResponse]  # type: ignore[assignment]
     """Internal: Records the answers to earlier disconnects, and returns those that are due. It needs command version 10."""
     RequestSetupLink: _aio.UnaryUnaryMultiCallable[_browsers_pb2.RequestSetupLinkRequest, _browsers_pb2.RequestSetupLinkResponse]  # type: ignore[assignment]
-    """Gives a user the setup link that Assess has offered."""
+    """Gives a user the setup link that Assess has offered. Programs and API keys can only have it emailed, which needs
+    command version 11.
+    """
     Begin: _aio.UnaryUnaryMultiCallable[_challenges_pb2.BeginRequest, _challenges_pb2.Challenge]  # type: ignore[assignment]
     """Begins a challenge, or joins the open one of the same session. Call it only after the first factor was checked:
     otherwise anyone who knows a user name can trigger phone calls. A retry with the same request_id, at any node, does
@@ -251,7 +255,9 @@ class ChallengesServicer(metaclass=_abc_1.ABCMeta):
         request: _browsers_pb2.RequestSetupLinkRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_browsers_pb2.RequestSetupLinkResponse, _abc.Awaitable[_browsers_pb2.RequestSetupLinkResponse]]:
-        """Gives a user the setup link that Assess has offered."""
+        """Gives a user the setup link that Assess has offered. Programs and API keys can only have it emailed, which needs
+        command version 11.
+        """
 
     @_abc_1.abstractmethod
     def Begin(

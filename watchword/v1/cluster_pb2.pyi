@@ -491,6 +491,7 @@ class GetStatusResponse(_message.Message):
     LOADS_FIELD_NUMBER: _builtins.int
     DRAINED_MACHINE_FIELD_NUMBER: _builtins.int
     TRIAL_FIELD_NUMBER: _builtins.int
+    OUTDATED_CERTIFICATES_FIELD_NUMBER: _builtins.int
     cluster_id: _builtins.str
     quorum: _builtins.bool
     """Whether the responding node is, or follows, a leader that a majority supports."""
@@ -557,6 +558,10 @@ class GetStatusResponse(_message.Message):
     def trial(self) -> _members_pb2.Trial:
         """Absent at a live site."""
 
+    @_builtins.property
+    def outdated_certificates(self) -> _containers.RepeatedCompositeFieldContainer[Global___OutdatedCertificate]:
+        """What clients have lately presented to this node, ordered by client. Front ends and connectors don't get them."""
+
     def __init__(
         self,
         *,
@@ -583,10 +588,11 @@ class GetStatusResponse(_message.Message):
         loads: _abc.Iterable[Global___FrontEndLoad] | None = ...,
         drained_machine: _builtins.str = ...,
         trial: _members_pb2.Trial | None = ...,
+        outdated_certificates: _abc.Iterable[Global___OutdatedCertificate] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "_pins_required", b"_pins_required", "failure_tolerance", b"failure_tolerance", "incarnation", b"incarnation", "keys", b"keys", "last_backup", b"last_backup", "node", b"node", "pins_required", b"pins_required", "trial", b"trial"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "_pins_required", b"_pins_required", "cluster_id", b"cluster_id", "command_version", b"command_version", "drained_machine", b"drained_machine", "failed_servers", b"failed_servers", "failure_tolerance", b"failure_tolerance", "has_sign_ins", b"has_sign_ins", "incarnation", b"incarnation", "keys", b"keys", "last_backup", b"last_backup", "leader", b"leader", "leader_member_id", b"leader_member_id", "leases", b"leases", "loads", b"loads", "locations", b"locations", "node", b"node", "peers", b"peers", "pins_required", b"pins_required", "preferred_location", b"preferred_location", "quorum", b"quorum", "trial", b"trial", "unsafe_settings", b"unsafe_settings", "waiting_changes", b"waiting_changes", "wall_ms", b"wall_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "_pins_required", b"_pins_required", "cluster_id", b"cluster_id", "command_version", b"command_version", "drained_machine", b"drained_machine", "failed_servers", b"failed_servers", "failure_tolerance", b"failure_tolerance", "has_sign_ins", b"has_sign_ins", "incarnation", b"incarnation", "keys", b"keys", "last_backup", b"last_backup", "leader", b"leader", "leader_member_id", b"leader_member_id", "leases", b"leases", "loads", b"loads", "locations", b"locations", "node", b"node", "outdated_certificates", b"outdated_certificates", "peers", b"peers", "pins_required", b"pins_required", "preferred_location", b"preferred_location", "quorum", b"quorum", "trial", b"trial", "unsafe_settings", b"unsafe_settings", "waiting_changes", b"waiting_changes", "wall_ms", b"wall_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__failure_tolerance: _TypeAlias = _typing.Literal["failure_tolerance"]  # noqa: Y015
     _WhichOneofArgType__failure_tolerance: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance"]  # noqa: Y015
@@ -598,6 +604,31 @@ class GetStatusResponse(_message.Message):
     def WhichOneof(self, oneof_group: _WhichOneofArgType__pins_required) -> _WhichOneofReturnType__pins_required | None: ...
 
 Global___GetStatusResponse: _TypeAlias = GetStatusResponse  # noqa: Y015
+
+@_typing.final
+class OutdatedCertificate(_message.Message):
+    """A client's certificate that expires within 30 days and is still in use, although it has been renewed."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CLIENT_FIELD_NUMBER: _builtins.int
+    VALID_UNTIL_MS_FIELD_NUMBER: _builtins.int
+    client: _builtins.str
+    valid_until_ms: _builtins.int
+    """Unix time in milliseconds."""
+    def __init__(
+        self,
+        *,
+        client: _builtins.str = ...,
+        valid_until_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "valid_until_ms", b"valid_until_ms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___OutdatedCertificate: _TypeAlias = OutdatedCertificate  # noqa: Y015
 
 @_typing.final
 class FailedServer(_message.Message):

@@ -891,7 +891,7 @@ class Self(_message.Message):
     display_name: _builtins.str
     """As in Person; empty if the user has none."""
     uses_gateway: _builtins.bool
-    """The user is permitted at an application that signs in by RADIUS or LDAP, where passkeys don't work."""
+    """The user is permitted at an application where passkeys don't work, such as a RADIUS gateway or a program."""
     @_builtins.property
     def may(self) -> Global___Permissions: ...
     @_builtins.property

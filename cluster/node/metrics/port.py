@@ -60,7 +60,7 @@ def healthz(sources: Sources) -> Page:
 
 def readyz(sources: Sources) -> Page:
     """Whether the node serves, as its gRPC health service says."""
-    serving = sources.views.serving
+    serving = sources.views.takes_calls
     document = {"status": "serving" if serving else "not serving", "reason": "" if serving else reason(sources)}
     return _page(document, ok=serving)
 

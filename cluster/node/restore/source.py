@@ -114,7 +114,7 @@ def from_node(
     if not files.exists(journal_path):
         raise NotFound(journal_path, f"restore from {directory / DATA_FILE} alone; all later changes are lost")
     with _held(files, journal_path):
-        return _from_stopped(files, directory, journal_path, keys, until, on_records)
+        return read_node(files, directory, keys, until, on_records)
 
 
 @contextmanager
@@ -127,9 +127,11 @@ def _held(files: Files, journal_path: str) -> Iterator[None]:
         lock.release()
 
 
-def _from_stopped(
-    files: Files, directory: Path, journal_path: str, keys: Opens, until: Until, on_records: OnRecords
+def read_node(
+    files: Files, directory: Path, keys: Opens, until: Until = EVERYTHING, on_records: OnRecords = ignore
 ) -> Recovered:
+    """As `from_node`, without a lock. It may fail if the node runs."""
+    journal_path = journal_directory(directory)
     log: RecoveredLog | None = None
     problems: list[str] = []
     wrong_key: WrongKey | None = None

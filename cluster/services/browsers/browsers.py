@@ -15,6 +15,7 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.sign_in.authentication import access_of, client_info
+from cluster.services.sign_in.programs import confine
 from cluster.services.site.session_cookie import with_sessions
 from cluster.services.users.identities import checked_groups, claims_message
 from cluster.state.browsers import finishing, forgetting, web_sessions
@@ -36,11 +37,11 @@ from cluster.state.browsers.forgetting import remembered
 from cluster.state.browsers.records import METHODS, NAME_BYTES_MAX, SESSION_MS_MAX, SIGN_IN_ID_BYTES
 from cluster.state.core import expiring
 from cluster.state.core.names import client_prefix
-from cluster.state.core.records import AccessContext
+from cluster.state.core.records import AccessContext, Role
 from cluster.state.core.results import Code, Reason
 from cluster.state.rules import enforcement
 from cluster.state.sessions import links
-from cluster.state.sessions.commands import RequestSetupLink
+from cluster.state.sessions.commands import EmailSetupLink, RequestSetupLink
 from cluster.state.sessions.records import Proof
 from cluster.state.site import revisions
 from cluster.state.site.records import REVISIONS, Revision
@@ -206,15 +207,19 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
     async def RequestSetupLink(
         self, request: messages.RequestSetupLinkRequest, context: Context
     ) -> messages.RequestSetupLinkResponse:
+        caller = current_caller()
+        confine(self._gateway.state, caller.identity, request)
         user_id, access = fields.user_id(request.user_id), access_of(request.client)
-        command = RequestSetupLink(user_id, request.by_email, *client_info(request.client), request.needs_factor)
+        only_emails = caller.is_api_key or Role.PROGRAM in self._gateway.state.roles_of(caller.identity)
+        kind = EmailSetupLink if only_emails else RequestSetupLink
+        command = kind(user_id, request.by_email, *client_info(request.client), request.needs_factor)
         result = await self._gateway.change(command, request.request_id, context, access=access)
         key = command.ANSWER.of(result)
         if not key:
             return messages.RequestSetupLinkResponse(granted=key is not None)
         state, place = self._gateway.state, enforcement.place_of(command, access)
         rule = enforcement.verdict_at(state, state.access_rules, place, user_id, state.position.stamp_ms).rule
-        drawn = links.drawn_for(state, current_caller().identity, request.request_id, user_id)
+        drawn = links.drawn_for(state, caller.identity, request.request_id, user_id)
         return messages.RequestSetupLinkResponse(
             granted=True,
             secret=links.text_of(key[: expiring.MINUTE_BYTES] + drawn),

@@ -33,7 +33,7 @@ from cluster.state.challenges.challenges import ID_BYTES, is_portal
 from cluster.state.challenges.commands import Asked, BeginChallenge, BeginFacts, CancelChallenge
 from cluster.state.challenges.first_method import Screen, first_method
 from cluster.state.challenges.records import PROOF_OF, RANDOM_BYTES, SESSION_BYTES, Challenge, Expected
-from cluster.state.core.records import AccessContext
+from cluster.state.core.records import AccessContext, Role
 from cluster.state.core.results import Code, Decision, Reason, Result
 from cluster.state.rules import enforcement
 from cluster.state.rules.enforcement import place_of
@@ -129,12 +129,18 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
     """Implements Challenges. It needs the node's clock (`wall_ms`), because log time stops in an idle cluster."""
 
     def __init__(
-        self, gateway: StateGateway, beginner: Beginner, room: WaitingRoom, wall_ms: Callable[[], int]
+        self,
+        gateway: StateGateway,
+        beginner: Beginner,
+        room: WaitingRoom,
+        wall_ms: Callable[[], int],
+        is_cut_off: Callable[[], bool] = lambda: False,
     ) -> None:
         self._gateway = gateway
         self._beginner = beginner
         self._room = room
         self._wall_ms = wall_ms
+        self._is_cut_off = is_cut_off
 
     async def Assess(self, request: messages.AssessRequest, context: Context) -> messages.Requirement:
         confine(self._gateway.state, current_caller().identity, request)
@@ -212,6 +218,9 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
             moved = request.attempt and answer.attempt > request.attempt
             is_open = answer.decision in {authentication.DECISION_PENDING, authentication.DECISION_CHALLENGE}
             left_s = until_s - loop.time()
+            if is_open and self._is_cut_off() and Role.PROGRAM in self._gateway.state.roles_of(caller.identity):
+                # This node would never learn the outcome. Gateways wait on, since some admit users during an outage.
+                raise CallError(ErrorKind.NO_QUORUM)
             if not is_open or moved or left_s <= 0 or self._room.closed:
                 return answer
             if self._is_over_by_clock(key, caller.identity):

@@ -45,6 +45,7 @@ Context: TypeAlias = aio.ServicerContext[Any, Any]
 
 INCARNATION_KEY: Final = "watchword-incarnation"
 FRAMES_LOGGED_MAX: Final = 12
+_RENEWAL: Final = "/watchword.v1.Administration/RenewClient"  # it presents the old certificate one last time
 # Refusals that an operator should see in the log. Other client errors are only returned to the caller.
 _LOGGED: Final = frozenset({grpc.StatusCode.UNAUTHENTICATED, grpc.StatusCode.PERMISSION_DENIED})
 
@@ -94,6 +95,7 @@ class Gate(aio.ServerInterceptor):
     - `api_keys` checks the keys of scripts. Without it, calls that carry a key are refused.
     - `incarnation` is sent with every response, so that clients recognize a response from before a restore.
     - `on_call(method, status, seconds)` is called when a call has ended. `seconds` is None for streams.
+    - `on_certificate(identity, pem)` is called with the client's certificate of each authorized call.
     """
 
     def __init__(
@@ -108,6 +110,7 @@ class Gate(aio.ServerInterceptor):
         api_keys: ApiKeys | None = None,
         incarnation: str = "",
         on_call: Callable[[str, str, float | None], None] = lambda _method, _status, _seconds: None,
+        on_certificate: Callable[[str, bytes], None] = lambda _identity, _pem: None,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
         self._cluster_id = cluster_id
@@ -119,6 +122,7 @@ class Gate(aio.ServerInterceptor):
         self._api_keys = api_keys
         self._metadata = ((INCARNATION_KEY, incarnation),) if incarnation else ()
         self._on_call = on_call
+        self._on_certificate = on_certificate
         self._monotonic = monotonic
         self._in_flight = {service: Shares(f"calls of {service}") for service in limits.CALLS_IN_FLIGHT_MAX}
         self._sign_ins = Shares("sign-ins")
@@ -257,9 +261,12 @@ class Gate(aio.ServerInterceptor):
         Raises:
             CallError: UNAUTHENTICATED, PERMISSION_DENIED, INVALID_ARGUMENT or RESOURCE_EXHAUSTED.
         """
-        identity = certificate_identity(context.auth_context(), self._cluster_id)
+        identity = certificate_identity(peer := context.auth_context(), self._cluster_id)
         entered, authorize, session = self._entered(method, identity, context)
         authorize()
+        if identity.kind == "client" and method != _RENEWAL:
+            for pem in peer.get("x509_pem_cert", ()):
+                self._on_certificate(identity.uri, pem)
         if request is MALFORMED:
             raise CallError(ErrorKind.MALFORMED_MESSAGE)
         service = method[1:].partition("/")[0]

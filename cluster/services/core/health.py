@@ -31,13 +31,18 @@ class Health(health_pb2_grpc.HealthServicer):
     def __init__(self, names: Iterable[str], *, write_s: float = limits.STREAM_WRITE_S_MAX) -> None:
         self._names = frozenset(names)
         self._write_s = write_s
-        self._is_serving = False
+        self._is_serving = self._is_closed = False
         self._changed = asyncio.Event()
 
     def set_serving(self, *, serving: bool) -> None:
         self._is_serving = serving
         self._changed.set()
         self._changed = asyncio.Event()
+
+    def close(self) -> None:
+        """Tell all watchers NOT_SERVING, and end their streams, for which a stopping node would otherwise wait."""
+        self._is_closed = True
+        self.set_serving(serving=False)
 
     def _status_of(self, service: str) -> Any:
         if service not in self._names:
@@ -66,6 +71,8 @@ class Health(health_pb2_grpc.HealthServicer):
                 except TimeoutError:
                     raise CallError(ErrorKind.ANSWERS_NOT_READ) from None
                 sent = status
+            if self._is_closed and not changed.is_set():
+                raise CallError(ErrorKind.STOPPING)
             with suppress(TimeoutError):
                 async with asyncio.timeout(AUTHORIZED_AGAIN_S):
                     await changed.wait()

@@ -25,7 +25,7 @@ from cluster.state.sign_in import failure_budget
 from cluster.state.sign_in.problems import MAIL_WAITS_MS
 from cluster.state.site.records import NEEDS
 from cluster.state.staff.records import WAITING_CHANGES
-from watchword.problems import ACCOUNT_REFUSED, critical, notice, warning
+from watchword.problems import ACCOUNT_REFUSED, ENDS_CRITICAL_MS, certificate_ends, critical, notice, warning
 from watchword.v1.problems_pb2 import SiteProblem
 
 NO_CONNECTORS: Final = ("node:", "watchword/")  # the prefixes of the leases that nodes and agents hold
@@ -219,9 +219,7 @@ def of_client(state: State, identity: str, now_ms: int) -> Iterator[SiteProblem]
         return
     until_ms = max(each.valid_until_ms for each in client.certificates)
     if now_ms - FORGOTTEN_MS < until_ms < now_ms + ENDS_SOON_MS:
-        text = f"the certificate of {client.name} is expiring: renew it with `watchword client renew` where it is used"
-        level = critical if until_ms < now_ms + 3 * DAY_MS else warning
-        yield level("certificate_ends", text, until_ms=until_ms, subject=client.name)
+        yield certificate_ends(client.name, until_ms, now_ms, "renew it with `watchword client renew` where it is used")
 
 
 def of_api_key(state: State, name: str, now_ms: int) -> Iterator[SiteProblem]:
@@ -232,5 +230,5 @@ def of_api_key(state: State, name: str, now_ms: int) -> Iterator[SiteProblem]:
     is_temporary = key.expires_ms - key.created_ms <= ENDS_SOON_MS
     if now_ms - FORGOTTEN_MS * (not is_temporary) < key.expires_ms < now_ms + ENDS_SOON_MS:
         text = f"the API key {name} is expiring: add another with `watchword api-key add`, and then revoke this one"
-        level = critical if key.expires_ms < now_ms + 3 * DAY_MS and not is_temporary else warning
+        level = critical if key.expires_ms < now_ms + ENDS_CRITICAL_MS and not is_temporary else warning
         yield level("api_key_ends", text, until_ms=key.expires_ms, subject=name)

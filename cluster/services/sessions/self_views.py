@@ -6,9 +6,10 @@ from cluster.state.apply import State
 from cluster.state.core.results import REMEMBERED_BROWSER, Decision
 from cluster.state.rules import enforcement, permitted
 from cluster.state.rules.devices import needs_approval, would_need_approval
+from cluster.state.rules.requirements import methods_at
 from cluster.state.sessions import links, own_details, own_rights, second_proof
 from cluster.state.sessions.own_rights import Right
-from cluster.state.sessions.records import Session
+from cluster.state.sessions.records import Proof, Session
 from cluster.state.settings.records import OwnRules
 from cluster.state.sign_in import reads as sign_in_reads
 from cluster.state.sign_in import working_factors
@@ -58,7 +59,7 @@ def self_message(state: State, session: Session) -> messages.Self:
         methods=map(people_pb2.Method.ValueType, working_factors.choices(state, key, now_ms)),
         language=details.language,
         has_mail=bool(details.mail),
-        uses_gateway=_uses_gateway(state, session.user_id, now_ms),
+        uses_gateway=_needs_more_than_passkeys(state, session.user_id, now_ms),
         sign_ins=[_sign_in_message(state, each) for each in sign_in_reads.list_attempts(state, session.user_id)],
         browsers=browser_messages(state, session.user_id, now_ms),
         web_sessions=web_session_messages(state, session.user_id, now_ms),
@@ -106,10 +107,13 @@ def device_message(token: TokenView, *, waits: bool = False) -> messages.Device:
     )
 
 
-def _uses_gateway(state: State, user_id: str, now_ms: int) -> bool:
-    services = applications_by_service(state)
-    names = (name for each in ("radius", "ldap") for name in services.get(each, ()))
-    return any(permitted.exclusion_of(state, name, user_id, now_ms) is None for name in names)
+def _needs_more_than_passkeys(state: State, user_id: str, now_ms: int) -> bool:
+    return any(
+        Proof.PASSKEY not in methods_at(state, service, name)
+        and permitted.exclusion_of(state, name, user_id, now_ms) is None
+        for service, names in applications_by_service(state).items()
+        for name in names
+    )
 
 
 def _sign_in_message(state: State, attempt: AttemptView) -> messages.SignIn:

@@ -9,11 +9,14 @@ from cluster.state.apply import State
 from cluster.state.core.records import AccessContext, Role
 from cluster.state.site import programs
 from watchword.v1.authentication_pb2 import ChangePinRequest, ClientInfo, VerifyRequest
+from watchword.v1.browsers_pb2 import RequestSetupLinkRequest
 from watchword.v1.challenges_pb2 import AssessRequest, BeginRequest
 
 
 def confine(
-    state: State, client: str, request: AssessRequest | BeginRequest | VerifyRequest | ChangePinRequest
+    state: State,
+    client: str,
+    request: AssessRequest | BeginRequest | VerifyRequest | ChangePinRequest | RequestSetupLinkRequest,
 ) -> bool:
     """Rewrite the request if the client is a program. Returns whether it is one that has checked no password."""
     if Role.PROGRAM not in state.roles_of(client):

@@ -45,7 +45,7 @@ from cluster.state.sign_in.records import (
     WRONG_PASSWORDS,
     Attempt,
 )
-from cluster.state.site.declarations import OWN_PROGRAMS, WITH_SIGN_IN_PAGE
+from cluster.state.site.declarations import KINDS, OWN_PROGRAMS, WITH_SIGN_IN_PAGE
 from cluster.state.site.records import NEEDS, PLUGIN_ORIGINS
 from cluster.state.staff import protection as staff_protection
 from cluster.state.users import blocks, resolver
@@ -55,7 +55,8 @@ from cluster.state.users.records import NOBODY, SOURCE_ID_CHARACTERS_MAX, USER_D
 from cluster.state.users.resolver import Identity, Match
 
 OTHER_NAMES_MAX: Final = 200
-_WITHOUT_PAGES: Final = frozenset({"ldap", "plugins", "radius", OWN_PROGRAMS})
+_WITHOUT_PAGES: Final = frozenset(each.service for each in KINDS.values() if not each.page)
+_WITHOUT_PASSKEYS: Final = METHODS - {Proof.PASSKEY}
 
 
 class Outcome(IntEnum):
@@ -112,7 +113,7 @@ def assumed_front_end(reads: Reads, application: str) -> FrontEnd:
         needs_factor=service == "entra",
         can_enroll=service in WITH_SIGN_IN_PAGE,
         can_forward=service in {"", "radius"} and application not in OWN_APPLICATIONS,
-        without_passkeys=_lacks_passkeys(reads, service, application),
+        without_passkeys=Proof.PASSKEY not in methods_at(reads, service, application),
     )
 
 
@@ -131,14 +132,16 @@ def front_end_of(reads: Reads, command: Assess, place: AccessContext, client: st
         in_directory=command.in_directory,
         forward_unknown=command.forward_unknown,
         other_names=command.other_names,
-        without_passkeys=command.without_passkeys or _lacks_passkeys(reads, service, place.key),
+        without_passkeys=command.without_passkeys or Proof.PASSKEY not in methods_at(reads, service, place.key),
         only_by_rule=command.only_by_rule,
         directory_id=_directory_id(command),
     )
 
 
-def _lacks_passkeys(reads: Reads, service: str, application: str) -> bool:
-    return service in _WITHOUT_PAGES and reads.packed(PLUGIN_ORIGINS, application.encode()) is None
+def methods_at(reads: Reads, service: str, application: str) -> frozenset[Proof]:
+    """The methods that an application of this service can take. A passkey needs our page, or a plug-in's origin."""
+    lacks_page = service in _WITHOUT_PAGES and reads.packed(PLUGIN_ORIGINS, application.encode()) is None
+    return _WITHOUT_PASSKEYS if lacks_page else METHODS
 
 
 def identity_of(reads: Reads, command: Assess) -> Identity:

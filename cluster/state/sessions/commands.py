@@ -275,3 +275,11 @@ class RequestSetupLink(Command, frozen=True):
     application: str = ""
     address: str = ""
     needs_factor: bool = False
+
+
+class EmailSetupLink(RequestSetupLink, frozen=True):
+    """As RequestSetupLink, for programs and API keys. No rule offers them a link that is not emailed."""
+
+    KIND = 1300
+    SINCE = 11
+    ACCESS = allow(Role.FRONTEND, Role.PROGRAM, key=True, effect=Effect.OWN_USE)

@@ -17,13 +17,13 @@ from cluster.state.mail.records import MailKind
 from cluster.state.rules import enforcement, requirements
 from cluster.state.rules.requirements import Outcome
 from cluster.state.sessions import links, sessions
-from cluster.state.sessions.commands import RequestSetupLink
+from cluster.state.sessions.commands import EmailSetupLink, RequestSetupLink
 from cluster.state.sessions.records import LINKS, LINKS_MAX, PHONE_TESTS, PHONE_TRIES, SELF_ENROLLED
 from cluster.state.sign_in.records import RECOVERY_CODES
 from cluster.state.users.records import NOBODY, USER_DETAILS
 
 
-@handles(RequestSetupLink)
+@handles(RequestSetupLink, EmailSetupLink)
 def request_setup_link(transaction: Transaction, command: RequestSetupLink, context: Context) -> Result:
     """Email or show a setup link, if the rules and the rate limits allow one now."""
     verdict, _, required = requirements.required_for(transaction, command, context)

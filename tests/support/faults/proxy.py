@@ -13,7 +13,7 @@ from tests.support.debian_packages import program
 from tests.support.end_to_end.running import wait_for
 from tests.support.faults.fleet import PORT, PROXY_HOST, Fleet
 
-EXAMPLE = Path(__file__).resolve().parents[2] / "docs" / "haproxy.cfg"
+EXAMPLE = Path(__file__).resolve().parents[3] / "docs" / "haproxy.cfg"
 # A relative path, since the path of a socket must be short.
 SOCKET = "haproxy.sock"
 SERVERS = re.compile(r"(    server node-\d+ 192\.0\.2\.\d+:7400\n)+")
