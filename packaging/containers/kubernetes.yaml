@@ -26,6 +26,17 @@ spec:
     - {name: https, port: 443}
     - {name: http, port: 80} # for ACME
 ---
+# Your own front ends call gRPC at watchword-grpc.NAMESPACE.svc:7400, which leads to a ready node. List that name in
+# nodes.certificate_names of the site file. For front ends outside Kubernetes, add `type: LoadBalancer`, and list its
+# address too. Don't use an Ingress that ends TLS. See docs/load-balancer.md.
+apiVersion: v1
+kind: Service
+metadata: {name: watchword-grpc}
+spec:
+  selector: {app.kubernetes.io/name: watchword}
+  ports:
+    - {name: tls-grpc, port: 7400}
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {name: watchword}
@@ -38,7 +49,7 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {name: watchword-backups}
 spec:
-  accessModes: [ReadWriteMany]
+  accessModes: [ReadWriteMany] # with Azure Files, mount with dir_mode=0700,file_mode=0600,uid=10001
   resources:
     requests: {storage: 20Gi}
 ---

@@ -13,7 +13,7 @@ export class Cluster {
     // A list of IP addresses stands for one DNS name of all nodes.
     this.client = new grpc.Client(`ipv4:${endpoints}`, grpc.credentials.createSsl(...files.map(file => readFileSync(file))), {
       'grpc.service_config': readFileSync(here('hedging.json'), 'utf8'),
-      'grpc.ssl_target_name_override': 'localhost',
+      'grpc.ssl_target_name_override': '127.0.0.1',
     })
   }
 

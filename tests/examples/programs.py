@@ -1,6 +1,7 @@
 """Builds the examples in docs/examples as the manual says, and types into them as a user would."""
 
 import asyncio
+import fcntl
 import os
 import re
 import shutil
@@ -12,6 +13,7 @@ from pathlib import Path
 from tests.support.command_lines import DOCS
 from tests.support.debian_packages import packages, program
 from tests.support.end_to_end.running import WAIT_S
+from tests.support.kept_files import kept_path
 from tests.support.node_packages import locked_modules
 
 ROOT = DOCS.parent
@@ -36,15 +38,27 @@ def node_example(folder: Path) -> list[str]:
     return [program("node", "nodejs"), str(folder / "main.js")]
 
 
-def go_example(folder: Path) -> list[str]:
+def hedged_example(folder: Path) -> list[str]:
+    """The Node example with the manual's service configuration in the place of its own failover."""
+    command = node_example(folder)
+    shutil.copy(Path(__file__).with_name("hedged.js"), folder / "cluster.js")
+    shutil.copy(EXAMPLES / "hedging.json", folder)
+    return command
+
+
+def go_example(folder: Path, main: Path = EXAMPLES / "go/main.go") -> list[str]:
     """Runs the manual's commands for Debian, and returns the command that runs the result."""
     page = (DOCS / "program-examples.md").read_text()
     ((wanted, script),) = re.findall(r"```sh\napt-get install ((?:.*\\\n)*.*)\n((?s:.*?))```", page)
     packages(*wanted.replace("\\", "").split())
-    script = script.replace("/usr/share/doc/watchword", str(ROOT))
+    script = script.replace("/usr/share/doc/watchword", str(ROOT)).replace("\nprotoc", f"\ncp {main} main.go\nprotoc")
     cache = run("/usr/bin/go", "env", "GOCACHE", cwd=folder).strip()
-    run("bash", "-euc", script, cwd=folder, HOME=str(folder), PATH="/usr/bin:/bin", GOCACHE=cache)
-    return [str(folder / "go/src/signin/signin")]
+    home = kept_path("go")  # Go's cache has the compiled contract only for the same path
+    with kept_path("go.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        shutil.rmtree(home, ignore_errors=True)
+        run("bash", "-euc", script, cwd=folder, HOME=str(home), PATH="/usr/bin:/bin", GOCACHE=cache)
+        return [shutil.copy(home / "go/src/signin/signin", str(folder))]
 
 
 class Terminal:
@@ -62,8 +76,11 @@ class Terminal:
                 text += await self._out.readexactly(1)
         return text.decode().strip()
 
-    async def type(self, text: str) -> str:
+    def send(self, text: str) -> None:
         self._in.write(f"{text}\n".encode())
+
+    async def type(self, text: str) -> str:
+        self.send(text)
         return await self.next()
 
     async def begin(self, user: str, address: str = ADDRESS) -> str:

@@ -10,6 +10,7 @@ import pytest
 
 from cluster.services.errors import CallError, ErrorKind
 from tests.examples.programs import ACCEPTED, ADDRESS, REJECTED, Terminal, running
+from tests.support.client.balancer import balancing
 from tests.support.client.fake_cluster import HANG, FakeCluster, FakeNode
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2 as challenges
@@ -57,6 +58,32 @@ async def test_a_retry_is_the_same_request_at_the_next_node(example, fake_cluste
         assert await terminal.with_code("anna", "123456") == ACCEPTED
     assert one.requests == [], "it stays with the node that answers"
     assert len({first.request_id, *(request.request_id for _, request in two.requests)}) == 4
+
+
+@pytest.mark.parametrize("fault", ["no quorum", "silence", "older", "overload"])
+async def test_behind_a_load_balancer_it_connects_again_except_under_overload(example, fake_cluster, fault) -> None:
+    bad, good = nodes = nodes_of(fake_cluster, 2)
+    bad.incarnation = good.incarnation = SECOND
+    full = [CallError(ErrorKind.QUEUE_FULL, "requests")] * 6
+    answers = {"no quorum": [CallError(ErrorKind.NO_QUORUM)], "silence": [HANG], "overload": [*full, ACCEPT]}
+    async with balancing(nodes) as balancer, running(example, certificate(fake_cluster), balancer.endpoint) as terminal:
+        await terminal.begin("anna")
+        bad.answers["Verify"], bad.incarnation = answers.get(fault, [ACCEPT]), FIRST if fault == "older" else SECOND
+        assert await terminal.type("123456") == ACCEPTED
+    assert good.asked("Verify") == ([] if fault == "overload" else bad.asked("Verify")[:1])
+
+
+@pytest.mark.parametrize("method", ["Verify", "Await"])
+async def test_a_second_node_is_asked_after_a_second_except_for_await(example, fake_cluster, method: str) -> None:
+    slow, other = nodes_of(fake_cluster, 2)
+    answer = ACCEPT if method == "Verify" else Challenge(decision=authentication.DECISION_ACCEPT)
+    slow.answers[method], other.answers[method] = [lambda _: time.sleep(1.6) or answer], [HANG]
+    if method == "Await":
+        slow.answers["Begin"] = [PENDING]
+    async with started(example, fake_cluster) as terminal:
+        first = await terminal.with_code("anna", "123456")
+        assert (await terminal.next() if method == "Await" else first) == ACCEPTED, "the first attempt goes on"
+    assert other.asked(method) == (slow.asked(method)[:1] if method == "Verify" else [])
 
 
 async def test_after_the_last_node_it_waits_as_long_as_it_is_told(example, fake_cluster, monkeypatch) -> None:

@@ -1,6 +1,7 @@
 """Both examples sign users in with every method, at a real node and with the credential that the manual issues."""
 
 import asyncio
+import time
 from collections.abc import AsyncIterator
 from contextlib import aclosing
 from pathlib import Path
@@ -9,7 +10,9 @@ from typing import Any
 
 import pytest
 
-from tests.examples.programs import ACCEPTED, ADDRESS, ASKS_CODE, REJECTED, Terminal, running
+from cluster.services.errors import CallError, ErrorKind
+from cluster.services.limits import RETRY_AFTER_S
+from tests.examples.programs import ACCEPTED, ADDRESS, ASKS_CODE, REJECTED, Terminal, hedged_example, running
 from tests.examples.shop import ADD_SHOP, APP_SETTINGS, add_phone, approve
 from tests.support.app_phone import DECLINE
 from tests.support.command_lines import block_of
@@ -129,3 +132,21 @@ async def test_the_manuals_python_function_signs_users_in(org: Organization, tmp
             phone, org.role("relay"), f"Approve the request in your app. Enter the number {await numbers.get()}."
         )
         assert await waiting is True
+
+
+async def test_an_overloaded_node_holds_back_a_client_that_hedges(org: Organization, tmp_path: Path) -> None:
+    hedged, asked = hedged_example(tmp_path / "hedged"), []
+    assert await org.command(*ADD_SHOP, "--out", str(tmp_path / "shop")) == 0
+    await org.add("anna")
+
+    def refuse_twice() -> None:
+        asked.append(time.monotonic())
+        if len(asked) <= 2:
+            raise CallError(ErrorKind.QUEUE_FULL, "requests")
+
+    address = f"127.0.0.1:{org.server.address.rpartition(':')[2]}"
+    async with running(hedged, tmp_path / "shop/shop.pem", address) as terminal:
+        assert await terminal.begin("anna") == ASKS_CODE
+        org.node.before = refuse_twice
+        assert await terminal.type(org.code("anna")) == ACCEPTED
+    assert asked[2] - asked[0] >= 1.9 * RETRY_AFTER_S

@@ -11,7 +11,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from tests.examples.programs import ACCEPTED, EXAMPLES, REJECTED, Terminal, node_example, run, running
+from tests.examples.programs import ACCEPTED, EXAMPLES, REJECTED, Terminal, hedged_example, run, running
 from tests.examples.shop import ADD_SHOP, APP_SETTINGS, add_phone, approve
 from tests.support.end_to_end.running import BETWEEN_S, COMMAND, WAIT_S, Cluster, code, enrol
 from watchword.client import Client
@@ -125,9 +125,7 @@ async def test_no_sign_in_is_lost_and_no_code_is_accepted_twice_when_the_leader_
 
 @long
 async def test_hedging_replaces_the_failover_code(start: Callable[..., Cluster], tmp_path: Path) -> None:
-    hedged = node_example(tmp_path / "hedged")
-    shutil.copy(Path(__file__).with_name("hedged.js"), tmp_path / "hedged/cluster.js")
-    shutil.copy(EXAMPLES / "hedging.json", tmp_path / "hedged")
+    hedged = hedged_example(tmp_path / "hedged")
     cluster, load = start(), Load()
     async with cluster.client(timeout_s=30) as operator:
         await asyncio.gather(*(enrol(operator, user) for user in USERS))

@@ -2,12 +2,9 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"math/rand"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -15,15 +12,16 @@ import (
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 )
 
-const callTimeout, attemptTimeout = 10 * time.Second, 2500 * time.Millisecond
+const callTimeout, attemptTimeout, hedgeAfter = 10 * time.Second, 2500 * time.Millisecond, time.Second
+
+// Asking a second node must not add to an overload. So it takes 20 answers to pay for it, with credit for 100 times.
+const hedgeCost, debtMax = 20, 2000
 
 var retried = map[codes.Code]bool{
 	codes.Unavailable: true, codes.DeadlineExceeded: true, codes.Aborted: true,
@@ -32,65 +30,93 @@ var retried = map[codes.Code]bool{
 
 // Cluster sends each call to a node that answers. Keep one for the life of the program; goroutines can share it.
 type Cluster struct {
-	nodes        []*grpc.ClientConn
+	endpoints    []*Endpoint
+	debt         atomic.Int32
 	preferred    atomic.Int32
 	incarnations *Incarnations
 }
 
 // Connect takes a path such as shop/shop.pem. The certificate's key and ca.pem are beside it.
 func Connect(certificate string, endpoints []string) (*Cluster, error) {
-	pair, err := tls.LoadX509KeyPair(certificate, strings.TrimSuffix(certificate, ".pem")+".key")
-	if err != nil {
-		return nil, err
-	}
-	ca, err := os.ReadFile(filepath.Join(filepath.Dir(certificate), "ca.pem"))
-	if err != nil {
-		return nil, err
-	}
-	config := &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: x509.NewCertPool()}
-	config.RootCAs.AppendCertsFromPEM(ca)
 	incarnations, err := LoadIncarnations(filepath.Join(filepath.Dir(certificate), "client.incarnation"))
 	if err != nil {
 		return nil, err
 	}
 	cluster := &Cluster{incarnations: incarnations}
-	reconnect := backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 2, Jitter: 0.2, MaxDelay: time.Second}
-	for _, endpoint := range endpoints {
-		// From gRPC 1.63 on, you can use grpc.NewClient instead.
-		node, err := grpc.Dial(endpoint, grpc.WithTransportCredentials(credentials.NewTLS(config)), grpc.WithNoProxy(),
-			grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second}),
-			grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnect, MinConnectTimeout: attemptTimeout}))
-		if err != nil {
+	for _, address := range endpoints {
+		endpoint := &Endpoint{address: address, certificate: certificate}
+		if err := endpoint.connect(); err != nil {
 			return nil, err
 		}
-		cluster.nodes = append(cluster.nodes, node)
+		cluster.endpoints = append(cluster.endpoints, endpoint)
 	}
 	return cluster, nil
+}
+
+type outcome struct {
+	attempt  int
+	response proto.Message
+	err      error
 }
 
 // Invoke follows rules 1 and 2: every attempt sends the same request, and has a deadline.
 func (c *Cluster) Invoke(ctx context.Context, method string, request, response any, _ ...grpc.CallOption) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	for attempt, first := 0, int(c.preferred.Load()); ; attempt++ {
-		index := (first + attempt) % len(c.nodes)
-		err := c.send(ctx, c.nodes[index], method, request, response)
-		if err == nil {
-			c.preferred.Store(int32(index))
-			return nil
-		}
-		wait, explained := explain(err)
-		if !retried[status.Code(err)] {
-			return explained
-		}
-		if isLastNode := (attempt+1)%len(c.nodes) == 0; isLastNode {
-			select {
-			case <-time.After(wait + time.Duration(rand.Float64()*float64(wait)/4)):
-			case <-ctx.Done():
+	first, count, newest := int(c.preferred.Load()), len(c.endpoints), -1
+	outcomes, failure := make(chan outcome), context.DeadlineExceeded
+	var due, silence <-chan time.Time = time.After(0), nil
+	var leave func()
+	for {
+		select {
+		case <-due:
+			newest++
+			endpoint := c.endpoints[(first+newest)%count]
+			node := endpoint.Connection()
+			leave = func() { endpoint.Leave(node) }
+			go func(ended outcome, leave func()) {
+				ended.err = c.send(ctx, node, method, request, ended.response)
+				if code := status.Code(ended.err); code == codes.Unavailable || code == codes.DeadlineExceeded {
+					leave()
+				}
+				select {
+				case outcomes <- ended:
+				case <-ctx.Done():
+				}
+			}(outcome{attempt: newest, response: proto.Clone(response.(proto.Message))}, leave)
+			if !strings.HasSuffix(method, "/Await") {
+				silence = time.After(hedgeAfter)
 			}
-		}
-		if ctx.Err() != nil {
-			return explained
+		case <-silence:
+			if c.debt.Load()+hedgeCost <= debtMax {
+				c.debt.Add(hedgeCost)
+				leave()
+				due = time.After(0)
+			}
+		case ended := <-outcomes:
+			if ended.err == nil {
+				c.preferred.Store(int32((first + ended.attempt) % count))
+				if c.debt.Load() > 0 {
+					c.debt.Add(-1)
+				}
+				proto.Merge(response.(proto.Message), ended.response)
+				return nil
+			}
+			wait, explained := explain(ended.err)
+			if failure = explained; !retried[status.Code(ended.err)] {
+				return failure
+			}
+			if status.Code(ended.err) == codes.ResourceExhausted {
+				c.debt.Store(debtMax)
+			}
+			if isLastNode := (newest+1)%count == 0; !isLastNode {
+				wait = 0
+			}
+			if ended.attempt == newest {
+				due, silence = time.After(wait+time.Duration(rand.Float64()*float64(wait)/4)), nil
+			}
+		case <-ctx.Done():
+			return failure
 		}
 	}
 }

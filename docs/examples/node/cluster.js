@@ -1,15 +1,16 @@
 import { randomUUID } from 'node:crypto'
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import grpc from '@grpc/grpc-js'
 import { loadSync } from '@grpc/proto-loader'
+import { Endpoint } from './endpoint.js'
 
 const CALL_MS = 10_000
 const ATTEMPT_MS = 2_500
 const RETRIED = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'ABORTED', 'CANCELLED', 'RESOURCE_EXHAUSTED']
-const OPTIONS = { 'grpc.keepalive_time_ms': 10_000, 'grpc.max_reconnect_backoff_ms': 1_000, 'grpc.enable_http_proxy': 0 }
+// Asking a second node must not add to an overload. So it takes 20 answers to pay for it, with credit for 100 times.
+const HEDGE = { afterMs: 1_000, cost: 20, debtMax: 2_000 }
 const contract = loadSync(['watchword/v1/challenges.proto', 'google/rpc/error_details.proto'], {
   includeDirs: [fileURLToPath(new URL('proto', import.meta.url))],
   keepCase: true, enums: String, longs: Number, defaults: true,
@@ -19,37 +20,56 @@ const contract = loadSync(['watchword/v1/challenges.proto', 'google/rpc/error_de
 export class Cluster {
   // `certificate` is a path such as shop/shop.pem. Its key and ca.pem are beside it.
   constructor(certificate, endpoints) {
-    const files = [join(dirname(certificate), 'ca.pem'), certificate.replace(/\.pem$/, '.key'), certificate]
-    const credentials = grpc.credentials.createSsl(...files.map(file => readFileSync(file)))
-    this.nodes = endpoints.map(endpoint => new grpc.Client(endpoint, credentials, OPTIONS))
-    this.preferred = 0
+    this.endpoints = endpoints.map(address => new Endpoint(address, certificate))
+    this.preferred = this.debt = 0
     this.file = join(dirname(certificate), 'client.incarnation')
     this.newest = parseIncarnation(existsSync(this.file) ? readFileSync(this.file, 'ascii').trim() : undefined)
     if (!this.newest.counter) throw new Error(`${this.file} does not name an incarnation`)
   }
 
   // Rules 1 and 2: every attempt sends the same request, and has a deadline.
-  async call(service, method, request) {
+  call(service, method, request) {
     const definition = contract[`watchword.v1.${service}`][method]
-    const first = this.preferred
-    const end = performance.now() + CALL_MS
-    for (let attempt = 0; ; attempt++) {
-      const index = (first + attempt) % this.nodes.length
-      const timeout = Math.min(ATTEMPT_MS, end - performance.now())
-      const { response, code, details, metadata } = await send(this.nodes[index], definition, request, timeout)
-      const isFromNode = code === grpc.status.OK || metadata.get('grpc-status-details-bin').length > 0
-      const isOlder = isFromNode && !this.isCurrent(metadata.get('watchword-incarnation')[0])
-      if (code === grpc.status.OK && !isOlder) {
-        this.preferred = index
-        return response
+    const [first, count, end] = [this.preferred, this.endpoints.length, performance.now() + CALL_MS]
+    let newest = -1, isOver = false, timer
+    return new Promise((resolve, reject) => {
+      const next = () => attempt(++newest).catch(reject)
+      const attempt = async number => {
+        const endpoint = this.endpoints[(first + number) % count]
+        const { connection } = endpoint
+        const left = end - performance.now()
+        timer = setTimeout(() => {
+          if (method === 'Await' || left < HEDGE.afterMs + 50 || this.debt + HEDGE.cost > HEDGE.debtMax) return
+          this.debt += HEDGE.cost
+          endpoint.leave(connection)
+          next()
+        }, HEDGE.afterMs)
+        const { response, code, details, metadata } = await send(connection, definition, request, Math.min(ATTEMPT_MS, left))
+        const isFromNode = code === grpc.status.OK || metadata.get('grpc-status-details-bin').length > 0
+        const isOlder = isFromNode && !this.isCurrent(metadata.get('watchword-incarnation')[0])
+        const status = isOlder ? 'UNAVAILABLE' : grpc.status[code]
+        if (status === 'UNAVAILABLE' || status === 'DEADLINE_EXCEEDED') endpoint.leave(connection)
+        if (status === 'RESOURCE_EXHAUSTED') this.debt = HEDGE.debtMax
+        if (isOver) return
+        if (status === 'OK') {
+          this.preferred = (first + number) % count
+          this.debt = Math.max(0, this.debt - 1)
+          return resolve(response)
+        }
+        const error = isOlder ? new Error('the node is of an older incarnation') : errorOf(code, details, metadata)
+        if (!RETRIED.includes(status)) throw error
+        if (number !== newest) return
+        const isLastNode = (number + 1) % count === 0
+        const wait = isLastNode ? (error.retryMs || 200) * (1 + Math.random() / 4) : 0
+        if (performance.now() + wait + 50 > end) throw error
+        clearTimeout(timer)
+        timer = setTimeout(next, wait)
       }
-      const error = isOlder ? new Error('the node is of an older incarnation') : errorOf(code, details, metadata)
-      if (!isOlder && !RETRIED.includes(grpc.status[code])) throw error
-      const isLastNode = (attempt + 1) % this.nodes.length === 0
-      const wait = isLastNode ? (error.retryMs || 200) * (1 + Math.random() / 4) : 0
-      if (performance.now() + wait + 50 > end) throw error
-      await sleep(wait)
-    }
+      next()
+    }).finally(() => {
+      isOver = true
+      clearTimeout(timer)
+    })
   }
 
   // Rule 5: a node with data from before a restore could accept a used code.

@@ -1,0 +1,89 @@
+"""A Flask application with a password and a second factor."""
+
+import json
+import secrets
+import warnings
+from pathlib import Path
+
+from flask import Flask, redirect, render_template_string, request, session
+from werkzeug.security import check_password_hash
+
+from watchword.blocking import BlockingClient
+from watchword.client import AccessContext
+from watchword.errors import TruthWarning, WatchwordError
+from watchword.profile import load_profile
+
+warnings.simplefilter("error", TruthWarning)
+app = Flask(__name__)
+app.config["SESSION_COOKIE_SAMESITE"] = "Lax"
+app.config.from_prefixed_env()  # FLASK_SECRET_KEY signs the session, which ties a challenge to its user
+watchword = BlockingClient(load_profile("shop/client.toml"))  # each worker connects at its first call
+passwords = json.loads(Path("passwords.json").read_text())  # replace this with your own accounts
+
+PAGE = """<!doctype html><title>Shop</title><p>{{ text }}</p>
+{% if fields %}<form method="post" action="{{ action }}">{% for name in fields %}
+<label>{{ name }} <input name="{{ name }}" type="{{ 'text' if name == 'Username' else 'password' }}"></label>
+{% endfor %}<button>Continue</button></form>{% endif %}"""
+
+
+def page(text, action="", *fields):
+    return render_template_string(PAGE, text=text, action=action, fields=fields)
+
+
+def access():
+    return AccessContext(user_address=request.remote_addr)  # behind a proxy, add werkzeug's ProxyFix
+
+
+@app.get("/")
+def home():
+    return page(f"Hello, {session['user']}.") if "user" in session else page("Sign in.", "/", "Username", "Password")
+
+
+@app.post("/")
+def password():
+    session.clear()
+    user = request.form["Username"]
+    if user not in passwords or not check_password_hash(passwords[user], request.form["Password"]):
+        return finish(accepted=False)
+    session.update(pending=user, random=secrets.token_bytes(16))
+    required = watchword.assess(user, access=access(), without_passkeys=True)
+    if required.kind == "EMAIL_LINK" and watchword.email_setup_link(user, access=access()):
+        return page("We emailed you a link. Add a sign-in method there, and then sign in again.")
+    return second_factor() if required.kind == "SECOND_FACTOR" else finish(accepted=required.accepted)
+
+
+@app.route("/second-factor", methods=["GET", "POST"])
+def second_factor():
+    if (user := session.get("pending")) is None:
+        return redirect("/")
+    if "Code" in request.form:
+        return finish(accepted=watchword.verify(user, request.form["Code"], access=access()).accepted)
+    if "challenge" in session:
+        challenge = watchword.await_(session["challenge"], timeout_s=5)
+    else:
+        pin = request.form.get("PIN", "")
+        challenge = watchword.begin(user, session["random"], shows_number=True, pin=pin, access=access())
+    if challenge.decision == "PENDING":
+        session["challenge"] = challenge.challenge_id
+        number = f" Enter the number {challenge.number}." if challenge.number else ""
+        return page(f"Check your phone.{number}"), {"Refresh": "1; url=/second-factor"}
+    if challenge.advice == "ASK_PIN":
+        return page("Enter your PIN.", "/second-factor", "PIN")
+    if challenge.decision == "CHALLENGE" or challenge.advice == "OTHER_METHOD":
+        return page("Enter your code.", "/second-factor", "Code")
+    return finish(accepted=challenge.accepted)
+
+
+def finish(*, accepted):
+    user = session.get("pending")
+    session.clear()
+    if not accepted:
+        return page("Sign-in failed.", "/", "Username", "Password"), 403
+    session["user"] = user
+    return redirect("/")
+
+
+@app.errorhandler(WatchwordError)
+def unavailable(error):
+    app.logger.error("%s", error)
+    return page("Sign-in is unavailable. Try again later."), 503
