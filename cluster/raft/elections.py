@@ -41,6 +41,7 @@ class Elections:
         self.core: Core  # set by the engine, which the core needs first
         # A node that has just started does not know whether there is a leader, so at first it assumes that there is.
         self.leader_heard = clock.monotonic()
+        self._gone: str | None = None
         self._pre_ballot: Ballot | None = None
         self._next_round = 0.0
         self._clocks_wanted = -math.inf
@@ -50,7 +51,26 @@ class Elections:
     # -- the leader --------------------------------------------------------------------------------------------------
     def heard_leader(self) -> None:
         self.leader_heard = self._monotonic()
-        self._pre_ballot = None
+        self._pre_ballot = self._gone = None
+
+    def leader_is_gone(self, leader: str) -> None:
+        """Ask for pre-votes without waiting for the timeout. Peers that still have the leader refuse them.
+
+        The voters take turns, so that they don't split the vote. A frame from the leader undoes all this.
+        """
+        if self._gone is None and self.leader_is_live():
+            self._gone = leader
+            earlier = sum(peer < self._membership.member_id for peer in self._membership.other_voters if peer != leader)
+            self.core.time_out_in(self._settings.heartbeat * (0.5 + earlier))
+
+    @property
+    def gone_leader(self) -> str | None:
+        """The leader that is being replaced early, until its silence alone would have ended its time."""
+        is_early = self._monotonic() - self.leader_heard < self._settings.election_timeout_min
+        return self._gone if is_early else None
+
+    def _supports_leader(self) -> bool:
+        return self.core.is_leader or (self.leader_is_live() and self._gone is None)
 
     def leader_is_live(self) -> bool:
         """Whether this node leads, or has heard from a leader within the shortest election timeout."""
@@ -80,7 +100,8 @@ class Elections:
     def _open_pre_ballot(self, next_term: int, now: float) -> None:
         self._pre_ballot = Ballot(next_term, now)
         self._next_round = now + self._settings.election_timeout_min * (0.3 + 0.4 * self._random())
-        self.core.forget_leader()
+        if self.gone_leader is None:
+            self.core.forget_leader()
         request = PreVoteRequest(next_term, self._journal.last_index, self._journal.last_term)
         for peer in self._membership.other_voters:
             self._wire.post(peer, request)
@@ -117,7 +138,11 @@ class Elections:
         return up_to_date(request.last_term, request.last_index, self._journal.last_term, self._journal.last_index)
 
     def on_pre_vote_request(self, peer: str, request: PreVoteRequest) -> None:
-        granted = request.next_term > self.core.term and not self.leader_is_live() and self.is_up_to_date(request)
+        granted = request.next_term > self.core.term and not self._supports_leader() and self.is_up_to_date(request)
+        if granted and self.gone_leader is not None and peer < self._membership.member_id:
+            # Between distant locations, that peer's turn lasts into this member's.
+            self._pre_ballot = None
+            self.core.time_out_in(self._settings.election_timeout_min)
         self._wire.post(peer, PreVote(request.next_term, granted))
 
     def on_pre_vote(self, peer: str, term: int, answer: PreVote) -> None:
@@ -132,7 +157,7 @@ class Elections:
         if term < self.core.term:
             self._wire.post(peer, Outdated())
             return
-        if self.leader_is_live() and not request.transfer:
+        if self._supports_leader() and not request.transfer:
             return
         self.core.deliver(
             peer,

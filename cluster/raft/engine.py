@@ -236,6 +236,12 @@ class Engine:
         self._replication.set_connected(member_id, False)
         self._wire.forget(member_id)
 
+    def gone(self, member_id: str) -> None:
+        """Note that nothing listens at a peer's address. A connection that has merely ended proves nothing."""
+        self._core.enter()
+        if member_id == self._core.leader:
+            self._elections.leader_is_gone(member_id)
+
     def tick(self) -> None:
         """Run timers, commit and apply. Call it every 10 to 20 ms, after frames and syncs, and at once while `busy`."""
         self._core.enter()

@@ -99,6 +99,7 @@ class Links:
         was_removed: Callable[[str], bool] = lambda _: False,
         told_of_removal: Callable[[str], None] = lambda _: None,
         told_of_another: Callable[[], None] = lambda: None,
+        gone: Callable[[str], None] = lambda _: None,
     ) -> None:
         """Takes callbacks, which run in the event loop.
 
@@ -106,6 +107,7 @@ class Links:
         `was_removed(member)` tells whether this cluster has removed a member.
         `told_of_removal(peer)`: a peer reports that this node was removed.
         `told_of_another()`: this process is the copy of a running node.
+        `gone(peer)`: nothing listens at the peer's address.
         """
         self.own = own
         self.identify = identify
@@ -116,6 +118,7 @@ class Links:
         self.told_of_removal = told_of_removal
         self.told_of_failover: Callable[[Notice], None] = lambda _: None  # the node sets this
         self._told_of_another = told_of_another
+        self._gone = gone
         self._copy_detection = CopyDetection(own.member_id, settings.told_s, settings.told_again_s)
         self._strangers: dict[str, PeerAddress] = {}
         self._listed: dict[str, PeerAddress] = {}
@@ -405,7 +408,7 @@ class Links:
                 else:
                     longest, flaps = self.settings.retry_late_s, connection.member_id is not None
             except ConnectionRefusedError:
-                pass  # the peer does not listen yet
+                self._gone(member_id)
             except ssl.SSLError as error:
                 connection.refusal = describe(error)
             except (OSError, TimeoutError) as error:

@@ -300,6 +300,10 @@ class Core(SyncObj):  # type: ignore[misc]
         self._SyncObj__raftLeader = None
         self._SyncObj__transferInProgress = False
 
+    def time_out_in(self, seconds: float) -> None:
+        """Set the election timer."""
+        self._SyncObj__raftElectionDeadline = _injected.monotonic() + seconds
+
     def forget_leader(self) -> None:
         self._SyncObj__raftLeader = None
 

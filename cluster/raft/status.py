@@ -96,7 +96,7 @@ class StatusReader:
             member_id=self.member_id,
             role=self._role(),
             term=core.term,
-            leader=core.leader,
+            leader=core.leader or self.elections.gone_leader,
             commit_index=max(committed, core.applied_index),
             applied_index=core.applied_index,
             last_index=self.journal.last_index,
@@ -125,6 +125,8 @@ class StatusReader:
         return "candidate" if self.core.is_candidate else "follower"
 
     def _has_quorum(self, now: float) -> bool:
+        if self.elections.gone_leader is not None:
+            return True  # an early election must not begin an outage, during which gateways may admit users
         if not self.core.is_leader:
             return self.core.leader is not None and self.elections.leader_is_live()
         heard = sum(1 for peer in self.membership.other_voters if self._was_heard(peer, now))
@@ -156,7 +158,9 @@ class StatusReader:
         if self.core.is_leader:
             opening = self.core.opening_index
             return opening is not None and self.core.applied_index >= opening
-        heard = self.core.leader is not None and self.follower.leader_commit_index is not None
+        heard = (
+            self.core.leader or self.elections.gone_leader
+        ) is not None and self.follower.leader_commit_index is not None
         return heard and not self.is_behind()
 
     def is_behind(self) -> bool:

@@ -16,7 +16,7 @@ from cluster.node.certificates.x509 import DAY_MS, NODE_DAYS
 from cluster.node.clock import system_wall_ms
 from cluster.node.errors import EXIT_CONFIGURATION, EXIT_STORAGE_FAILED
 from tests.faults.load import Load
-from tests.support.faults.fleet import Fleet
+from tests.support.faults.fleet import PORT, Fleet
 
 Nemesis = Callable[[Fleet, Load, Random], Awaitable[None]]
 OPERATIONS = 15
@@ -77,6 +77,19 @@ async def each_pair_apart(fleet: Fleet, load: Load, random: Random) -> None:
         fleet.network.heal()
 
 
+async def links_flap(fleet: Fleet, load: Load, random: Random) -> None:
+    """Resets connections to and from the leader again and again, each in one direction only."""
+    for _ in range(6):
+        leader = await fleet.leader()
+        links = [link for other in others(fleet, leader) for link in ((leader, other), (other, leader))]
+        for link in random.sample(links, random.randint(1, len(links))):
+            fleet.network.reset(*link, PORT + 1)
+        await asyncio.sleep(random.uniform(0.05, 0.6))
+        fleet.network.heal()
+        await asyncio.sleep(random.uniform(0.05, 0.6))
+    await load.goes_on(OPERATIONS)
+
+
 async def no_majority(fleet: Fleet, load: Load, random: Random) -> None:
     """Cuts all nodes off from each other. Without a majority, nothing may be accepted."""
     for one, other in combinations(fleet.numbers, 2):
@@ -104,6 +117,11 @@ async def leader_killed(fleet: Fleet, load: Load, random: Random) -> None:
     await fleet.kill(leader)
     await load.goes_on(OPERATIONS)
     fleet.start(leader)
+
+
+async def distant_leader_killed(fleet: Fleet, load: Load, random: Random) -> None:
+    await delay(fleet, load, random)
+    await leader_killed(fleet, load, random)
 
 
 async def follower_killed(fleet: Fleet, load: Load, random: Random) -> None:
@@ -189,10 +207,12 @@ NEMESES: tuple[Nemesis, ...] = (
     leader_unheard,
     leader_deaf,
     each_pair_apart,
+    links_flap,
     no_majority,
     loss,
     delay,
     leader_killed,
+    distant_leader_killed,
     follower_killed,
     all_killed,
     leader_stopped,

@@ -23,6 +23,7 @@ OF_THREE = (
     nemeses.leader_apart,
     nemeses.leader_deaf,
     nemeses.each_pair_apart,
+    nemeses.links_flap,
     nemeses.loss,
     nemeses.delay,
     nemeses.leader_killed,

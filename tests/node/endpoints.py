@@ -45,6 +45,7 @@ class Endpoint:
         self.session = ""
         self.removed: set[str] = set()
         self.elsewhere = 0
+        self.gone: list[str] = []
         self.told: list[str] = []
         self.socket = listening_socket()
         self.address = PeerAddress("127.0.0.1", self.socket.getsockname()[1])
@@ -64,6 +65,7 @@ class Endpoint:
             log=make_logger(self.log, "info"),
             settings=self.settings,
             was_removed=self.removed.__contains__,
+            gone=self.gone.append,
             told_of_removal=self.told.append,
             told_of_another=self.told_of_another,
         )

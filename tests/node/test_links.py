@@ -300,3 +300,14 @@ async def test_one_refused_frame_is_no_problem(start: Callable[..., None]) -> No
     one.links.refuse(two.member_id, "not a member")
     assert one.links.refusing() == {}
     await until(lambda: len(two.states) >= 3)
+
+
+async def test_a_peer_is_gone_when_it_ends_and_not_when_its_certificate_changes(start: Callable[..., None]) -> None:
+    one, two = pair()
+    start(one, two)
+    await until(lambda: bool(one.states and two.states))
+    two.links.renew(*CLUSTER.contexts(CLUSTER.node(two.member_id)), distrusted=True)
+    await until(lambda: [state for state, _ in one.states] == ["connected", "disconnected", "connected"])
+    assert one.gone == []
+    await two.links.close()
+    await until(lambda: two.member_id in one.gone)

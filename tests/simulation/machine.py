@@ -235,6 +235,9 @@ class Machine:
     def disconnected(self, peer: str) -> None:
         self._do(self._process_do, self.process, "disconnected", peer)
 
+    def gone(self, peer: str) -> None:
+        self._do(self._process_do, self.process, "gone", peer)
+
     def deliver(self, peer: str, frame: bytes) -> None:
         self._do(self._process_do, self.process, "receive", peer, frame)
 

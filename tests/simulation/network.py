@@ -34,6 +34,7 @@ class Endpoint(Protocol):
 
     def connected(self, peer: str) -> None: ...
     def disconnected(self, peer: str) -> None: ...
+    def gone(self, peer: str) -> None: ...
     def deliver(self, peer: str, frame: bytes) -> None: ...
     def retire(self) -> None: ...
 
@@ -118,6 +119,9 @@ class Network:
         for here, there in links:
             if self._nodes[here].up:
                 self._nodes[here].disconnected(there)
+                # A firewall's refusal looks like that of a machine whose node has ended.
+                if not self._nodes[there].up or (here, there) in self.blocked:
+                    self._nodes[here].gone(there)
         self._reconnect_soon(_pair(*links[0]))
         return True
 

@@ -162,6 +162,9 @@ class Process:
         self._connected.discard(peer)
         self.engine.disconnected(self._member_ids[peer])
 
+    def gone(self, peer: str) -> None:
+        self.engine.gone(self._member_ids[peer])
+
     def receive(self, peer: str, frame: bytes) -> None:
         """Handles a frame as the node's links do: a removed peer is ignored, and a refused frame disconnects."""
         member_id, state = self._member_ids[peer], self.state.now

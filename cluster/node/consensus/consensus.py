@@ -162,6 +162,7 @@ class Consensus:
             was_removed=lambda member_id: member_reads.was_removed(self.state, member_id),
             told_of_removal=lambda _peer: self.fail(RemovedFromCluster()),
             told_of_another=lambda: self.fail(AnotherProcess()),
+            gone=lambda member_id: self._guarded(partial(self.engine.gone, member_id)),
             settings=_link_settings(self.options),
         )
 

@@ -106,6 +106,11 @@ class Network:
         """Drops all packets from one host to another, but not those in the other direction."""
         self._filter(sender, "OUTPUT", "-d", self.address(receiver), "-j", "DROP")
 
+    def reset(self, sender: int, receiver: int, port: int) -> None:
+        """Ends and refuses one host's connections to a port of another, as a firewall does."""
+        rule = "-s", self.address(sender), "-p", "tcp", "--dport", str(port)
+        self._filter(receiver, "INPUT", *rule, "-j", "REJECT", "--reject-with", "tcp-reset")
+
     def cut_pair(self, one: int, other: int) -> None:
         self.cut(one, other)
         self.cut(other, one)
