@@ -67,6 +67,7 @@ from cluster.services.challenges.challenges import Beginner, ChallengesService
 from cluster.services.challenges.jobs import ErrandsService
 from cluster.services.challenges.phone_operations import PhonesService
 from cluster.services.clients.failed_servers import StatusWithReports
+from cluster.services.core import intake
 from cluster.services.core.gate import Gate
 from cluster.services.core.health import Health
 from cluster.services.core.slices import at_once
@@ -203,7 +204,7 @@ class Node:
         self.reason, self.errno = "", 0  # why the node failed
         self.fence: Fence | None = None
         self._rivals: deque[Notice] = deque(maxlen=RIVALS_KEPT)
-        self.is_terminated = False
+        self.is_terminated = self._wide_intake = False
         measures, limits = Measures(), trail_limits(self._options.events)
         self._events = event_writer(
             RealFiles(),
@@ -339,7 +340,9 @@ class Node:
         Raises:
             AddressError: one of the addresses can't be listened on.
         """
-        ports = self._configuration.ports
+        if reason := await intake.failure():
+            self._log.warning("wide_intake_off", reason=reason)
+        self._wide_intake, ports = not reason, self._configuration.ports
         peers = listen(ports["peer_address"], "peer_address")
         if "metrics_address" in ports:
             await self._metrics.start(listen(ports["metrics_address"], "metrics_address"))
@@ -443,6 +446,7 @@ class Node:
             rules=RulesService(self._gateway, self._hashes, self._clock.wall_ms, self._console.samples),
             call_streams=self._call_streams,
             connections_max=connections_max(raise_limit()),
+            wide_intake=self._wide_intake,
         )
 
     def _roles_of(self, identity: str) -> frozenset[Role]:

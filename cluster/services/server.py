@@ -11,6 +11,7 @@ from grpc_reflection.v1alpha import reflection
 from cluster.services import limits
 from cluster.services.core.call_streams import CallsService
 from cluster.services.core.gate import Gate, Handler
+from cluster.services.core.intake import TAKERS, Takers
 from cluster.services.core.open_calls import OpenCalls
 from cluster.services.core.streams import Streams
 from watchword.v1 import (
@@ -135,7 +136,7 @@ class PhoneServicers(NamedTuple):
 
 
 class _Methods:
-    """Wraps a server for the generated code. It collects all handlers, and registers only those of Authentication.
+    """Wraps a server for the generated code. It collects all handlers, and registers only those of sign-ins.
 
     grpc.aio waits for a call of each registered method separately, so sign-ins do not delay the calls of other
     services. But it scans all these waits on every call. With sixty methods, that is a fifth of the cost of a call.
@@ -149,8 +150,9 @@ class _Methods:
 
     def add_registered_method_handlers(self, service: str, handlers: dict[str, Handler]) -> None:
         self.handlers |= {f"/{service}/{name}": handler for name, handler in handlers.items()}
-        if service == "watchword.v1.Authentication":
-            self._register(service, handlers)
+        if service != "watchword.v1.Authentication":
+            handlers = {name: handler for name, handler in handlers.items() if f"/{service}/{name}" in TAKERS}
+        self._register(service, handlers)
 
 
 def build_server(
@@ -171,14 +173,16 @@ def build_server(
     health_servicer: health_pb2_grpc.HealthServicer,
     call_streams: Streams | None = None,
     connections_max: int = limits.CONNECTIONS_MAX,
+    wide_intake: bool = False,
 ) -> aio.Server:
     """Build a server without a port. Add one with `server_credentials`, then start the server in the running loop.
 
     It may share its port with another server of this process (`ClientPort`). The server closes connections in excess of
-    `connections_max`, even before the TLS handshake.
+    `connections_max`, even before the TLS handshake. Set `wide_intake` only if `intake.failure` finds none.
     """
     options = (*OPTIONS, ("grpc.max_allowed_incoming_connections", connections_max))
-    server = aio.server(interceptors=(OpenCalls(), gate), options=options, maximum_concurrent_rpcs=limits.CALLS_MAX)
+    interceptors = OpenCalls(), gate
+    server = aio.server(interceptors=interceptors, options=options, maximum_concurrent_rpcs=limits.CALLS_MAX)
     methods = _Methods(server)
     wrapped = cast("aio.Server", methods)
     authentication_pb2_grpc.add_AuthenticationServicer_to_server(authentication, wrapped)
@@ -202,4 +206,6 @@ def build_server(
     reflection.enable_server_reflection(
         (*(name for name in HEALTH_NAMES if name), health.SERVICE_NAME, reflection.SERVICE_NAME), server
     )
+    if wide_intake:
+        Takers(server, methods.handlers, interceptors)
     return server

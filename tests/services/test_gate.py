@@ -81,15 +81,15 @@ def authentication() -> Authentication:
     return Authentication()
 
 
-@pytest.fixture
-async def server(authority: Authority, authentication: Authentication) -> AsyncIterator[RunningServer]:
+@pytest.fixture(params=[False, True], ids=["own intake", "wide intake"])
+async def server(request, authority: Authority, authentication: Authentication) -> AsyncIterator[RunningServer]:
     """A server whose clients are named after their roles."""
     identities = {client_uri(role.value): frozenset({role}) for role in Role}
     services = Services(
         authentication, administration_pb2_grpc.AdministrationServicer(), cluster_pb2_grpc.ClusterServicer()
     )
     async with run_server(
-        authority, lambda uri: identities.get(uri, frozenset()), lambda _gate, _log: services
+        authority, lambda uri: identities.get(uri, frozenset()), lambda _gate, _log: services, wide_intake=request.param
     ) as opened:
         yield opened
 
@@ -552,7 +552,7 @@ async def test_a_failed_call_is_freed_without_the_garbage_collector(
     gc.collect()
     gc.disable()
     try:
-        before = calls_kept()
+        before = calls_kept() + 1  # the first call's taker may not be waiting for its next one yet
         for _ in range(20):
             assert await code_of(stub.Verify(request, timeout=timeout_s)) is not grpc.StatusCode.OK
         async with asyncio.timeout(10):

@@ -22,6 +22,9 @@ class Listener:
     def disconnected(self, peer: str) -> None:
         self.told.append(f"disconnected {peer}")
 
+    def gone(self, peer: str) -> None:
+        """Not recorded: it only ever follows `disconnected`."""
+
     def deliver(self, peer: str, frame: bytes) -> None:
         self.told.append(f"{peer}: {frame.decode()}")
 

@@ -83,6 +83,7 @@ OF_NODES: Final = {
     "peer_met": "A node connected that this one did not know yet.",
     "peer_not_accepted": "A connection to the port for nodes could not be accepted.",
     "peer_refused": "A connection with another node was refused, by this node or by the other one.",
+    "wide_intake_off": "With this release of grpcio, the node takes single calls more slowly. Nothing else changes.",
     "peer_too_slow": "Another node does not read fast enough, and the connection to it was closed.",
     "peer_unreachable": "Another node cannot be reached.",
     "problem_over": "An archive or backup problem is resolved.",

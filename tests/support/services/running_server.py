@@ -121,6 +121,7 @@ async def run_server(
     is_current: Callable[[], bool] = lambda: True,
     sessions: ConsoleSessions | None = None,
     api_keys: ApiKeys | None = None,
+    wide_intake: bool = False,
 ) -> AsyncIterator[RunningServer]:
     log: list[MutableMapping[str, Any]] = []
     logger: FilteringBoundLogger = structlog.wrap_logger(None, processors=[_collect(log)])
@@ -150,6 +151,7 @@ async def run_server(
         api_keys=made.api_keys,
         rules=made.rules,
         health_servicer=Health(HEALTH_NAMES),
+        wide_intake=wide_intake,
     )
     port = grpc_server.add_secure_port("127.0.0.1:0", server_credentials(authority.server_identity()))
     await grpc_server.start()
