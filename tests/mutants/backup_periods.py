@@ -9,10 +9,10 @@ from tests.mutants.mutant import Mutant, Test
 from tools.restore import drill_stored, preparation
 
 TRUE = "what is said about backups, a restore delivers"
-_MONTHS = "months.py::test_months"
+_MONTHS = "months.py::test_months[2]"
 
 _ROWS = (
-    ("period_trusts_a_read_file", Readings.of, " or known[0] != version", "", _MONTHS, "DataRefusedError"),
+    ("period_trusts_a_read_file", Readings.of, " or known[0] != version", "", _MONTHS, "ends too early"),
     ("period_shrinks_unnoticed", periods.lost, "each.backup_ms > pruned_until_ms", "False", _MONTHS, "not reported"),
     ("pruning_is_a_loss", periods.lost, "each.backup_ms > pruned_until_ms", "True", _MONTHS, "without damage"),
     (
@@ -20,7 +20,7 @@ _ROWS = (
         archive_directory.list_directory,
         "_begins_like_ours(files, path)",
         "True",
-        _MONTHS,
+        "months.py::test_months[0]",
         "drill fails",
     ),
     (
