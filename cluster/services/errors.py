@@ -501,7 +501,7 @@ class ErrorKind(Enum):
     ONLY_VOTER = _precondition("no other node can lead", "let another node join first", "node", "NOT_A_VOTER")
     DISABLED_NAMESAKE = _precondition(
         "a disabled user has this name, and may belong to another account",
-        "if it is the same person, run `watchword user enable`; otherwise `watchword user delete`",
+        "if it is the same person, run `watchword user enable USER`; otherwise `watchword user delete USER`",
         "user",
     )
     LOCAL_USER = _precondition(
