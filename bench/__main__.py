@@ -7,7 +7,7 @@
     python -m bench --targets                  storms, the previous release and etcd, and then a table of the targets
     python -m bench --targets --hour           the same with the endurance run
     python -m bench --targets --only flood     some of them: flood, slow-directory, usual-load, log-entries, search,
-                                               status, cost, first-pin or library
+                                               status, cost, first-pin, library, single-calls or lost-leader
     python -m bench.size --help                memory, disk and jobs of a large site
 
 headline         a busy minute behind HAProxy, with data files written and the leader killed
@@ -15,14 +15,13 @@ calls            fdatasync, an empty gRPC call, sign-ins
 streams          sign-ins on streams
 pin              sign-ins with PIN and code, compared with the PIN's hash alone
 rules            the nodes' processor time for a sign-in with 200 access rules, compared with none
-leader-killed    the time without answers
 follower-killed  the delay of calls
 recovery         from a backup to a node that serves, by number of users
 people           sign-ins while a directory's connector adds people
 tokens           sign-ins while an import adds tokens
 users            sign-ins while an import adds users
 phones           50 calls at once, and sign-ins by code meanwhile
-peers            etcd and privacyIDEA beside our sign-ins by gRPC, RADIUS and /validate/check
+peers            privacyIDEA beside our sign-ins by RADIUS and /validate/check
 pages            portal, console and Entra pages with 100,000 people, and sign-ins by code meanwhile
 ldap             a search through the LDAP proxy, and directly
 overload         twice the rate that the cluster can take
@@ -53,7 +52,6 @@ from bench import (
     follower_killed,
     headline,
     ldap_proxy,
-    leader_killed,
     overload,
     pages,
     peers,
@@ -70,7 +68,7 @@ from bench import (
 )
 from bench.cluster_under_test import ClusterUnderTest, running
 from bench.expectations import expectations
-from bench.figures import StolenTime, median, medians
+from bench.figures import StolenTime, medians
 from bench.rounds import Figure
 
 PARTS = (
@@ -79,7 +77,6 @@ PARTS = (
     "streams",
     "pin",
     "rules",
-    "leader-killed",
     "follower-killed",
     "recovery",
     "people",
@@ -94,7 +91,6 @@ PARTS = (
 )
 ONLY_IF_NAMED = ("endurance",)
 ROUNDS = 3
-KILLS = 20
 RESULTS = Path(__file__).resolve().parent / "results"
 
 Rounds = list[dict[str, dict[str, float]]]
@@ -177,14 +173,6 @@ async def measure_follower_killed(directory: Path) -> dict[str, Any]:
     return {"follower_killed": await follower_killed.measure_new(directory / "follower-killed")}
 
 
-async def measure_leader_killed(directory: Path, times: int) -> dict[str, Any]:
-    print(f"  the leader is killed {times} times", flush=True)
-    cluster = await asyncio.to_thread(ClusterUnderTest.make, directory / "killed", leader_killed.USERS)
-    async with running(cluster):
-        silences = await leader_killed.measure(cluster, times)
-    return {"leader_killed": {"times_s": silences, "median_s": median(silences), "worst_s": max(silences)}}
-
-
 async def measure_recovery(directory: Path) -> dict[str, Any]:
     found = {}
     for users in backups.RECOVERED_USERS:
@@ -222,7 +210,7 @@ async def measure_ldap(directory: Path) -> dict[str, Any]:
 
 
 async def measure_peers(directory: Path) -> dict[str, Any]:
-    print("  etcd, privacyIDEA and our sign-ins", flush=True)
+    print("  privacyIDEA and our sign-ins", flush=True)
     return {"peers": await peers.measure_new(directory / "peers")}
 
 
@@ -255,8 +243,6 @@ async def measure(options: argparse.Namespace, directory: Path) -> dict[str, Any
         results |= await measure_pin(directory, options.rounds)
     if "rules" in parts:
         results |= await measure_rules(directory)
-    if "leader-killed" in parts:
-        results |= await measure_leader_killed(directory, options.kills)
     if "follower-killed" in parts:
         results |= await measure_follower_killed(directory)
     if "recovery" in parts:
@@ -341,7 +327,6 @@ def main() -> None:
         help=f"its sign-ins a second (default {endurance.A_SECOND:.0f}, or {endurance.CAPACITY_SHARE} of the capacity)",
     )
     parser.add_argument("--plain-ldap", action="store_true", help="the endurance run asks its directory without TLS")
-    parser.add_argument("--kills", type=int, default=KILLS, help=f"times that the leader is killed (default {KILLS})")
     parser.add_argument("--dir", type=Path, help="directory for the clusters' files (default: the temporary directory)")
     parser.add_argument("--json", type=Path, help="file for the figures (default: bench/results/TIME.json)")
     options = parser.parse_args()

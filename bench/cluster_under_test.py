@@ -187,7 +187,8 @@ class ClusterUnderTest:
 
     async def ready(self, *names: str) -> dict[str, Started]:
         """Wait until these nodes, or all nodes, serve."""
-        found = await asyncio.gather(*(self._ready(name) for name in names or self.endpoints))
+        async with asyncio.timeout(READY_S):
+            found = await asyncio.gather(*(self._ready(name) for name in names or self.endpoints))
         return dict(zip(names or self.endpoints, found, strict=True))
 
     async def _ready(self, name: str) -> Started:
@@ -210,7 +211,6 @@ class ClusterUnderTest:
     def _check_alive(self, name: str) -> None:
         process = self._processes[name]
         assert process.poll() is None, f"{name} ended with exit code {process.returncode}"
-        assert time.monotonic() - self._began[name] < READY_S, f"{name} does not get ready"
 
     async def leader(self) -> str:
         """The name of the leader. Waits until a running node knows it."""

@@ -1,81 +1,92 @@
-"""etcd on this machine, beside our cluster: three members that write over mutual TLS, as many at a time.
+"""etcd on this machine, beside our cluster: three members that write over mutual TLS, with its defaults.
 
 A `Put` is the least that such a database does for a sign-in: it reads nothing, and checks no code.
 """
 
 from __future__ import annotations
 
+import asyncio
 import os
 import shutil
 import subprocess
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from pathlib import Path
+from typing import Any
 
+from google.protobuf.empty_pb2 import Empty
+from google.protobuf.unknown_fields import UnknownFieldSet
 from grpc import aio
 
 from bench.cluster_under_test import ClusterUnderTest
 from bench.echo_server import identity_of
-from bench.load import LEVELS, closed_loop
 from bench.ports import LOOPBACK, free_ports
 
-PUT = "/etcdserverpb.KV/Put"
-TIMEOUT_S = 10.0
+STATUS = "/etcdserverpb.Maintenance/Status"
+HEADER, LEADER, MEMBER_ID = 1, 4, 2  # fields of its response, and of that header
 READY_S = 60.0
-VALUE = bytes(100)  # a token's record has about as much
 
 
-def program() -> str | None:
-    return shutil.which("etcd")
+class Etcd:
+    """The members. They have the certificates of a cluster whose nodes do not run."""
+
+    def __init__(self, files: ClusterUnderTest) -> None:
+        ports = iter(free_ports(2 * len(files.endpoints)))
+        own = {name: (next(ports), next(ports)) for name in files.endpoints}
+        together = ",".join(f"{name}=https://{LOOPBACK}:{peer}" for name, (_, peer) in own.items())
+        self.directory, self._files = files.directory, files
+        self.endpoints = {name: f"{LOOPBACK}:{client}" for name, (client, _) in own.items()}
+        self._commands = {name: _command(files.directory / name, name, *own[name], together) for name in own}
+        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+
+    def start(self, *names: str) -> None:
+        for name in names or self.endpoints:
+            self.processes[name] = subprocess.Popen(self._commands[name], stderr=subprocess.DEVNULL)
+
+    def kill(self, name: str) -> None:
+        self.processes[name].kill()
+        self.processes.pop(name).wait()
+
+    def pid(self, name: str) -> int:
+        return self.processes[name].pid
+
+    def pids(self) -> list[int]:
+        return [each.pid for each in self.processes.values()]
+
+    async def ready(self) -> None:
+        await self.leader()
+
+    async def leader(self) -> str:
+        """Wait until all members name the same leader."""
+        async with asyncio.timeout(READY_S):
+            while True:
+                statuses = {name: await self._status(name) for name in self.endpoints}
+                for name, own in statuses.items():
+                    if {each.get(LEADER) for each in statuses.values()} == {_fields(own[HEADER])[MEMBER_ID]}:
+                        return name
+                await asyncio.sleep(0.1)
+
+    async def _status(self, name: str) -> dict[int, Any]:
+        async with self._files.channel_to(self.endpoints[name]) as channel:
+            status: aio.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(STATUS)
+            return _fields(await status(b"", wait_for_ready=True))
 
 
-async def measure(files: ClusterUnderTest) -> dict[str, dict[str, float]]:
-    """The figures of each level."""
-    async with putting(files) as (put, pids):
-        return {str(level[0]): (await closed_loop(*level, put, pids)).as_figures() for level in LEVELS}
+def _fields(message: bytes) -> dict[int, Any]:
+    fields: Any = UnknownFieldSet(Empty.FromString(message))
+    return {each.field_number: each.data for each in fields}
 
 
 @asynccontextmanager
-async def putting(files: ClusterUnderTest) -> AsyncIterator[tuple[Callable[[int], Awaitable[None]], list[int]]]:
-    """Yields a call and the members' pids. They have the certificates of the cluster's nodes, which do not run."""
-    with _members(files) as running:
-        channels = [files.channel_to(f"{LOOPBACK}:{port}") for port in running]
-        puts: list[aio.UnaryUnaryMultiCallable[bytes, bytes]] = [channel.unary_unary(PUT) for channel in channels]
-
-        async def put(caller: int) -> None:
-            await puts[caller % len(puts)](_request(b"people/%06d" % caller), timeout=TIMEOUT_S)
-
-        try:
-            for each in puts:
-                await each(_request(b"ready"), wait_for_ready=True, timeout=READY_S)
-            yield put, list(running.values())
-        finally:
-            for channel in channels:
-                await channel.close()
-
-
-def _request(key: bytes) -> bytes:
-    """A PutRequest: key and value are its fields 1 and 2, both bytes with fewer than 128 of them."""
-    return b"\x0a" + bytes((len(key),)) + key + b"\x12" + bytes((len(VALUE),)) + VALUE
-
-
-@contextmanager
-def _members(files: ClusterUnderTest) -> Iterator[dict[int, int]]:
-    """Run the members. Yields their pids by port."""
-    names = list(files.endpoints)
-    ports = free_ports(2 * len(names))
-    clients, peers = ports[::2], ports[1::2]
-    together = ",".join(f"{name}=https://{LOOPBACK}:{port}" for name, port in zip(names, peers, strict=True))
-    processes = {}
+async def running(directory: Path) -> AsyncIterator[Etcd]:
+    members = Etcd(await asyncio.to_thread(ClusterUnderTest.make, directory, 0))
     try:
-        for name, client, peer in zip(names, clients, peers, strict=True):
-            command = _command(files.directory / name, name, client, peer, together)
-            processes[client] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        yield {port: process.pid for port, process in processes.items()}
+        members.start()
+        await members.ready()
+        yield members
     finally:
-        for process in processes.values():
-            process.kill()
-            process.wait()
+        for name in list(members.processes):
+            members.kill(name)
 
 
 def _command(node: Path, name: str, client: int, peer: int, together: str) -> list[str]:
@@ -85,7 +96,7 @@ def _command(node: Path, name: str, client: int, peer: int, together: str) -> li
     for file, pem in (("key", tls.key_pem), ("chain", tls.chain_pem), ("root", tls.root_pem)):
         with open(place / file, "wb", opener=lambda path, flags: os.open(path, flags, 0o600)) as written:
             written.write(pem)
-    executable = program()
+    executable = shutil.which("etcd")
     assert executable is not None, "etcd is missing: apt-get install etcd-server"
     return [
         *(executable, "--name", name, "--data-dir", str(place / "data"), "--log-level", "error", "--logger", "zap"),

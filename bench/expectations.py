@@ -7,7 +7,6 @@ from typing import Any
 
 from watchword.failover import FailoverPolicy
 
-LEADER_KILLED_S_MAX = 2.5
 FOLLOWER_KILLED_MS_MAX = 250.0
 PIN_RATIO_MIN = 0.7
 KNOWN_PIN_RATIO_MIN = 10.0
@@ -87,10 +86,6 @@ def expectations(results: dict[str, Any]) -> list[Expectation]:
     for what in ("tokens", "users"):
         if imported := results.get(what):
             found.append(Expectation(f"{what} are imported: p99, ms", imported["p99_during_ms"], BACKGROUND_P99_MS_MAX))
-    if killed := results.get("leader_killed"):
-        found.append(
-            Expectation("leader killed: worst time without answers, s", killed["worst_s"], LEADER_KILLED_S_MAX)
-        )
     if overload := results.get("overload"):
         found += _of_overload(overload)
     if endurance := results.get("endurance"):

@@ -1,4 +1,4 @@
-"""Compares etcd's puts with our sign-ins by gRPC, and privacyIDEA's `/validate/check` with ours and with RADIUS."""
+"""Compares privacyIDEA's `/validate/check` with ours and with RADIUS."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import asyncio
 from pathlib import Path
 from typing import Any
 
-from bench import etcd, front_ends, privacyidea, sign_ins
+from bench import front_ends, privacyidea, sign_ins
 from bench.cluster_under_test import ClusterUnderTest
 from bench.population import IdleUsers
 
@@ -17,10 +17,6 @@ async def measure_new(directory: Path) -> dict[str, Any]:
     """The figures of each server by its name and level. One that is not installed is left out, with a line."""
     cluster = await asyncio.to_thread(ClusterUnderTest.make, directory, sign_ins.USERS)
     figures: dict[str, Any] = {}
-    if etcd.program():
-        figures["etcd"] = await etcd.measure(cluster)
-    else:
-        print("  without etcd: apt-get install etcd-server", flush=True)
     if missing := privacyidea.missing():
         packages = "mariadb-server-core mariadb-client-core"
         print(f"  without privacyIDEA: {', '.join(missing)} missing: apt-get install {packages}", flush=True)
@@ -32,7 +28,6 @@ async def measure_new(directory: Path) -> dict[str, Any]:
     try:
         await cluster.ready()
         users = IdleUsers(sign_ins.USERS)
-        figures["watchword"] = await sign_ins.measure(cluster, people=users)
         figures |= await front_ends.measure(cluster, users, FRONT_END_LEVELS)
     finally:
         await asyncio.to_thread(cluster.stop)

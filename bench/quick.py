@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from pathlib import Path
 
-from bench import commands, data_files, empty_call, front_ends, organization, pin, storm, stream, targets
+from bench import commands, data_files, empty_call, front_ends, lost_leader, organization, pin, storm, stream, targets
 from bench.cluster_under_test import NO_DATA_FILES, ClusterUnderTest, running
 from bench.population import IdleUsers
 from bench.rounds import Figure, Round, alternate, one_round, summary
@@ -28,6 +28,8 @@ _FOR_TARGETS = {
     "cost": targets.cost,
     "first-pin": targets.first_pins,
     "library": targets.client_library,
+    "single-calls": targets.single_calls,
+    "lost-leader": lost_leader.measure,
 }
 TARGET_PARTS = tuple(_FOR_TARGETS)
 ROUNDS = 9

@@ -17,6 +17,7 @@ from bench.cluster_under_test import NO_DATA_FILES, SOURCE, ClusterUnderTest
 from cluster.node import bootstrap
 
 LATEST = "0.5.0"
+NARROW, NARROW_COMMIT = "0.6.0", "d8e5538c"  # the last release that took single calls one at a time
 
 
 async def both(directory: Path, users: int, with_pins: bool = False, old: str = LATEST) -> list[ClusterUnderTest]:

@@ -10,8 +10,6 @@ from bench.endurance import described
 LOADS = (
     ("empty call, one server", "empty_call", "one_server"),
     ("empty call, three servers", "empty_call", "three_servers"),
-    ("etcd's puts, three members", "peers", "etcd"),
-    ("our sign-ins by gRPC", "peers", "watchword"),
     ("privacyIDEA, one server", "peers", "privacyidea"),
     ("our /validate/check", "peers", "plugin"),
     ("our RADIUS", "peers", "radius"),
@@ -35,12 +33,6 @@ def lines(results: dict[str, Any]) -> Iterator[str]:
         )
     if rules := results.get("rules"):
         yield f"\naccess rules: {rules['with_us']:.0f} µs for a sign-in, and {rules['without_us']:.0f} µs without rules"
-    if killed := results.get("leader_killed"):
-        times = len(killed["times_s"])
-        yield (
-            f"\nleader killed {times} times: without answers for {killed['median_s']:.2f} s (median),"
-            f" {killed['worst_s']:.2f} s (worst)"
-        )
     if follower := results.get("follower_killed"):
         yield (
             f"follower killed {follower['times']} times: {follower['failed']} failed calls, slowest call slower by"

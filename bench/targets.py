@@ -13,11 +13,14 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from bench import browsers, endurance, etcd, front_ends, library, open_loop, organization, pin, released
+import psutil
+
+from bench import browsers, endurance, etcd, front_ends, generator, library, open_loop, organization, pin, released
 from bench.cluster_under_test import ClusterUnderTest, running
 from bench.expectations import ENDURANCE_MEMORY_RATIO_MAX, FULL_SPEED, Expectation
 from bench.figures import CpuMeter, median
 from bench.load import CAPACITY_CALLERS
+from bench.released import NARROW
 from bench.rounds import Figure, Load, Round, alternate, one_round
 from bench.sign_ins import USERS
 from watchword.problems import current_statuses
@@ -50,9 +53,15 @@ TARGETS = {
     "hour-memory": Target("memory in its last quarter, of the third", "ratio", ENDURANCE_MEMORY_RATIO_MAX, False, True),
     "failed-open": Target("accepted without a code during overload", "count", 0, at_least=False, required=True),
     "locked-out": Target("refused as locked out during overload", "count", 0, at_least=False, required=True),
-    f"usual-load/{LATEST}": Target(f"VPN median at 40% load, of {LATEST}", "p50_ratio", 0.7, at_least=False),
+    f"single/{NARROW}": Target(f"single calls at a follower, of {NARROW}", "ratio", 1.4, required=True),
+    "killed/etcd": Target("no answer after a kill, of etcd", "ratio", 0.3, at_least=False, required=True),
+    "dropped": Target("healthy nodes that HAProxy drops in 12 freezes", "count", 0, at_least=False, required=True),
+    "single/etcd": Target("single calls at a follower, of etcd's puts", "ratio", 0.4),
+    f"frozen-python/{NARROW}": Target(f"no answer after a freeze, Python, of {NARROW}", "ratio", 0.6, at_least=False),
+    f"frozen-go/{NARROW}": Target(f"no answer after a freeze, Go, of {NARROW}", "ratio", 0.6, at_least=False),
+    f"one-single/{NARROW}": Target(f"one caller's single call, of {NARROW}", "p50_ratio", 1.1, at_least=False),
+    f"memory/{NARROW}": Target(f"a node's memory, of {NARROW}", "ratio", 1.1, at_least=False),
     f"capacity/{LATEST}": Target(f"VPN capacity, of {LATEST}", "ratio", FULL_SPEED),
-    "saml-entries": Target("log entries of SAML with a password and a code", "count", 3, at_least=False),
     "session-entries": Target("log entries of SAML with a session", "count", 1, at_least=False),
     f"search/{LATEST}": Target(f"a search of events by kind, of {LATEST}", "p50_ratio", 0.1, at_least=False),
     "status/user-list": Target("`status`, of `user list`", "p50_ratio", 1.15, at_least=False),
@@ -185,7 +194,27 @@ async def client_library(directory: Path, rounds: int) -> AsyncIterator[list[Fig
     async with AsyncExitStack() as stack:
         enter = stack.enter_async_context
         old, new = await _both(stack, directory, USERS)
-        put, pids = await enter(etcd.putting(await asyncio.to_thread(ClusterUnderTest.make, directory / "etcd", 0)))
-        puts = partial(one_round, put, library.IN_FLIGHT, library.CALLS, pids)
+        members, go = await enter(etcd.running(directory / "etcd")), generator.Generator(directory)
+        puts = partial(go.round, members, "put", library.IN_FLIGHT, library.CALLS, at_all=True)
         for name, cluster in (("library/etcd", new), (f"library-{LATEST}/etcd", old)):
             yield await alternate(puts, {name: await enter(library.running(cluster))}, rounds)
+
+
+async def single_calls(directory: Path, rounds: int) -> AsyncIterator[list[Figure]]:
+    """Calls from Go at one follower. Memory is compared after both releases have had the same calls."""
+    async with AsyncExitStack() as stack:
+        old, new = clusters = await _both(stack, directory, generator.USERS, old=NARROW)
+        go = generator.Generator(directory)
+        loads = {"single": ("verify", 192, 3_000), "sign-in": ("sign-in", 64, 800), "one-single": ("verify", 1, 200)}
+        for name, load in loads.items():
+            yield await alternate(
+                partial(go.round, old, *load), {f"{name}/{NARROW}": partial(go.round, new, *load)}, rounds
+            )
+            await go.round(new, *load)  # a baseline has one round more
+        before, now = (max(psutil.Process(pid).memory_info().rss for pid in each.pids()) for each in clusters)
+        yield [{"figure": f"memory/{NARROW}", "ratio": round(now / before, 3), "mib": now >> 20}]
+        members = await stack.enter_async_context(etcd.running(directory / "etcd"))
+        for name in ("single", "one-single"):
+            _, callers, calls = loads[name]
+            puts = partial(go.round, members, "put", callers, 3 * calls)
+            yield await alternate(puts, {f"{name}/etcd": partial(go.round, new, *loads[name])}, rounds)
