@@ -60,8 +60,11 @@ def test_a_node_whose_disk_is_full_stops_and_comes_back_once_there_is_room() -> 
     leader.fill_disk(0)
     leader.crash()  # without requests it would write nothing, and not notice
     leader.start()
-    world.run_until(world.now + 10.0)
-    assert not leader.up
+    moments_up = 0
+    for _ in range(100):
+        world.run_until(world.now + 0.1)
+        moments_up += leader.up
+    assert moments_up < 50, "after each start, it runs only until its first write"
     assert sum(machine.is_leader() for machine in history.cluster.machines) == 1
     leader.free_disk()
     world.run_until(world.now + 10.0)
