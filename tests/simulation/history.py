@@ -117,6 +117,7 @@ class History:
         fate = self.world.random("fate")
         archives = source is not None or (drawn and fate.random() < ARCHIVING)
         self.cluster = Cluster(self.world, self.odds, settings, strict=archives)
+        self.cluster.network.refuses = drawn and self.world.random("refusals").random() > 0.5
         self.book = CallBook()
         founding = self.cluster.founding
         cluster_id, first = founding.identity.cluster_id, frozenset(founding.clients)

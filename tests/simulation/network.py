@@ -58,6 +58,7 @@ class Network:
         self.blocked: dict[Link, int] = {}  # direction -> how many outages block it
         self._torn: set[Link] = set()  # directions in which the connection breaks within the next frame
         self.slow_s: dict[str, float] = {}  # by machine: the longest extra delay of a frame
+        self.refuses = False  # whether a new connection to a lost peer is refused, instead of getting no answer
         self.faults_ended = False
         self.faults_paused = False  # all faults pause for a while
         self.taken: dict[str, str] = {}  # old machine -> the new machine that has its address
@@ -120,7 +121,7 @@ class Network:
             if self._nodes[here].up:
                 self._nodes[here].disconnected(there)
                 # A firewall's refusal looks like that of a machine whose node has ended.
-                if not self._nodes[there].up or (here, there) in self.blocked:
+                if self.refuses and (not self._nodes[there].up or (here, there) in self.blocked):
                     self._nodes[here].gone(there)
         self._reconnect_soon(_pair(*links[0]))
         return True
