@@ -181,6 +181,11 @@ class Links:
             for connections in (self._outgoing, self._incoming):
                 if (connection := connections.get(member_id)) is not None:
                     connection.end()
+        for member_id, task in list(self._dialling.items()):
+            if task.done() and not self._closed:  # by an unexpected error, which must not end the dialing for good
+                del self._dialling[member_id]
+                reason = "canceled" if task.cancelled() else type(task.exception()).__name__
+                self.warn("peer_unreachable", member_id, reason=reason)
         new = [m for m in peers if m not in self._dialling]
         self._peers = dict(peers)
         for member_id in new:

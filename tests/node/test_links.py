@@ -311,3 +311,14 @@ async def test_a_peer_is_gone_when_it_ends_and_not_when_its_certificate_changes(
     assert one.gone == []
     await two.links.close()
     await until(lambda: two.member_id in one.gone)
+
+
+async def test_a_peer_is_dialed_again_after_an_unexpected_error(start: Callable[..., None], monkeypatch) -> None:
+    one, two = pair()
+    start(one, two)
+    with monkeypatch.context() as patch:
+        patch.setattr(one.links, "_connect", None)
+        await until(one.links._dialling[two.member_id].done)
+    one.links.set_peers({two.member_id: two.address})
+    await until(lambda: one.links.is_connected(two.member_id))
+    assert [line["reason"] for line in one.logged("peer_unreachable")] == ["TypeError"]
