@@ -29,6 +29,7 @@ CONNECTIONS = {
     "cluster/node/service_manager.py": "a Unix socket",
     "cluster/node/time_service.py": "only to other members, and a trial has none",
     "cluster/raft/links.py": "only to other members, and a trial has none",
+    "cluster/services/core/intake.py": "a Unix socket of its own process",
     "frontends/entra/checks.py": LIVE_ONLY,
     "frontends/entra/graph.py": "confined",
     "frontends/entra/hint_keys.py": "confined",
