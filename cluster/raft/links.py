@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import errno
 import socket
 import ssl
 from collections.abc import Callable, Mapping
@@ -441,7 +442,9 @@ class Links:
             for *_, found in await loop.getaddrinfo(*address, type=socket.SOCK_STREAM):
                 self._known_hosts.add(str(found[0]))
             transport, _ = await loop.create_connection(lambda: connection, *address, ssl=self._client_tls)
-            prepare(transport.get_extra_info("socket"), self.settings.silence_max_s)
+            if (connected := transport.get_extra_info("socket")) is None or connected.fileno() < 0:
+                raise ConnectionResetError(errno.ECONNRESET, "the connection was reset right after the TLS handshake")
+            prepare(connected, self.settings.silence_max_s)
             await connection.introduced
 
 

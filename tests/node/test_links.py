@@ -322,3 +322,22 @@ async def test_a_peer_is_dialed_again_after_an_unexpected_error(start: Callable[
     one.links.set_peers({two.member_id: two.address})
     await until(lambda: one.links.is_connected(two.member_id))
     assert [line["reason"] for line in one.logged("peer_unreachable")] == ["TypeError"]
+
+
+async def test_a_reset_right_after_the_tls_handshake_does_not_end_the_dialing(start, monkeypatch) -> None:
+    (one, two), loop = pair(), asyncio.get_running_loop()
+    connect, reset = loop.create_connection, set()
+
+    async def reset_the_first(factory, *address, **options):
+        transport, connection = await connect(factory, *address, **options)
+        if address not in reset:
+            reset.add(address)
+            transport.abort()
+            await connection.closed
+        return transport, connection
+
+    monkeypatch.setattr(loop, "create_connection", reset_the_first)
+    start(one, two)
+    dialing = one.links._dialling[two.member_id]
+    await until(lambda: dialing.done() or one.links.is_connected(two.member_id))
+    assert not dialing.done(), dialing.exception()
