@@ -166,6 +166,7 @@ def test_every_query_of_a_helpdesk_was_examined_for_sign_ins() -> None:
     assert queries - limited == {
         *("SelectUsers", "ListUsers", "ListGroups", "GetSettings", "GetStatus", "ListMail", "GetConnector", "Await"),
         *("GetPhones", "GetRules", "ExplainRules", "ListApplications", "ListMachines", "CheckGroups"),
+        "ListProblems",  # as GetOverview has them
     }
 
 

@@ -247,7 +247,7 @@ class SimulatedSite:
         self.synchronizations += 1
         return run.Comparison((), (), 0, 0, full=full, mark="1")
 
-    async def _watch_accounts(self, *_):
+    async def _watch_accounts(self, *_, **__):
         return []
 
     async def _report(self):

@@ -30,7 +30,7 @@ Leave out BACKUPS to fetch the off-site copies.
 _ALPHABET: Final = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"  # Crockford's, without letters that look like digits
 _LOOKALIKES: Final = str.maketrans("OIL", "011")
 _NONCE_BYTES: Final = 12
-_ENCODINGS: Final = ("utf-16-le", "utf-16-be", "ascii")  # the last one also reads UTF-8, UTF-32 and the code pages
+_ENCODINGS: Final = ("utf-16-le", "utf-16-be", "ascii")  # these also read UTF-32, UTF-8 and the code pages
 
 
 class Kit(msgspec.Struct, frozen=True):
@@ -76,7 +76,7 @@ def body_of(name: str, data: bytes) -> bytes:
 
 def _base64_in(text: str) -> bytes:
     """The source of an email may be in the quoted-printable encoding, whose escapes never occur in a kit."""
-    return re.sub(rb"[^A-Za-z0-9+/]", b"", quopri.decodestring(text.encode()))
+    return re.sub(rb"[^A-Za-z0-9+/]", b"", quopri.decodestring(text.replace("\0", "").encode()))
 
 
 def opened(name: str, body: bytes, passphrase: str) -> Kit:
