@@ -23,7 +23,7 @@ from cluster.state.site.records import APPLICATIONS_MAX
 WITHHELD: Final = "[withheld]"
 MORE: Final = "…"  # in the place of a field: further options have changed
 # Options that name a secret of the cluster. Agents refuse a file that has the secret itself there, but it is stored.
-SECRET_OPTIONS: Final = frozenset({"secret"})
+SECRET_OPTIONS: Final = frozenset({"secret", "static_password"})
 TEXT_BYTES_MAX: Final = 2_000  # of all values of one event
 VALUE_BYTES_MAX: Final = 500
 FIELD_BYTES_MAX: Final = 40
