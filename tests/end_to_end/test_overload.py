@@ -6,7 +6,8 @@ import asyncio
 import ssl
 from collections import Counter
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
+from functools import partial
 
 import pytest
 
@@ -20,6 +21,7 @@ pytestmark = pytest.mark.timeout(240)
 TURN_S = 0.005
 TURNS_OF_A_RATE = 10
 UNDER_WAY_MAX = 512  # half of a connection's limit, since gRPC also counts some calls that have ended
+CONNECTIONS = 4  # together they have more calls than a node keeps waiting, however fast it answers
 REFUSED_MIN, ACCEPTED_MIN = 256, 64  # during the flood
 RESET_AT_ONCE = 200
 OTHERS = 5
@@ -31,7 +33,8 @@ async def test_a_node_refuses_a_part_of_a_flood_and_recovers(start: Callable[...
     cluster = start("--nodes", "1")
     async with cluster.client(timeout_s=TIMEOUT_S) as client, asyncio.timeout(120):
         await enrol(client, "alice")
-        async with _connected(cluster) as flood:
+        async with AsyncExitStack() as stack:
+            flood = [await stack.enter_async_context(_connected(cluster)) for _ in range(CONNECTIONS)]
             meanwhile = asyncio.create_task(client.verify("alice", code(0)))
             ends = await _flood(flood, meanwhile)
         assert ends.keys() <= {OK, *REFUSED}
@@ -74,11 +77,13 @@ def _request(number: int) -> VerifyRequest:
     return VerifyRequest(request_id=f"{number}", user_id="nobody", passcode="123456")
 
 
-async def _flood(connection: Connection, meanwhile: asyncio.Task[object]) -> Counter[str]:
+async def _flood(connections: list[Connection], meanwhile: asyncio.Task[object]) -> Counter[str]:
     """Raise the rate until the node refuses calls, and keep it until enough calls have ended in each way."""
     ends, turn, begun, one_ended = Counter[str](), 0, 0, asyncio.Event()
+    under_way = Counter[int]()
 
-    def ended(status: str, _answer: bytes) -> None:
+    def ended(place: int, status: str, _answer: bytes) -> None:
+        under_way[place] -= 1
         ends[status] += 1
         one_ended.set()
 
@@ -88,10 +93,12 @@ async def _flood(connection: Connection, meanwhile: asyncio.Task[object]) -> Cou
         or not meanwhile.done()
     ):
         turn += not refused
-        calls = min(1 + turn // TURNS_OF_A_RATE, UNDER_WAY_MAX - (begun - ends.total()))
-        requests = [_request(number).SerializeToString() for number in range(begun, begun + calls)]
-        connection.begin([(request, ended) for request in requests])
-        begun += calls
+        for place, connection in enumerate(connections):
+            calls = min(1 + turn // TURNS_OF_A_RATE, UNDER_WAY_MAX - under_way[place])
+            requests = [_request(number).SerializeToString() for number in range(begun, begun + calls)]
+            connection.begin([(request, partial(ended, place)) for request in requests])
+            under_way[place] += calls
+            begun += calls
         await asyncio.sleep(TURN_S)
     while ends.total() < begun:
         one_ended.clear()
