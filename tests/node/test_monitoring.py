@@ -98,7 +98,11 @@ async def test_damaged_files_are_reported(lone: Lone) -> None:
 async def test_while_the_trail_cannot_be_written_no_data_file_is(lone: Lone) -> None:
     await until(lone.views.is_ready)
     await lone.proposing.propose(BARRIER, 5.0)
-    lone.events.trouble = "cannot write: no space"
+    folder = lone.directory / "events"
+    folder.rename(lone.directory / "away")
+    folder.touch()
+    lone.events.position(lone.consensus.state.position.index)
+    await until(lambda: bool(lone.events.trouble))
     assert answer_of(healthz(sources(lone))) == (
         HTTPStatus.OK,
         {"status": "ok", "events": "not written", "files": "ok"},
@@ -106,7 +110,9 @@ async def test_while_the_trail_cannot_be_written_no_data_file_is(lone: Lone) -> 
     assert exported(lone)["events_failing"] == 1
     assert lone.views.cluster_status().node.events_failing
     assert not lone.consensus.write_data_file()
-    lone.events.trouble = ""
+    folder.unlink()
+    (lone.directory / "away").rename(folder)
+    await until(lambda: not lone.events.trouble)
     assert lone.consensus.write_data_file()
     await lone.consensus.written_out()
     assert lone.consensus.data_files.written_count == 1
