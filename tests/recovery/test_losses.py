@@ -68,7 +68,7 @@ def test_one_changed_bit_makes_a_gap_that_pruning_does_not_widen(site):
     assert (site.loss, site.period.gaps) == (None, (gap,)), "the gap has grown"
 
 
-@pytest.mark.parametrize("state", [Folder.UNMOUNTED, Folder.UNWRITABLE])
+@pytest.mark.parametrize("state", [Folder.UNMOUNTED, Folder.UNWRITABLE, Folder.LOCAL])
 def test_a_share_that_is_away_is_no_loss(site, tmp_path, state):
     began_ms, site.mounted_as = site.period.from_ms, state
     site.share.rename(tmp_path / "away")
@@ -81,6 +81,15 @@ def test_a_share_that_is_away_is_no_loss(site, tmp_path, state):
     site.mounted_as = Folder.SHARED
     site.look()
     assert (site.has_reported_loss, site.period.from_ms) == (False, began_ms)
+
+
+def test_a_share_that_a_local_folder_has_replaced_is_lost_after_a_week(site):
+    site.mounted_as = Folder.LOCAL
+    empty(site)
+    assert site.loss is None
+    site.wait(7 * DAY)
+    site.look()
+    assert site.loss
 
 
 def test_a_backup_that_is_ahead_of_an_idle_archive_makes_no_gap(site):

@@ -232,7 +232,8 @@ def prune(
     records. If no backup is known to be intact, none is deleted.
 
     Unneeded archive files and partial files more than a day old are also deleted. Other files are left alone, and
-    so are backups that you have named yourself.
+    so are backups that you have named yourself. The nodes prune the site's folder themselves, and report a loss if
+    this command keeps less there than the site file says.
 
     With --json: {"directory", "dry_run", "kept": [FILE], "removed": [FILE], "newest_verified": [FILE], "unverified":
     [CLUSTER_ID], "archives_removed": [FILE]}

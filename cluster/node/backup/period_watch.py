@@ -38,6 +38,7 @@ from datastore.wrapping import KeyRing
 
 LOOK_S: Final = 20.0
 CONFIRM_S: Final = 10.0
+AWAY_MS: Final = 7 * 86_400_000  # after this time, a local folder is taken to have replaced the share
 _PRESENT: Final = frozenset({Folder.SHARED, Folder.LOCAL, Folder.UNPROVEN})
 
 
@@ -151,6 +152,9 @@ class PeriodWatch:
         else:
             lost = [*periods.missing(known.lost, spans)]
             new = periods.lost(known.spans, spans, self._pruned_until_ms(spans))
+            if new and self._may_be_away(known):
+                self._is_suspicious = False
+                return
         self._is_suspicious = bool(new) and not self._is_suspicious
         if self._is_suspicious:
             self._next_at = self._monotonic() + CONFIRM_S
@@ -167,6 +171,13 @@ class PeriodWatch:
             state.position.stamp_ms,
         )
         self._report(self._known, recorded)
+
+    def _may_be_away(self, known: BackupFolder) -> bool:
+        """Whether a folder that was shared until recently is not shared now, which is a problem of its own.
+
+        That is how a bare mount point looks if the node can write there, and /etc/fstab doesn't name it.
+        """
+        return known.is_shared and self._folder is not Folder.SHARED and self._wall_ms() < known.seen_ms + AWAY_MS
 
     def _is_accepted(self, known: BackupFolder) -> bool:
         """Whether a loss was acknowledged since the last look. On a share, another node may have found it first."""
