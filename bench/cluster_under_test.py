@@ -87,7 +87,7 @@ class ClusterUnderTest:
     ) -> ClusterUnderTest:
         """Make the files of a new cluster with `users` users, as `watchword up` does. `tables` are configuration.
 
-        `is_plain` is as in `populated`. With `has_tail`, the journals are as full as those of an old cluster.
+        With `is_plain`, users have only a token. With `has_tail`, the journals are as full as those of an old cluster.
         """
         files, now_ms = RealFiles(), system_wall_ms()
         files.make_directory(str(directory))
@@ -99,7 +99,13 @@ class ClusterUnderTest:
             for n in range(1, nodes + 1)
         ]
         cluster = bootstrap.new_cluster(new, {CLIENT: (Role.OPERATOR, Role.FRONTEND)}, os.urandom, now_ms)
-        cluster = replace(cluster, state=amended(populated(cluster.state, users, pin, is_plain=is_plain)))
+        if is_plain:
+            state = populated(cluster.state, users, pin)
+        else:
+            from bench.real_users import with_real_users  # noqa: PLC0415 - earlier releases can't import it
+
+            state = with_real_users(cluster.state, users, pin)
+        cluster = replace(cluster, state=amended(state))
         if has_tail:
             from bench.real_users import after_tail, write_tail  # noqa: PLC0415 - earlier releases can't import it
 

@@ -16,7 +16,8 @@ from tempfile import TemporaryDirectory
 from types import SimpleNamespace
 from typing import Any, Final
 
-from bench.population import populated, token_id, user_id
+from bench.population import token_id, user_id
+from bench.real_users import with_real_users
 from cluster.node.events.lines import CHAIN_START, Line, Note, chained, timestamp
 from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import file_name
@@ -58,7 +59,7 @@ READS: Final[dict[str, tuple[str, Any]]] = {
 
 
 def first_state() -> State:
-    return populated(
+    return with_real_users(
         genesis(
             cluster=ClusterIdentity(CLUSTER, 1, "ab" * 16, NOW_MS, VERSION),
             members={"d0" * 16: Member("node-1", "127.0.0.1:7002", "127.0.0.1:7001")},

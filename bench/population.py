@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import uuid
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
 import msgspec
@@ -50,17 +50,12 @@ def secret_of(number: int) -> bytes:
     return hashlib.sha256(f"secret {number}".encode()).digest()[:20]
 
 
-def populated(first: State, users: int, pin: PinHash | None = None, *, is_plain: bool = False) -> State:
-    """The state with so many additional users. `pin`: that of all of them. `is_plain`: they have only a token."""
+def populated(first: State, users: int, pin: PinHash | None = None, further: Iterable[Record] = ()) -> State:
+    """The state with so many additional users, who each have a token and this PIN, and with the further records."""
     at = first.position
     record = b"" if pin is None else _encode(Pin(pin, at.stamp_ms))
     pins = [(PINS.name, user_id(number).encode(), record) for number in range(users if record else 0)]
-    records = [*first.records(), *_records(users, at.stamp_ms), *pins]
-    if not is_plain:
-        from bench.real_users import records_of  # noqa: PLC0415 - earlier releases can't import it
-
-        records += (each for number in range(users) for each in records_of(number, at.stamp_ms))
-    return State.load(at, sorted(records))
+    return State.load(at, sorted([*first.records(), *_records(users, at.stamp_ms), *pins, *further]))
 
 
 def _records(users: int, now_ms: int) -> Iterator[Record]:

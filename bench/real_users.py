@@ -14,7 +14,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from bench.population import LEASE, entry_id, entry_values, token_id, user_id
+from bench.population import LEASE, entry_id, entry_values, populated, token_id, user_id
 from cluster.node.configuration.options import SnapshotOptions
 from cluster.node.directory import journal_directory
 from cluster.raft.entries import pack_groups
@@ -26,7 +26,7 @@ from cluster.state.core.records import AccessContext
 from cluster.state.core.results import Reason
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in.commands import Verify
-from cluster.state.sign_in.records import ATTEMPTS, ATTEMPTS_KEPT, RECENT_ADDRESSES, Attempt
+from cluster.state.sign_in.records import ATTEMPTS, ATTEMPTS_KEPT, RECENT_ADDRESSES, Attempt, PinHash
 from cluster.state.users.records import USER_DETAILS, Method, UserDetails
 from datastore.datafile import Identity
 from datastore.files import RealFiles
@@ -37,6 +37,11 @@ HOUR_MS: Final = 3_600_000
 DAY_MS: Final = 24 * HOUR_MS
 ADDRESSES: Final = 4  # of each user
 CLIENT: Final = "service/radius"
+
+
+def with_real_users(first: State, users: int, pin: PinHash | None = None) -> State:
+    further = (each for number in range(users) for each in records_of(number, first.position.stamp_ms))
+    return populated(first, users, pin, further)
 
 
 def records_of(number: int, now_ms: int) -> Iterator[Record]:

@@ -43,7 +43,11 @@ class OnDisk(NamedTuple):
 
 
 class Journal:
-    """The entries after (base_index, base_term), the current term, and the vote in it. Belongs to one thread."""
+    """The entries after (base_index, base_term), the current term, and the vote in it. Belongs to one thread.
+
+    A data file has the result of all earlier entries, so the two together give a node's state. `begin_sync` collects
+    the changes that are not on disk yet, another thread may write them, and `end_sync` records that they are durable.
+    """
 
     def __init__(
         self,

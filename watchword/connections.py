@@ -29,7 +29,10 @@ FILES_WAIT_S: Final = 0.1  # a call doesn't wait any longer for a slow disk
 
 
 class Connections:
-    """Shared by a client, its copies and its verifiers. Without `files`, only `use` changes the certificate."""
+    """The connections that a client shares with its copies and its verifiers.
+
+    They get a new certificate when `files` change, or when `use` is called.
+    """
 
     def __init__(self, credentials: Credentials, files: CredentialFiles | None, on_new: Callable[[], None]) -> None:
         self.credentials = credentials
@@ -88,7 +91,7 @@ class Connections:
             self.leave(stubs, is_silent=error.reason in SILENT)
 
     def leave(self, stubs: Stubs, *, is_silent: bool) -> None:
-        """Make a new connection for the next call, within the budget. Calls that fail together cause only one."""
+        """Have the next call connect anew, if the budget allows it and no other call has replaced this connection."""
         is_current = self._current.get(stubs.endpoint) is stubs
         if is_current and self._budgets[stubs.endpoint].take(time.monotonic(), is_silent=is_silent):
             self._retire(stubs)

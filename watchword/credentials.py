@@ -50,7 +50,10 @@ class CredentialFiles:
         self._read = self._versions()
 
     def changed(self) -> Credentials | None:
-        """The new contents, if there are any. Unusable files are read again the next time: a copy may be under way."""
+        """Return the credentials if the files have changed and are usable.
+
+        Unusable files are read again at the next call, because somebody may still be copying them.
+        """
         if (versions := self._versions()) == self._read:
             return None
         try:

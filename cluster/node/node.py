@@ -189,7 +189,17 @@ def _unhandled(log: FilteringBoundLogger, context: dict[str, Any]) -> None:
 
 
 class Node:
-    """A serving node."""
+    """Creates the parts of one node, connects them, and owns their tasks. It decides nothing about users or data.
+
+    A call arrives at the `ClientPort`, and the `Gate` checks its certificate and role. A servicer turns it into a
+    command, which the `StateGateway` passes to the `Consensus`. Once a majority has stored the command, every node
+    applies it to its `State`. This node then answers with the result, and writes the events to its audit trail.
+
+    Beside the calls, tasks report the node's health, write data files and backups, check the stored files, and follow
+    changes of the configuration and the certificates. If one of them fails, the node stops.
+
+    Call `start`, wait for `until_stopped`, and then call `end`, or `abandon` after a failure.
+    """
 
     def __init__(self, prepared: Prepared, log: FilteringBoundLogger, threshold: Threshold) -> None:
         configuration = prepared.configuration
@@ -561,9 +571,8 @@ class Node:
     async def until_stopped(self) -> int:
         return await self._stopped
 
-    async def end(self) -> None:
-        """Shut down in the order that the module docstring describes."""
-        self._log.info("stopping")
+    def _stop_serving(self) -> None:
+        """End the background tasks, and all calls that would otherwise stay open."""
         for task in self._tasks:
             task.cancel()
         self._set_serving(serving=False)
@@ -574,6 +583,11 @@ class Node:
         self._consensus.observation.waiting_room.close()
         self._trail.close()
         self._backups.close()
+
+    async def end(self) -> None:
+        """Shut down in the order that the module docstring describes."""
+        self._log.info("stopping")
+        self._stop_serving()
         await self._client_port.close(self._client_port.drain_s if self.fence is None else 0.2)
         self._hashes.close()
         if self.fence is None:
@@ -604,16 +618,7 @@ class Node:
     async def abandon(self) -> None:
         """Shut down after a failure: notify the clients and close everything that is open."""
         self._hashes.close()
-        for task in self._tasks:
-            task.cancel()
-        self._set_serving(serving=False)
-        self._views.takes_calls = False
-        self._health.close()
-        self._authentication.streams.drain()
-        self._call_streams.drain()
-        self._consensus.observation.waiting_room.close()
-        self._trail.close()
-        self._backups.close()
+        self._stop_serving()
         await self._client_port.close(0.2)
         await self._metrics.close()
         # The journal has the events that cannot be written any more.

@@ -149,7 +149,13 @@ class Snapshot:
 
 
 class State:
-    """The replicated state. All calls must come from one thread."""
+    """All records of the cluster, in memory, as they are after the log entry at `position`.
+
+    Only committed entries change it, through `apply` and `configure`. Each command runs in a `Transaction`, so it takes
+    effect completely or not at all. `trial`, `draft` and `supposing` show what a change would do, without making it.
+
+    All calls must come from one thread. To write a data file or a backup in another thread, take a `snapshot`.
+    """
 
     __slots__ = (
         "_applications",

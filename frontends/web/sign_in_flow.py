@@ -115,6 +115,13 @@ class PageExchange:
     async def run(self) -> SignInResult | None:
         """Return the result of the sign-in, or else set `response`.
 
+        A usual sign-in takes three requests:
+
+        1. `FindSession` looks for a session, if the application has single sign-on. `ShowStep` asks for the password.
+        2. The password is checked. `CheckRules` asks the cluster what the user must do, `StartFactor` begins that
+           second factor, and `ShowStep` asks for it.
+        3. The factor is checked. `FactorAccepted` leads to the `SignInResult`, and `FactorFailed` asks again.
+
         Raises WatchwordError, and FormError or HTTPException if the request is not one of the pages'.
         """
         context = self._context

@@ -12,8 +12,8 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from lxml import etree
 
 from cluster.state.browsers.forgetting import web_sessions
-from cluster.state.browsers.records import SESSION_MS_MAX
-from cluster.state.sign_in.records import ATTEMPTS
+from cluster.state.browsers.records import FINISHED, SESSION_MS_MAX
+from cluster.state.sign_in.records import ATTEMPTS, REFUSALS
 from frontends.errors import NoDecision
 from frontends.password.directories import Directories
 from frontends.saml.contexts import CLASSES, RESISTANT
@@ -50,10 +50,11 @@ async def test_one_sign_in_opens_all_applications_that_have_the_option(anna):
 
 async def test_silent_uses_displace_nothing_and_are_recorded_once(anna):
     node, key = anna.firm.org.node, anna.person.user.encode()
-    attempts, before, index = node.state.read(ATTEMPTS, key), len(node.recorded), node.state.position.index
+    history = {table: node.state.read(table, key) for table in (ATTEMPTS, FINISHED, REFUSALS)}
+    before, index = len(node.recorded), node.state.position.index
     for _ in range(3):
         assert (await anna.sends(documents.request())).find(".//{*}NameID") is not None
-    assert node.state.read(ATTEMPTS, key) == attempts
+    assert {table: node.state.read(table, key) for table in history} == history, "the history has changed"
     assert [(each.kind, each.subject) for each in node.recorded[before:]] == [("sign_in_accepted", "session")], (
         "it was recorded again"
     )

@@ -101,5 +101,5 @@ if __name__ == "__main__":
         if not _can_install():
             heading = "Tests that need these packages are skipped; only root on Debian installs them:"
         names = textwrap.fill(" ".join(sorted(missing)), 78, break_on_hyphens=False)
-        print(heading, textwrap.indent(names, "  "), sep="\n", flush=True)  # noqa: T201
+        print(heading, textwrap.indent(names, "  "), sep="\n", flush=True)  # noqa: T201 - for the developer
         _install(missing, lambda: bool(_missing(missing)))

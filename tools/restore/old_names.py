@@ -13,7 +13,8 @@ from cluster.state.users.accounts import rename_user
 from cluster.state.users.identities import permanent_id
 from cluster.state.users.records import PERMANENT_IDS, USERS, existing_user
 
-_ASIDE: Final = "\n"  # no user's name has it
+# The prefix of a user's temporary name during a rename. No real name contains a line break, so it is never taken.
+_ASIDE: Final = "\n"
 
 
 def aligned(old: State, new: State, parted_ms: int) -> tuple[State, dict[str, str]]:

@@ -220,7 +220,10 @@ async def approve(
     """Approve a run that would disable or remove many users.
 
     The connector repeats the run within seconds. The approval covers only the users whom this run would disable or
-    remove. With the ID of disconnects that wait, it approves those instead, even if no directory has caused them.
+    remove.
+
+    This command also approves a large number of disconnects that a directory, a site file or an import has caused. For
+    that, give it the ID that `watchword status` shows.
 
     Exit codes: 1 if no such run is awaiting approval.
 

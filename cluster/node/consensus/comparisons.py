@@ -24,7 +24,9 @@ from cluster.state.members.commands import BeginComparison, ReportRecords
 from datastore.datafile import paced, state_digest
 
 INTERVAL_S: Final = 1.0
-ASK_AGAIN_S: Final = 60.0  # a node whose clock is ahead asks too early, and each time costs a log entry
+# How long a node waits before it asks for a comparison again. If its clock is ahead, it asks before one is due, and
+# each of these useless requests adds an entry to the log.
+ASK_AGAIN_S: Final = 60.0
 PAUSE_FACTOR: Final = 50  # so the thread takes about 2% of a core
 PAUSE_S_MAX: Final = 0.1
 

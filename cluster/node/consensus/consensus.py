@@ -62,6 +62,10 @@ class EntryReader(Protocol):
 class Consensus:
     """One node's part in the consensus. Create, start and close it in the running loop.
 
+    The Raft engine does no I/O and never waits. This class gives it the peers' frames, the proposed commands and the
+    time, has a worker thread sync the journal, and applies the committed entries to `state`. A leader's snapshot
+    replaces that object, so read the attribute anew each time.
+
     `on_failure(error)` is called once, on fail-stop. After that, all methods do nothing.
     """
 

@@ -100,7 +100,11 @@ class _Incarnation:
 
 
 def _telling(archives: Sequence[ArchiveFile], from_index: int) -> list[ArchiveFile]:
-    """The sorted files that can show a second history: those from this entry on, and those that overlap."""
+    """Select the files in which a second history would show, so that a restore need not read the whole archive.
+
+    These are the files with entries from `from_index` on, and all files that have an entry number in common with
+    another one. `archives` must be sorted.
+    """
     found, furthest = set(), None
     for each in archives:
         if furthest is not None and each.first_index <= furthest.last_index:

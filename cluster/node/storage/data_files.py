@@ -200,7 +200,10 @@ class DataFiles:
         return _Published(data_file, self.kept.expected.oldest_index, file)
 
     def in_turn(self, work: Callable[[], T], then: Callable[[T], None], failed: Callable[[Exception], None]) -> None:
-        """Runs `work` in the worker thread, so that no data file is written meanwhile. It is an `Offload`."""
+        """Run `work` in the thread that writes data files, so that none is written meanwhile.
+
+        Afterward, the event loop calls `then` with its result, or `failed` with its error.
+        """
         self._worker(work, then, failed)
 
     def remove_segments(self, journal: Journal, below_index: int) -> None:

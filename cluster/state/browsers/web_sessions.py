@@ -216,7 +216,10 @@ def end_session(transaction: Transaction, command: EndWebSession, context: Conte
 
 
 def _of_cookie(reads: Reads, command: EndWebSession) -> tuple[str, list[SpentSession]]:
-    """The cookie's user and sessions. It has the name from before a rename, so only its secret says whose it is."""
+    """Find the user and the sessions that a cookie belongs to.
+
+    The user may have been renamed since the cookie was set, so its secret is also tried for former holders of its name.
+    """
     for user_id in (command.user_id, *resolver.renamed_from(reads, command.user_id)):
         if found := forgetting.of_browser(reads, user_id, command.digest):
             return user_id, found

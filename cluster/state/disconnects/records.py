@@ -9,10 +9,11 @@ from cluster.state.site.records import TURN
 
 NAME_BYTES_MAX: Final = 256
 PLACE_BYTES_MAX: Final = 16
-PLACES_MAX: Final = 5  # of one name; one more replaces the oldest
-NAMES_MAX: Final = 4  # of one user at one application; likewise
-SIGNED_IN_MAX: Final = 256  # of one user; likewise. This and NAMES_MAX apply to each client
-MESSAGE_PLACES_MAX: Final = 16  # that one message names, and that it spares
+# Beyond each of the next three limits, a new item replaces the oldest. The last two count each client's records apart.
+PLACES_MAX: Final = 5  # for one name
+NAMES_MAX: Final = 4  # for one user at one application
+SIGNED_IN_MAX: Final = 256  # for one user
+MESSAGE_PLACES_MAX: Final = 16  # for the `places` of one message, and also for its `spared` ones
 FINISHED_MAX: Final = 256  # in one command
 OF_SITE: Final = TURN  # no connector can have this lease
 
@@ -44,7 +45,8 @@ class SignedIn(Record, frozen=True):
     - `clients`: those that have recorded it. An empty name stands for the site's service, or for release 0.6.0.
     - `is_passed_on`: another user has signed in with the name since the rename or the disconnect.
     - `was_full`: `places` has been full, so one may have been dropped.
-    - `standing`: the index of all sign-ins without a session. It moves to `places` when its logout is sent.
+    - `standing`: the session index (`sid`) that the user's sign-ins without a session share. It moves to `places` when
+      its logout is sent.
     """
 
     application: str
