@@ -4,11 +4,12 @@ import re
 from pathlib import Path
 
 from cluster.state.settings.declarations import DECLARATIONS
+from frontends.console import manual
 from tests.support.state.intruder import OWN_PROOFS
 
 TESTS = Path(__file__).resolve().parent
 PAGE = (TESTS.parent / "docs/security-reference.md").read_text(encoding="utf-8")
-NAMED = re.compile(r"`(test_\w+)`")
+NAMED = re.compile(r"\btest_\w+")  # in a comment on a line of its own, which administrators don't see
 
 
 def section(title, page=PAGE):
@@ -20,6 +21,10 @@ def test_each_cannot_names_a_test():
     assert len(lists) == len(re.findall(r"\bCannot\b", PAGE)) > 0, "a list has another form, and would not be checked"
     claims = [claim for each in lists for claim in re.split(r"\n(?=- )", each)]
     assert [claim for claim in claims if not NAMED.search(claim)] == []
+
+
+def test_readers_see_no_name_of_a_test():
+    assert NAMED.findall(manual.page("docs/security-reference.md").html) == []
 
 
 def test_each_named_test_exists():

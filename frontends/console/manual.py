@@ -59,7 +59,7 @@ OF_KINDS: Final = {
     "ldap": "ldap.md",
     "program": "program.md",
 }
-_COMMENT: Final = re.compile(r"^<!--.*-->$", re.MULTILINE)
+_COMMENT: Final = re.compile(r"^ *<!--.*-->\n", re.MULTILINE)
 _INCLUDE: Final = re.compile(r"^<!-- include: (\S+) -->$", re.MULTILINE)
 _GUIDE: Final = re.compile(r"\]\((gateways/[\w-]+\.md)\)")
 _SCHEME: Final = re.compile(r"[a-z]+:")
