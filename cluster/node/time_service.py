@@ -39,7 +39,10 @@ def uptime_s() -> float | None:
 
 
 def time_service() -> TimeService:
-    """Ask systemd, which knows timesyncd, chrony and NTPsec. The node's sandbox forbids asking the kernel."""
+    """Ask systemd, which knows timesyncd and chrony. The node's sandbox forbids asking the kernel.
+
+    Other services don't count: NTPsec marks the clock as synchronized even if it reaches no server.
+    """
     if not (TIMEDATECTL.exists() and SYSTEM_BUS.exists()):
         return TimeService.NONE
     try:
@@ -49,9 +52,19 @@ def time_service() -> TimeService:
     except (OSError, subprocess.SubprocessError):
         return TimeService.UNKNOWN
     lines = shown.stdout.splitlines()
-    if b"NTPSynchronized=yes" in lines:
-        return TimeService.SYNCHRONIZED
-    return TimeService.NOT_SYNCHRONIZED if b"NTP=yes" in lines else TimeService.NONE
+    if b"NTP=yes" not in lines:
+        return TimeService.NONE
+    return TimeService.SYNCHRONIZED if b"NTPSynchronized=yes" in lines else TimeService.NOT_SYNCHRONIZED
+
+
+def time_service_notice() -> str | None:
+    """What to tell the operator if a node on this machine can't wait for the right time after a boot."""
+    if uptime_s() is None or time_service() is not TimeService.NONE:
+        return None
+    return (
+        "a node can't tell whether this machine's clock is synchronized, so it may start with a wrong time after a"
+        " power outage; use chrony or systemd-timesyncd, so that `timedatectl` shows an active NTP service"
+    )
 
 
 def confirms(status: GetStatusResponse, asked_ms: int, answered_ms: int) -> bool:

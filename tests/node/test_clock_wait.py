@@ -45,6 +45,7 @@ def test_a_clock_behind_the_certificate_or_the_data_is_named():
     ("script", "expected"),
     [
         ("echo CanNTP=yes; echo NTP=no; echo NTPSynchronized=no", TimeService.NONE),
+        ("echo CanNTP=no; echo NTP=no; echo NTPSynchronized=yes", TimeService.NONE),  # NTPsec
         ("echo NTP=yes; echo NTPSynchronized=no", TimeService.NOT_SYNCHRONIZED),
         ("echo NTP=yes; echo NTPSynchronized=yes", TimeService.SYNCHRONIZED),
         ("exit 1", TimeService.UNKNOWN),
@@ -59,6 +60,10 @@ def test_the_answers_of_timedatectl(tmp_path, monkeypatch, script, expected):
     assert time_service.time_service() is TimeService.NONE
     bus.touch()
     assert time_service.time_service() is expected
+    monkeypatch.setattr(time_service, "CONTAINER", tmp_path / "container")
+    assert (time_service.time_service_notice() is not None) == (expected is TimeService.NONE)
+    time_service.CONTAINER.touch()
+    assert time_service.time_service_notice() is None
 
 
 def test_a_container_has_no_boot_of_its_own(tmp_path, monkeypatch):

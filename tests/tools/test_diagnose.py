@@ -238,3 +238,10 @@ def test_a_write_protected_directory_fails_the_check(node: Path, place: str, mon
             prepare(load_configuration(node / "watchword.toml"), accept_clock=False)
     finally:
         protected.chmod(0o700)
+
+
+def test_a_machine_without_a_known_time_service_gets_a_notice(node, watchword, monkeypatch, tmp_path):
+    for name in ("CONTAINER", "TIMEDATECTL"):
+        monkeypatch.setattr(f"cluster.node.time_service.{name}", tmp_path / "missing")
+    _, checks = watchword("diagnose", "--config", str(node / "watchword.toml"))
+    assert "can't tell whether this machine's clock is synchronized" in checks["clock"]["text"]

@@ -34,6 +34,7 @@ async def join(
         node = load_configuration(host.config)
         name = node.options.name
         output.note("Joined. Receiving the cluster's data, and starting the services.")
+        await starting.warn_of_time_service(output)
         await starting.start_node(host, name)
         running = await starting.start_services(host, name, node.client.host, output)
         async with starting.client_of(host) as client:

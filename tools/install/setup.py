@@ -39,6 +39,7 @@ async def set_up(host: Host, dialog: Dialog, location: str = "") -> ExitCode:
     draft = drafts.load(host)
     if host.is_member:
         await _continue(host, draft)
+    await starting.warn_of_time_service(dialog.output)
     draft = topics.resumed(dialog, draft, host)
     await topics.ask_all(dialog, draft, host)
     drafts.save(host, draft)

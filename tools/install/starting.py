@@ -10,6 +10,7 @@ import tomli_w
 from agent.directory import OPTIONS_FILE
 from agent.machine.host import AGENT, NODE, Host
 from cluster.node.configuration.options import load_configuration
+from cluster.node.time_service import time_service_notice
 from datastore.private_files import replace_file
 from frontends.site import reading
 from tools.cluster.services_view import services_of
@@ -62,6 +63,11 @@ async def start_node(host: Host, name: str) -> None:
     host.start(NODE)
     advice = f"check that the machines reach each other's ports, run: watchword diagnose --config {host.config}"
     await until(serves, "the node has not begun to serve", advice)
+
+
+async def warn_of_time_service(output: Output) -> None:
+    if notice := await asyncio.to_thread(time_service_notice):
+        output.note(f"warning: {notice}")
 
 
 def start_agent(host: Host, address: str) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -114,12 +115,16 @@ async def diagnose(
 
 async def _clock(session: Session) -> Check:
     from cluster.node.diagnosis import Check, Verdict, check_clock
+    from cluster.node.time_service import time_service_notice
 
     try:
-        return check_clock(await clock_offsets_ms(session))
+        found = check_clock(await clock_offsets_ms(session))
     except ProfileError as error:
         why = f"not compared with other nodes: {error.message}. Add --profile FILE, or check NTP (chronyc tracking)"
-        return Check("clock", Verdict.WARN, why)
+        found = Check("clock", Verdict.WARN, why)
+    # The notice leaves the verdict as it is, because scripts rely on the exit code.
+    notice = await asyncio.to_thread(time_service_notice)
+    return Check(found.name, found.verdict, f"{found.text}. Note that {notice}") if notice else found
 
 
 async def clock_offsets_ms(session: Session) -> dict[str, int]:
