@@ -31,6 +31,7 @@ from watchword.api_key_calls import ApiKeyCalls
 from watchword.app_calls import AppCalls
 from watchword.authority_calls import AuthorityCalls
 from watchword.backup_calls import BackupCalls
+from watchword.break_in_calls import BreakInCalls
 from watchword.browser_calls import BrowserCalls
 from watchword.calls import TIMEOUT_S_MAX, Stubs
 from watchword.challenge import Challenge
@@ -131,6 +132,7 @@ class Client(
     ConsoleCalls,
     SiteCalls,
     ProblemCalls,
+    BreakInCalls,
     RuleCalls,
     BrowserCalls,
     FirstFactorCalls,

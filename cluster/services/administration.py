@@ -8,6 +8,7 @@ from typing import Any, Final, TypeAlias
 from grpc import aio
 
 from cluster.services import limits
+from cluster.services.break_in.remaining import with_unreviewed
 from cluster.services.clients.authority import Authority
 from cluster.services.clients.clients import ClientAdministration
 from cluster.services.core import fields
@@ -114,7 +115,7 @@ class AdministrationService(
         users: list[messages.User] = []
         for _ in range(PARTS_A_PAGE):
             part = user_reads.list_users(self._gateway.state, after, limit - len(users), self._wall_ms(), wanted)
-            users += map(user_message, part.users)
+            users += (with_unreviewed(user_message(each), self._gateway.state) for each in part.users)
             if part.next_after is None:
                 return messages.ListUsersResponse(users=users)
             after = part.next_after

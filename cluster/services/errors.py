@@ -695,6 +695,35 @@ class ErrorKind(Enum):
         "add one (`watchword user set USER --mail ADDRESS`), or show the link (`watchword user enroll USER --show`)",
         "user_id",
     )
+    ADDRESS_UNREVIEWED = _precondition(
+        "no link is sent, because the user's email address has not been reviewed since the break-in",
+        "an operator can correct it, or confirm it with `watchword break-in confirm emails`",
+        "user_id",
+    )
+    PROOF_EXPOSED = _precondition(
+        "this session was opened with a method that an intruder may have",
+        "sign in with a method that was added or confirmed after the break-in",
+        "session",
+    )
+    NO_BREAK_IN = _precondition(
+        "no break-in is on record", "after a stolen disk, run `watchword break-in record`", "break_in"
+    )
+    KEYS_EXPOSED = _precondition(
+        "the intruder still has the key-encryption key or the certificate authority",
+        "replace them first, as `watchword break-in status` shows",
+        "break_in",
+    )
+    REVIEW_PENDING = _precondition(
+        "the staff and the site file must be reviewed first",
+        "run `watchword break-in confirm staff` and `watchword break-in confirm site`",
+        "break_in",
+    )
+    MAIL_PASSWORD_EXPOSED = _precondition(
+        "the intruder knows the password of the mail account, and could read the setup links",
+        "change it at the mail server, and store it with `watchword secret set`",
+        "break_in",
+    )
+    LIST_CHANGED = _precondition("the list has changed since it was shown", "review it again", "version")
     PASSWORD_NOT_BEGUN = _precondition(
         "no password attempt was counted for this request", "call BeginPassword first", "begin_request_id"
     )

@@ -20,6 +20,7 @@ from cluster.state.app.commands import (
     OpenVisit,
     SetPush,
 )
+from cluster.state.break_in.commands import ChangeBreakIn, ReplaceExposed
 from cluster.state.browsers.commands import (
     EndWebSession,
     FinishSignIn,
@@ -442,6 +443,9 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "ListMachines": allow(*READERS, console=True),
         "ListProblems": allow(*READERS, console=True),
         "AcknowledgeProblem": AcknowledgeProblem.ACCESS,
+        "GetBreakIn": allow(Role.OPERATOR, Role.AUDITOR),
+        "ChangeBreakIn": ChangeBreakIn.ACCESS,
+        "ReplaceExposed": ReplaceExposed.ACCESS,
         "ReportProblems": allow(Role.AGENT),
         "RecordKit": RecordKit.ACCESS,
         "RequestCheck": RequestCheckByStaff.ACCESS,

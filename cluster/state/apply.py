@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from cluster.state import event_values
 from cluster.state.api_keys import keys as api_keys
+from cluster.state.break_in import following as break_in
 from cluster.state.challenges import challenge_ends, rate_limits
 from cluster.state.clients.records import CONNECTORS, LEASES, ROLES
 from cluster.state.core import codec, digest, event_details, features
@@ -475,6 +476,7 @@ class State:
             result = self.vocabulary.rows[envelope.kind].handler(transaction, command, context)
             if command.ACCESS.passkey is Passkey.FOR_ACCESS:
                 access_changes.check(self, transaction, command, context)
+            result = break_in.follow(self, transaction, command, result, context)
             if context.command_version >= features.REVOCATION:
                 result = revocation.follow(self, transaction, command, result, context)
             group_uses.follow(transaction, context)

@@ -37,6 +37,7 @@ from cluster.state.core.vocabulary import ROWS, Vocabulary
 FEATURES: Final = (
     "api_keys",
     "app",
+    "break_in",
     "browsers",
     "challenges",
     "clients",

@@ -2,7 +2,7 @@
 
 The intruder had root on every machine, so they know every record, and may have changed any of them before the backup.
 Keys that applications, gateways or users' devices depend on stay, and the operator must replace them.
-`tests/state/test_rekeyed_state.py` says for each table and each generated secret which of the two it is.
+`break_in.fates` says for each table which of the two it is.
 """
 
 from collections.abc import Callable
@@ -16,46 +16,35 @@ from msgspec.structs import replace
 from cluster.state.api_keys.records import API_KEYS
 from cluster.state.app.records import APP_DEVICES, AppDevice
 from cluster.state.apply import State
+from cluster.state.break_in import site_secrets
+from cluster.state.break_in.fates import TABLES_BY_FATE, Fate
+from cluster.state.break_in.records import BREAK_IN, RECOVERIES, BreakIn
 from cluster.state.challenges.records import LEASE_OF
-from cluster.state.clients.records import CONNECTORS, HOLDERS, ISSUING_KEY, REPLACEMENT, ROLES, IssuingKey
+from cluster.state.clients.records import CONNECTORS, ISSUING_KEY, ROLES, IssuingKey
 from cluster.state.core.records import RequestKey
 from cluster.state.core.requests import CLIENTS, REQUESTS
-from cluster.state.core.store import REQUEST_KEY, SINGLE, Table, Transaction
+from cluster.state.core.store import REQUEST_KEY, SINGLE, TABLES, Table, Transaction
 from cluster.state.members.records import MEMBERS
+from cluster.state.sign_in import working_factors
+from cluster.state.sign_in.records import CLOSED_CODES
 from cluster.state.site import contents, revisions, saml_keys
-from cluster.state.site.acknowledgments import ACKNOWLEDGMENTS
 from cluster.state.site.declarations import CONFIRMABLE
 from cluster.state.site.records import (
-    APPLICATION_INDEX,
-    BARRED,
     GENERATED,
-    KEPT_SECRETS,
-    KIT,
-    MACHINES,
     NEEDS,
     PARTS,
     REVISIONS,
     SAML_KEY,
     SECRETS,
     SIGNING_KEYS,
-    UPLOADS,
     Parts,
 )
+from cluster.state.tokens.records import TOKENS, Token
 from cluster.state.users import deleted_users, identities
 from cluster.state.users.fields import Method
 from cluster.state.users.records import DELETED_USERS, PERMANENT_IDS, USERS
 
-EMPTIED: Final[tuple[Table[Any], ...]] = (
-    MACHINES,
-    BARRED,
-    REPLACEMENT,  # nodes would trust the root of an unfinished one, and `kit create --from` accepts the replaced roots
-    HOLDERS,
-    KIT,  # its recipient would be added to the backups again
-    KEPT_SECRETS,  # `site revert` would bring them back
-    UPLOADS,
-    APPLICATION_INDEX,  # it has positions in the site file; the next revision brings a new one
-    ACKNOWLEDGMENTS,  # they may hide warnings about the intruder's changes
-)
+EMPTIED: Final = tuple(TABLES[name] for name in TABLES_BY_FATE[Fate.EMPTIED].split())
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,10 +77,35 @@ def rekey(state: State, new: NewKeys) -> State:
     _clean_site(state, draft, new)
     _end_push_subscriptions(state, draft)
     _replace_request_key(state, draft, new.request_key)
+    _record_break_in(state, draft, now_ms)
     # The remembered requests are digests under the former request key.
     kept = (each for each in state.records() if each[0] not in {REQUESTS, CLIENTS} and each[:2] not in draft.writes)
     written = ((table, key, packed) for (table, key), packed in draft.writes.items() if packed is not None)
     return State.load(state.position, sorted(chain(kept, written)))
+
+
+def _record_break_in(state: State, draft: Transaction, now_ms: int) -> None:
+    """Root could have hidden something from the list with a date in the future, or with a forged review."""
+    draft.write(BREAK_IN, SINGLE, BreakIn(now_ms, has_new_kek=True, keys_ms=now_ms))
+    site_secrets.note_exposed(state, draft)
+
+    def dated(token: Token) -> Token:
+        return replace(token, created_ms=min(max(token.created_ms, 0), now_ms))
+
+    for key in state.keys(TOKENS):
+        if (token := state.read(TOKENS, key)) and dated(token) != token:
+            draft.write(TOKENS, key, dated(token))
+    for key in state.keys(DELETED_USERS):
+        if deleted := draft.read(DELETED_USERS, key):
+            devices = tuple(replace(each, token=each.token and dated(each.token)) for each in deleted.devices)
+            records = tuple(each for each in deleted.records if each[0] != RECOVERIES.name)
+            draft.write(DELETED_USERS, key, replace(deleted, devices=devices, records=records))
+    for key in state.keys(SECRETS):
+        if secret := draft.read(SECRETS, key):
+            draft.write(SECRETS, key, replace(secret, set_ms=min(secret.set_ms, now_ms)))
+    for key in state.keys(CLOSED_CODES):  # the restore has closed recovery codes, which may have been the only method
+        if any(each.issued_ms for each in state.read(CLOSED_CODES, key) or ()):
+            working_factors.mark_enrolled(draft, key)
 
 
 def _revoke(state: State, draft: Transaction, now_ms: int, by: str) -> None:

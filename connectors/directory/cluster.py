@@ -24,6 +24,7 @@ PAUSE_FACTOR = 3.0  # after each batch, pause for this multiple of its duration,
 PAUSE_S_MAX = 1.0
 TRIES = 5
 RETRY_S = 2.0
+UNREVIEWED = "?"  # differs from every address in a directory, so the comparison sends that address again
 PRESENCES = {
     Action.ADD: people_pb2.PRESENCE_UNSPECIFIED,
     Action.CHANGE: people_pb2.PRESENCE_UNSPECIFIED,
@@ -109,6 +110,7 @@ async def memberships_among(client: Client, source: str, names: Iterable[str]) -
 def known_of(user: administration_pb2.User) -> KnownUser:
     values = {each.name: getattr(user.person, each.name) for each in fields(UserDetails)}
     values["enabled"] = user.state == administration_pb2.USER_STATE_ENABLED
+    values |= dict.fromkeys(values.keys() & user.source.unreviewed, UNREVIEWED)
     return KnownUser(
         user.source.id,
         user.user_id,

@@ -156,6 +156,9 @@ KINDS: Final = {
         "drill_finished": said("Restore drill finished"),
         "kit_created": said("Recovery kit created"),
         "kit_verified": said("Recovery kit verified"),
+        "break_in_changed": said("Record of a break-in changed"),
+        "break_in_reviewed": said("Confirmed after a break-in"),
+        "secret_retired": said("Exposed secret deleted"),
         "problem_acknowledged": said("Problem acknowledged"),
     },
 }

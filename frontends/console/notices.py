@@ -82,6 +82,8 @@ WRONG: Final[Mapping[str, str]] = {
     "has_factor": said(
         "No link was sent, because this user already has a sign-in method. For a lost phone, use “Lost phone…”."
     ),
+    "address_unreviewed": said("No link was sent, because the email address awaits a review after a break-in."),
+    "proof_exposed": said("An intruder may have your sign-in method. Have an operator replace or confirm it."),
     "no_mail": said("This user has no email address."),
     "user_disabled": said("This user is disabled. Enable the user first."),
     "codes_differ": said(
@@ -134,6 +136,8 @@ REFUSED: Final[Mapping[str, str]] = {
     "NO_SUCH_USER": "no_user",
     "SYNCHRONIZED_USER": "has_account",
     "HAS_FACTOR": "has_factor",
+    "ADDRESS_UNREVIEWED": "address_unreviewed",
+    "PROOF_EXPOSED": "proof_exposed",
     "NO_MAIL_ADDRESS": "no_mail",
     "USER_DISABLED": "user_disabled",
     "NO_SUCH_TOKEN": "no_token",

@@ -260,6 +260,10 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("The recovery kit is not verified."),
         said("Store it away from the machines, and run “watchword kit verify COPY”."),
     ),
+    "break_in": Plain(
+        said("The recovery from a break-in is not finished."),
+        said("Still to do: %(text)s. Run “watchword break-in status”."),
+    ),
     "destination_unconfirmed": Plain(
         said("Nothing is sent to the destination in [%(subject)s] until you confirm it."),
         said("If it is yours, set “confirmed = true” in that table with “watchword site edit”."),

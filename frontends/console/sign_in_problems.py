@@ -117,6 +117,14 @@ KINDS: Final[Mapping[str, Plain]] = {
     "NO_MAIL": Plain(
         said("No email address."), said("A setup link can’t be sent until an operator or the directory adds one.")
     ),
+    "ADDRESS_UNREVIEWED": Plain(
+        said("No link or PIN is sent to this user’s email address."),
+        said("An intruder may have changed it. An operator must correct or confirm it first."),
+    ),
+    "EXPOSED": Plain(
+        said("An intruder may have one of this user’s methods."),
+        said("Until an operator replaces or confirms it, it can’t add a device or verify a caller."),
+    ),
     "BYPASS_OVER": Plain(said("The bypass code has expired."), said("It was valid until %(until)s, and was not used.")),
     "LOCKED_APART": Plain(
         said("Locked out of the portal until %(until)s."),

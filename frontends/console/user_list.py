@@ -62,6 +62,7 @@ OUTCOMES: Final = {
 }
 FAILURES: Final = {
     "HAS_FACTOR": said("already has a sign-in method"),
+    "ADDRESS_UNREVIEWED": said("has an email address that awaits a review"),
     "NO_MAIL_ADDRESS": said("has no email address"),
     "USER_DISABLED": said("is disabled"),
     "NO_SUCH_USER": said("does not exist"),

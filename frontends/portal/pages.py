@@ -66,6 +66,8 @@ class Portal(FormPages[PortalVisit]):
                 return self.go("/password", visit.but(password_due=True))
             case "PASSWORD_NEEDED":
                 return self.go("/confirm", visit)
+            case "PROOF_EXPOSED":  # that page says why
+                return self.go("/me", visit)
             case "NOT_BY_ONESELF" | "LAST_WAY" | "NO_FACTOR" | "LIMIT_REACHED":
                 return self.go("/me", visit.but(notice=error.reason.lower()))
         raise error

@@ -80,6 +80,35 @@ def test_the_thief_is_locked_out_and_confirmed_clients_stay(new_host, tmp_path):
     assert "recovery kit expires soon or has expired" in host.run("status").stderr
 
 
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_after_a_stolen_disk_each_next_command_leads_to_the_end_of_the_problem(new_host, tmp_path):
+    def run(*words):
+        done = host.run(*words, "--json")
+        assert done.code == 0, (words, done.stderr)
+        return done.document
+
+    def has_problem():
+        return "break_in" in {each["id"] for each in host.run("status", "--json").document["problems"]}
+
+    host, key = new_host(), tmp_path / "next.key"
+    assert host.set_up(with_gateway(tmp_path)).code == 0
+    run("break-in", "record", "--began", "1h", "--yes")
+    run("key", "new", key)
+    host.config.write_text(re.sub(r"(?m)^kek = ", f'next_kek = "file:{key}"\nkek = ', host.config.read_text()))
+    wait_for(lambda: host.run("key", "rotate", "--kek", key).code == 0, "the node to have the new key")
+    assert run("break-in", "status")["next"] == "watchword authority replace"
+    host.run("authority", "replace", "--yes")
+    run("authority", "replace", "--yes", *logged_fingerprints(host))
+    followed = []
+    while line := run("break-in", "status")["next"]:
+        assert (has_problem(), followed.count(line) < 2) == (True, True), line
+        run(*line.split()[1:], *["--yes"] * ("break-in" in line))
+        followed.append(line)
+    assert followed.count("watchword secret rotate watchword.web-state") == 2
+    wait_for(lambda: not has_problem(), "the problem to end")
+
+
 @contextmanager
 def signing_in(users, hosts):
     """Each user signs in again and again at a gateway that knows all machines. Yields the results."""

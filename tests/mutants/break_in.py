@@ -1,7 +1,11 @@
-"""Mutants for the restore after a break-in."""
+"""Mutants for the restore after a break-in, and for the recovery that follows it."""
 
 from cluster.state import rekeyed_state as state
+from cluster.state.break_in import following, replacing
+from cluster.state.mail import outbox
+from cluster.state.sessions import links, sessions
 from cluster.state.site.declarations import drop_unconfirmed
+from cluster.state.tokens import deleted_tokens
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tools.restore.break_in import cleaned
@@ -30,8 +34,38 @@ MUTANTS = tuple(
         ("other-ids", state._replace_request_key, "state.keys(USERS)", "()", *_USERS),
         ("other-ids-of-deleted", state._replace_request_key, " | kept", "", *_USERS),
         ("earlier-revisions", state._clean_site, "keys(REVISIONS)", "keys(REVISIONS)[-1:]", _SITE, "recipient back"),
+        ("forged-date", state._record_break_in, "dated(token) != token", "False", "root_hides_nothing_from_the_list",
+         "it is off the list"),
         ("confirmed-already", cleaned, "= False", "= True", _SITE, "it would run"),
         ("runs-unconfirmed", drop_unconfirmed, "del parent[service]", "pass", _SITE, "it would run"),
+    )
+)
+_IN, _LOCKED = "the intruder gets in", "locked out without a link"
+_LASTS = "the_problem_lasts_until_the_link_is_sent_and_a_repeat_touches_nothing_new"
+_WAITS = "the_replacement_waits_for_the_keys_the_reviews_and_the_mail_password", "another exit code"
+_PROOF = "nothing_that_the_intruder_has_adds_a_device"
+_ALONE = "staff_hardware_pins_and_unreachable_users_are_left_alone_unless_asked"
+MUTANTS += tuple(
+    Mutant(f"recovery-{name}", "a recovery gives the intruder nothing new", editing(function, old, new),
+           Test(f"tests/rules/test_break_in.py::test_{test}"), complaint)
+    for name, function, old, new, test, complaint in (
+        ("planted-address", outbox.take_mail, "mail.kind not in _NOTICES", "False",
+         "no_link_goes_to_an_address_that_awaits_its_review", _IN),
+        ("planted-directory", following.follow, "Kind.SITE in break_in.confirmed", "True",
+         "a_directory_vouches_for_what_it_supplies_once_the_site_is_confirmed", _IN),
+        ("chosen-pin", following._trust_pins, "isinstance(command, ChangePin)", "False",
+         "a_pin_is_new_only_if_the_intruder_cannot_have_chosen_it", _IN),
+        ("unsent-link", following._follow_mail, "command.outcome is not Outcome.SENT", "False", _LASTS, _LOCKED),
+        ("old-kek", following._follow_keys, "not break_in.has_new_kek", "False", *_WAITS),
+        ("no-review", replacing.check_ready, "set(REVIEWED_AS_A_WHOLE)", "set()", *_WAITS),
+        ("mail-password", replacing.check_ready, "if site_secrets", "if False and site_secrets", *_WAITS),
+        ("exposed-code", sessions.begin, "if for_pin or", "if True or", _PROOF, "DID NOT RAISE"),
+        ("exposed-link", links.usable, "exposure.is_exposed(reads, link)", "False", _PROOF, _IN),
+        ("exposed-bypass", following._follow_keys, "transaction.keys(BYPASSES)", "()", _PROOF, _IN),
+        ("exposed-staff", following.follow, "_doubt_about_caller(before, context)", "False", _PROOF, _IN),
+        ("unenrolled", replacing.retire, "working_factors.mark_enrolled", "", _ALONE, _IN),
+        ("imported-again", deleted_tokens.date_for, "if break_in and", "if False and", _ALONE, _IN),
+        ("staff-unasked", replacing._of_user, "Also.STAFF not in command.also", "False", _ALONE, "not left alone"),
     )
 )
 # fmt: on

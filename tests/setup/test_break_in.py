@@ -91,6 +91,9 @@ def test_the_intruder_loses_every_key_even_if_the_command_is_interrupted(new_hos
     assert [each["name"] for each in new.run("machine", "list", "--json").document["machines"]] == ["vpn-9"]
     assert ("syslog" in done["services"], "destination_unconfirmed:syslog" in problems(new)) == (False, True)
 
+    assert "break_in" in problems(new)
+    assert new.run("break-in", "status", "--json").document["next"] == "watchword break-in confirm staff"
+
     wait_for(lambda: {*share.glob("*.backup")} - earlier, "the first backup")
     first = min({*share.glob("*.backup")} - earlier)
     assert new.run("kit", "open", new.kit, "--out", tmp_path / "new", stdin=done["passphrase"]).code == 0

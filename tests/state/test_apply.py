@@ -288,6 +288,7 @@ def test_every_kind_asks_for_a_role(kind: Kind) -> None:
     command = CURRENT.rows[kind].command
     fields |= {"application": None} if issubclass(command, ChangeApplication) else {}
     fields |= {"branding": Branding(), "issuer": "", "logo": None} if kind == Kind.CHANGE_BRANDING else {}
+    fields |= {"step": "record"} if command.__name__ == "ChangeBreakIn" else {}
     fields |= {"value": b"x"} if command.__name__ == "StoreCertificate" else {}
     fields = msgspec.structs.asdict(sample(msgspec.inspect.type_info(command))) | fields
     fields |= {"rules": None, "site": None, "bindings": []} if command.__name__ == "RepeatAccess" else {}

@@ -6,23 +6,30 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
+from cluster.services.break_in import remaining
+from cluster.services.core.slices import at_once
 from cluster.services.problems.destinations import unconfirmed
 from cluster.services.site.file_facts import facts_of
 from cluster.state.api_keys.records import API_KEYS
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import State
+from cluster.state.break_in.exposure import open_break_in
+from cluster.state.break_in.fates import TABLES_BY_FATE, WORK
+from cluster.state.break_in.records import RECOVERIES, Kind, Recovery
+from cluster.state.break_in.site_secrets import PUBLIC_OPTIONS
 from cluster.state.clients.commands import StepAuthority
 from cluster.state.clients.records import CONNECTORS, ISSUING_KEY, Connector, IssuingKey, Step
 from cluster.state.core.results import Code
 from cluster.state.core.store import REQUEST_KEY, SINGLE, TABLES
 from cluster.state.invariants import violations
-from cluster.state.rekeyed_state import EMPTIED, NewKeys, rekey, signing_keys
+from cluster.state.rekeyed_state import NewKeys, rekey, signing_keys
 from cluster.state.site import contents, saml_keys
 from cluster.state.site.commands import AcknowledgeProblem, ChangeSamlKey, RecordKit
 from cluster.state.site.records import GENERATED, KEPT_SECRETS, NEEDS, SECRETS, Kit
+from cluster.state.tokens.records import TOKENS
 from cluster.state.users.commands import DeleteUser, RestoreUser
 from cluster.state.users.identities import permanent_id
-from frontends.site import reading, services
+from frontends.site import reading, schema, services
 from tests.state.api_keys import adding
 from tests.state.app_phones import App
 from tests.support.site.documents import WHOLE, changed, file_of, needs
@@ -30,36 +37,13 @@ from tests.support.state.fixtures import OPERATOR, Driver, hotp
 from tests.support.state.restored import restore
 from tests.support.state.site import Site
 from tools.restore import addresses, break_in, break_in_report
+from watchword.break_in import NOUNS
 
 STOLEN, PLANTED = b"the intruder knows this", "recipient:1:planted"
 END = b"-----END CERTIFICATE-----\n"
 NEW = NewKeys(IssuingKey(b"new", b"new", b"new"), b"n" * 32, lambda name: f"new {name}".encode(), break_in.cleaned)
 KEPT_OPEN = "the intruder's key is still stored"
 
-# A new table belongs in one of these. If it holds a key, a secret or a destination, `rekey` must deal with it.
-TABLES_BY_FATE = {
-    "`rekey` replaces the keys in them, or revokes them": """api_keys app_devices connectors deleted_users issuing_key
-        permanent_ids request_key roles site_needs site_parts site_revisions site_secrets""",
-    "`rekey` empties them": " ".join(each.name for each in EMPTIED),
-    "every restore empties them": """disconnect_sweeps disconnects web_sessions
-        activations browsers bypasses challenges compared comparison continuations failover
-        failure_budgets invitations join_codes key_rotations links machine_reports member_reports own_access reached
-        recovery_codes sessions spent transfers user_challenges""",
-    "users depend on their secrets, so the report says to replace them": "mails mails_failed pins store_app_key tokens",
-    "they grant access without a key, so the report says to review them": """added_with adopted_users bindings
-        bound_groups bound_names bound_users console_url group_methods local_users memberships people permitted_groups
-        plugin_origins revision_bindings rule_entries rule_lists settings site_programs staff users""",
-    "they have no key, and grant nothing": """access_changed application_groups attempts awaited_mails blocks
-        bound_codes closed_codes countries deleted_tokens deletions directory_reports failed_confirmations failures
-        disconnect_holds page_factors released_disconnects signed_in without_sessions
-        failures_apart finished_sign_ins foreign_entries former_accounts former_members former_names former_ties
-        backup_folders
-        former_users forwarded fraud_reports group_lists group_names identity invited last_backup last_drill
-        last_offsite_drill leases locations lockout_notices lockout_policies logon_names logon_tries members
-        notice_mails origins passkeys password_changes password_tries recent_addresses refusal_events refusals
-        reviewed_groups revoked_sign_ins self_enrolled serial_numbers site_head spraying tallies trial unwelcomed
-        user_mails waiting_changes watched_accounts wrong_passwords""",
-}
 # The generated secrets, without their prefix. One that an application trusts must be in `signing_keys`.
 TRUSTED = {"entra-key", "oidc-key", "saml-key.gate"}
 INTERNAL = {
@@ -91,6 +75,13 @@ def rekeyed(driver):
     return site
 
 
+def with_operator(after, before):
+    roles = TABLES["roles"]
+    with_records(after, *((roles, key, before.state.read(roles, key)) for key in before.state.keys(roles)))
+    after.pass_time(1)
+    return after
+
+
 def value_of(site, name):
     return contents.content_of(site.state, site.state.read(SECRETS, name.encode()).parts)
 
@@ -110,6 +101,8 @@ def site():
 
 def test_every_table_is_classified():
     assert sorted(" ".join(TABLES_BY_FATE.values()).split()) == sorted(TABLES)
+    assert [*WORK] == [*Kind] == [*NOUNS]
+    assert (schema.FILES - {"key"}) | schema.FOLDERS == PUBLIC_OPTIONS
 
 
 def test_every_generated_secret_is_classified(site):
@@ -202,9 +195,7 @@ def test_users_keep_their_permanent_ids_and_devices():
     ids = [permanent_id(before.state, each) for each in ("anna", "ben")]
     assert before.run(DeleteUser("ben")).code is Code.OK
 
-    after = rekeyed(before)
-    roles = TABLES["roles"]
-    with_records(after, *((roles, key, before.state.read(roles, key)) for key in before.state.keys(roles)))
+    after = with_operator(rekeyed(before), before)
 
     assert after.run(RestoreUser("ben")).code is Code.OK
     assert [permanent_id(after.state, each) for each in ("anna", "ben")] == ids, "applications see another user"
@@ -221,20 +212,56 @@ def test_the_report_lists_every_secret_that_stays(site):
         "application": {"vpn", "wiki", "adfs"},
         "file": {"ca.pem", "syslog.pem", "logo.svg", "dictionary", "templates", "prompts", "people"},
     }
-    text = "\n".join(break_in_report.lines_of(report))
-    staying = {name for name in (*needs(WITH_ACME)["uses"], "spare") if not name.startswith(GENERATED)}
-    assert staying <= {*text.split()}
+    after = rekeyed(site).state
+    left = at_once(remaining.of_site(after, open_break_in(after)))
+    staying = {name for name in (*needs(WITH_ACME)["uses"], "spare") if name.removeprefix(GENERATED) not in INTERNAL}
+    assert staying == {each.name for each in left if each.kind in (Kind.SECRETS, Kind.SIGNING_KEYS)}
+    text = "\n".join((*break_in_report.lines_of(report), *(each.detail for each in left)))
     for expected in (
         "rotate watchword.oidc-key",
         "rotate watchword.entra-key",
         "prepare-key gate",
+        "secret remove spare",
         "dmz-1 (only portal)",
         "Removed backup recipients: 1",
         "[backups.offsite] https://s3.example/bucket",
-        "mail.server.host=smtp.example.org",
-        "frontend: frontend",
+        "frontend (frontend)",
     ):
         assert expected in text
+
+
+def test_a_secret_stays_on_the_list_while_its_stolen_value_works(site):
+    after = with_operator(rekeyed(site), site)
+
+    def is_left(name):
+        return name in {each.name for each in at_once(remaining.of_site(after.state, open_break_in(after.state)))}
+
+    def stays(name, value):
+        assert after.set_secret(name, value).code is Code.OK
+        return is_left(name)
+
+    stolen = value_of(after, "vpn")
+    assert [stays("vpn", each) for each in (stolen + b"\n", b"other", stolen)] == [True, False, True]
+    assert [stays("watchword.oidc-key", each) for each in (b"1", b"2")] == [True, False], "it is off the list"
+    assert not stays("logo.svg", stolen)
+    for activate in (False, True):
+        assert is_left("watchword.saml-key.gate")
+        assert after.run(ChangeSamlKey("gate", activate=activate), generated=b"new" + END).code is Code.OK
+    assert not is_left("watchword.saml-key.gate")
+
+
+def test_root_hides_nothing_from_the_list():
+    before = App(deleted_users_days=30)
+    for user in ("anna", "ben"):
+        key = before.add_totp(user, user.encode() * 6).encode()
+        forged = replace(before.state.read(TOKENS, key), created_ms=1 << 60)
+        review = Recovery(before.now_ms, (key.decode(),))
+        with_records(before, (TOKENS, key, forged), (RECOVERIES, user.encode(), review))
+    assert before.run(DeleteUser("ben")).code is Code.OK
+
+    after = rekeyed(before).state
+
+    assert at_once(remaining.counted(after, open_break_in(after)))[Kind.APPS] == 2, "it is off the list"
 
 
 def test_new_keys_are_random():

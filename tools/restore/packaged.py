@@ -26,7 +26,7 @@ from tools.nodes.joining import options_of
 from tools.output import Output
 from tools.restore import addresses, break_in, old_site, steps
 from tools.restore.arguments import RestoreArguments, RestoreExit
-from tools.restore.break_in_report import STILL_OPEN
+from tools.restore.break_in_report import LAST_LINES
 from tools.restore.keys import Keys, of_kit, of_machine
 from tools.restore.preparation import Prepared
 from tools.restore.report import NOT_FENCED, print_warnings, summary_of
@@ -62,6 +62,8 @@ def restore_machine(session: Session, asked: RestoreArguments) -> int:
         host.finish()
         break_in.forget(host)
     print_warnings(begun.document, output)
+    if asked.after_break_in and not output.as_json:
+        output.answer({}, *LAST_LINES)
     return RestoreExit.OK
 
 
@@ -141,5 +143,4 @@ async def _start(host: Host, asked: RestoreArguments, output: Output) -> tuple[d
         join = await starting.join_command(host, client)
     runs = f"This machine runs a node{''.join(f', {each}' for each in running)}."
     document |= {"address_changes": moved, "services": running, "join": join}
-    last = ["", STILL_OPEN] if asked.after_break_in else []
-    return document, [runs, "", *addresses.lines_of(moved), "", *lines, *starting.join_lines(join), *last]
+    return document, [runs, "", *addresses.lines_of(moved), "", *lines, *starting.join_lines(join)]

@@ -201,6 +201,10 @@ class _HindranceKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Hindran
     """A front end refused the sign-in. `detail` is the reason's name, with the exact cause if there is one, as in
     "ACCOUNT_RESTRICTED (outside_logon_hours)".
     """
+    HINDRANCE_KIND_ADDRESS_UNREVIEWED: _HindranceKind.ValueType  # 80
+    """After a break-in, no link or PIN is sent to the user's email address until an operator has confirmed it."""
+    HINDRANCE_KIND_EXPOSED: _HindranceKind.ValueType  # 81
+    """After a break-in, the user has a method that still signs in, but that allows no change and verifies no caller."""
     HINDRANCE_KIND_NOT_SEEN: _HindranceKind.ValueType  # 48
     """No other problem was found, and no attempt has arrived for some time (`since_ms` is the latest; 0 if there was
     none). The problem lies before the second factor: in the password, the VPN, or the connection to the cluster.
@@ -327,6 +331,10 @@ HINDRANCE_KIND_REFUSED: HindranceKind.ValueType  # 71
 """A front end refused the sign-in. `detail` is the reason's name, with the exact cause if there is one, as in
 "ACCOUNT_RESTRICTED (outside_logon_hours)".
 """
+HINDRANCE_KIND_ADDRESS_UNREVIEWED: HindranceKind.ValueType  # 80
+"""After a break-in, no link or PIN is sent to the user's email address until an operator has confirmed it."""
+HINDRANCE_KIND_EXPOSED: HindranceKind.ValueType  # 81
+"""After a break-in, the user has a method that still signs in, but that allows no change and verifies no caller."""
 HINDRANCE_KIND_NOT_SEEN: HindranceKind.ValueType  # 48
 """No other problem was found, and no attempt has arrived for some time (`since_ms` is the latest; 0 if there was
 none). The problem lies before the second factor: in the password, the VPN, or the connection to the cluster.

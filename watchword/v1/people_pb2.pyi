@@ -284,6 +284,7 @@ class Source(_message.Message):
     ID_FIELD_NUMBER: _builtins.int
     OVERRIDES_FIELD_NUMBER: _builtins.int
     LEFT_MS_FIELD_NUMBER: _builtins.int
+    UNREVIEWED_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     """The name of the connector's lease."""
     id: _builtins.str
@@ -294,6 +295,10 @@ class Source(_message.Message):
     def overrides(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The names of the fields of Person that an operator has changed. The connector does not change them."""
 
+    @_builtins.property
+    def unreviewed(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """In ListUsers, after a break-in: the fields that the connector should send even if they have not changed."""
+
     def __init__(
         self,
         *,
@@ -301,10 +306,11 @@ class Source(_message.Message):
         id: _builtins.str = ...,
         overrides: _abc.Iterable[_builtins.str] | None = ...,
         left_ms: _builtins.int = ...,
+        unreviewed: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["id", b"id", "left_ms", b"left_ms", "name", b"name", "overrides", b"overrides"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["id", b"id", "left_ms", b"left_ms", "name", b"name", "overrides", b"overrides", "unreviewed", b"unreviewed"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

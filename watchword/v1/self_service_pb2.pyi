@@ -860,6 +860,7 @@ class Self(_message.Message):
     WEB_SESSIONS_FIELD_NUMBER: _builtins.int
     APPROVAL_NEEDED_FOR_FIELD_NUMBER: _builtins.int
     USES_GATEWAY_FIELD_NUMBER: _builtins.int
+    EXPOSED_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
     until_ms: _builtins.int
     """The end of the session, Unix time in milliseconds."""
@@ -892,6 +893,8 @@ class Self(_message.Message):
     """As in Person; empty if the user has none."""
     uses_gateway: _builtins.bool
     """The user is permitted at an application where passkeys don't work, such as a RADIUS gateway or a program."""
+    exposed: _builtins.bool
+    """After a break-in, the intruder could have opened this session, so it may change nothing."""
     @_builtins.property
     def may(self) -> Global___Permissions: ...
     @_builtins.property
@@ -952,10 +955,11 @@ class Self(_message.Message):
         web_sessions: _abc.Iterable[_browsers_pb2.RememberedBrowser] | None = ...,
         approval_needed_for: _abc.Iterable[_authentication_pb2.Proof.ValueType] | None = ...,
         uses_gateway: _builtins.bool = ...,
+        exposed: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["may", b"may"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["approval_needed_for", b"approval_needed_for", "backup_phone", b"backup_phone", "browsers", b"browsers", "confirmed", b"confirmed", "devices", b"devices", "display_name", b"display_name", "has_mail", b"has_mail", "has_pin", b"has_pin", "language", b"language", "may", b"may", "method", b"method", "methods", b"methods", "needs_pin", b"needs_pin", "needs_portal_pin", b"needs_portal_pin", "needs_second_proof", b"needs_second_proof", "phone", b"phone", "phone_methods", b"phone_methods", "pin_due", b"pin_due", "pin_length_min", b"pin_length_min", "proof", b"proof", "recovery_codes", b"recovery_codes", "second_proofs", b"second_proofs", "sign_ins", b"sign_ins", "until_ms", b"until_ms", "user_id", b"user_id", "uses_gateway", b"uses_gateway", "web_sessions", b"web_sessions"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["approval_needed_for", b"approval_needed_for", "backup_phone", b"backup_phone", "browsers", b"browsers", "confirmed", b"confirmed", "devices", b"devices", "display_name", b"display_name", "exposed", b"exposed", "has_mail", b"has_mail", "has_pin", b"has_pin", "language", b"language", "may", b"may", "method", b"method", "methods", b"methods", "needs_pin", b"needs_pin", "needs_portal_pin", b"needs_portal_pin", "needs_second_proof", b"needs_second_proof", "phone", b"phone", "phone_methods", b"phone_methods", "pin_due", b"pin_due", "pin_length_min", b"pin_length_min", "proof", b"proof", "recovery_codes", b"recovery_codes", "second_proofs", b"second_proofs", "sign_ins", b"sign_ins", "until_ms", b"until_ms", "user_id", b"user_id", "uses_gateway", b"uses_gateway", "web_sessions", b"web_sessions"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -3,6 +3,7 @@
 import grpc
 import warnings
 
+from watchword.v1 import break_in_pb2 as watchword_dot_v1_dot_break__in__pb2
 from watchword.v1 import problems_pb2 as watchword_dot_v1_dot_problems__pb2
 from watchword.v1 import site_pb2 as watchword_dot_v1_dot_site__pb2
 
@@ -138,6 +139,21 @@ class SiteStub:
                 '/watchword.v1.Site/AcknowledgeProblem',
                 request_serializer=watchword_dot_v1_dot_problems__pb2.AcknowledgeProblemRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_problems__pb2.AcknowledgeProblemResponse.FromString,
+                _registered_method=True)
+        self.GetBreakIn = channel.unary_unary(
+                '/watchword.v1.Site/GetBreakIn',
+                request_serializer=watchword_dot_v1_dot_break__in__pb2.GetBreakInRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_break__in__pb2.GetBreakInResponse.FromString,
+                _registered_method=True)
+        self.ChangeBreakIn = channel.unary_unary(
+                '/watchword.v1.Site/ChangeBreakIn',
+                request_serializer=watchword_dot_v1_dot_break__in__pb2.ChangeBreakInRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_break__in__pb2.ChangeBreakInResponse.FromString,
+                _registered_method=True)
+        self.ReplaceExposed = channel.unary_unary(
+                '/watchword.v1.Site/ReplaceExposed',
+                request_serializer=watchword_dot_v1_dot_break__in__pb2.ReplaceExposedRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_break__in__pb2.ReplaceExposedResponse.FromString,
                 _registered_method=True)
         self.ReportProblems = channel.unary_unary(
                 '/watchword.v1.Site/ReportProblems',
@@ -336,6 +352,27 @@ class SiteServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def GetBreakIn(self, request, context):
+        """Internal: Lists what is left to do after a break-in. Roles: operator, auditor.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ChangeBreakIn(self, request, context):
+        """Internal: Records a break-in, confirms a review, or accepts what is left. Role: operator.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ReplaceExposed(self, request, context):
+        """Internal: Plans or makes the replacement of users' exposed secrets. Role: operator.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def ReportProblems(self, request, context):
         """Replaces what this node knows of the problems of the caller's machine, without a log entry. Role: agent.
         """
@@ -495,6 +532,21 @@ def add_SiteServicer_to_server(servicer, server):
                     servicer.AcknowledgeProblem,
                     request_deserializer=watchword_dot_v1_dot_problems__pb2.AcknowledgeProblemRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_problems__pb2.AcknowledgeProblemResponse.SerializeToString,
+            ),
+            'GetBreakIn': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetBreakIn,
+                    request_deserializer=watchword_dot_v1_dot_break__in__pb2.GetBreakInRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_break__in__pb2.GetBreakInResponse.SerializeToString,
+            ),
+            'ChangeBreakIn': grpc.unary_unary_rpc_method_handler(
+                    servicer.ChangeBreakIn,
+                    request_deserializer=watchword_dot_v1_dot_break__in__pb2.ChangeBreakInRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_break__in__pb2.ChangeBreakInResponse.SerializeToString,
+            ),
+            'ReplaceExposed': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReplaceExposed,
+                    request_deserializer=watchword_dot_v1_dot_break__in__pb2.ReplaceExposedRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_break__in__pb2.ReplaceExposedResponse.SerializeToString,
             ),
             'ReportProblems': grpc.unary_unary_rpc_method_handler(
                     servicer.ReportProblems,
@@ -1081,6 +1133,87 @@ class Site:
             '/watchword.v1.Site/AcknowledgeProblem',
             watchword_dot_v1_dot_problems__pb2.AcknowledgeProblemRequest.SerializeToString,
             watchword_dot_v1_dot_problems__pb2.AcknowledgeProblemResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetBreakIn(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Site/GetBreakIn',
+            watchword_dot_v1_dot_break__in__pb2.GetBreakInRequest.SerializeToString,
+            watchword_dot_v1_dot_break__in__pb2.GetBreakInResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ChangeBreakIn(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Site/ChangeBreakIn',
+            watchword_dot_v1_dot_break__in__pb2.ChangeBreakInRequest.SerializeToString,
+            watchword_dot_v1_dot_break__in__pb2.ChangeBreakInResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReplaceExposed(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Site/ReplaceExposed',
+            watchword_dot_v1_dot_break__in__pb2.ReplaceExposedRequest.SerializeToString,
+            watchword_dot_v1_dot_break__in__pb2.ReplaceExposedResponse.FromString,
             options,
             channel_credentials,
             insecure,

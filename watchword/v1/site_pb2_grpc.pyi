@@ -5,6 +5,7 @@ The site's configuration: its file, its secrets, and the machines whose agents r
 
 from collections import abc as _abc
 from grpc import aio as _aio
+from watchword.v1 import break_in_pb2 as _break_in_pb2
 from watchword.v1 import problems_pb2 as _problems_pb2
 from watchword.v1 import site_pb2 as _site_pb2
 import abc as _abc_1
@@ -92,6 +93,12 @@ class SiteStub:
     """Returns the site's problems as this node knows them, also without a quorum. Roles: operator, helpdesk, auditor."""
     AcknowledgeProblem: _grpc.UnaryUnaryMultiCallable[_problems_pb2.AcknowledgeProblemRequest, _problems_pb2.AcknowledgeProblemResponse]
     """Declares a warning as intended, for a limited time. Role: operator."""
+    GetBreakIn: _grpc.UnaryUnaryMultiCallable[_break_in_pb2.GetBreakInRequest, _break_in_pb2.GetBreakInResponse]
+    """Internal: Lists what is left to do after a break-in. Roles: operator, auditor."""
+    ChangeBreakIn: _grpc.UnaryUnaryMultiCallable[_break_in_pb2.ChangeBreakInRequest, _break_in_pb2.ChangeBreakInResponse]
+    """Internal: Records a break-in, confirms a review, or accepts what is left. Role: operator."""
+    ReplaceExposed: _grpc.UnaryUnaryMultiCallable[_break_in_pb2.ReplaceExposedRequest, _break_in_pb2.ReplaceExposedResponse]
+    """Internal: Plans or makes the replacement of users' exposed secrets. Role: operator."""
     ReportProblems: _grpc.UnaryUnaryMultiCallable[_problems_pb2.ReportProblemsRequest, _problems_pb2.ReportProblemsResponse]
     """Replaces what this node knows of the problems of the caller's machine, without a log entry. Role: agent."""
     RequestCheck: _grpc.UnaryUnaryMultiCallable[_site_pb2.RequestCheckRequest, _site_pb2.RequestCheckResponse]
@@ -174,6 +181,12 @@ class SiteAsyncStub(SiteStub):
     """Returns the site's problems as this node knows them, also without a quorum. Roles: operator, helpdesk, auditor."""
     AcknowledgeProblem: _aio.UnaryUnaryMultiCallable[_problems_pb2.AcknowledgeProblemRequest, _problems_pb2.AcknowledgeProblemResponse]  # type: ignore[assignment]
     """Declares a warning as intended, for a limited time. Role: operator."""
+    GetBreakIn: _aio.UnaryUnaryMultiCallable[_break_in_pb2.GetBreakInRequest, _break_in_pb2.GetBreakInResponse]  # type: ignore[assignment]
+    """Internal: Lists what is left to do after a break-in. Roles: operator, auditor."""
+    ChangeBreakIn: _aio.UnaryUnaryMultiCallable[_break_in_pb2.ChangeBreakInRequest, _break_in_pb2.ChangeBreakInResponse]  # type: ignore[assignment]
+    """Internal: Records a break-in, confirms a review, or accepts what is left. Role: operator."""
+    ReplaceExposed: _aio.UnaryUnaryMultiCallable[_break_in_pb2.ReplaceExposedRequest, _break_in_pb2.ReplaceExposedResponse]  # type: ignore[assignment]
+    """Internal: Plans or makes the replacement of users' exposed secrets. Role: operator."""
     ReportProblems: _aio.UnaryUnaryMultiCallable[_problems_pb2.ReportProblemsRequest, _problems_pb2.ReportProblemsResponse]  # type: ignore[assignment]
     """Replaces what this node knows of the problems of the caller's machine, without a log entry. Role: agent."""
     RequestCheck: _aio.UnaryUnaryMultiCallable[_site_pb2.RequestCheckRequest, _site_pb2.RequestCheckResponse]  # type: ignore[assignment]
@@ -373,6 +386,30 @@ class SiteServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_problems_pb2.AcknowledgeProblemResponse, _abc.Awaitable[_problems_pb2.AcknowledgeProblemResponse]]:
         """Declares a warning as intended, for a limited time. Role: operator."""
+
+    @_abc_1.abstractmethod
+    def GetBreakIn(
+        self,
+        request: _break_in_pb2.GetBreakInRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_break_in_pb2.GetBreakInResponse, _abc.Awaitable[_break_in_pb2.GetBreakInResponse]]:
+        """Internal: Lists what is left to do after a break-in. Roles: operator, auditor."""
+
+    @_abc_1.abstractmethod
+    def ChangeBreakIn(
+        self,
+        request: _break_in_pb2.ChangeBreakInRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_break_in_pb2.ChangeBreakInResponse, _abc.Awaitable[_break_in_pb2.ChangeBreakInResponse]]:
+        """Internal: Records a break-in, confirms a review, or accepts what is left. Role: operator."""
+
+    @_abc_1.abstractmethod
+    def ReplaceExposed(
+        self,
+        request: _break_in_pb2.ReplaceExposedRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_break_in_pb2.ReplaceExposedResponse, _abc.Awaitable[_break_in_pb2.ReplaceExposedResponse]]:
+        """Internal: Plans or makes the replacement of users' exposed secrets. Role: operator."""
 
     @_abc_1.abstractmethod
     def ReportProblems(

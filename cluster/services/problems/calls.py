@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Final
 
+from cluster.services.break_in.calls import SiteWithBreakIn
 from cluster.services.clients.authority import Authority
 from cluster.services.core import fields
 from cluster.services.core.ports import StatusSource
@@ -12,9 +13,10 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.problems import destinations, floating, front_ends, host_name, own_accounts
 from cluster.services.problems.applications import without_password
+from cluster.services.problems.break_in import BreakInProblem
 from cluster.services.problems.listing import Listing, all_problems
 from cluster.services.site.file_facts import WebFacts, web_facts_in
-from cluster.services.site.site import Context, SiteService
+from cluster.services.site.site import Context
 from cluster.state.site import revisions, upgrades
 from cluster.state.site.acknowledgments import DAYS_MAX, ID_BYTES_MAX
 from cluster.state.site.commands import AcknowledgeProblem
@@ -30,7 +32,7 @@ from watchword.v1.site_pb2 import ListMachinesResponse
 _NAME_CHARACTERS_MAX: Final = 64
 
 
-class SiteWithProblems(SiteService):
+class SiteWithProblems(SiteWithBreakIn):
     """Agents report to every node, which keeps their reports in memory. So the list needs no quorum."""
 
     def __init__(
@@ -44,6 +46,7 @@ class SiteWithProblems(SiteService):
         self._own_accounts: list[own_accounts.OwnAccount] = []
         self._web, self._holders = WebFacts(), floating.Holders()
         self._front_ends = front_ends.FrontEnds()
+        self._break_in = BreakInProblem(lambda: gateway.state, wall_ms)
 
     async def _read_file(self) -> None:
         """Parse each revision once, in a thread. Agents' reports keep this current for the console and the metrics."""
@@ -73,6 +76,7 @@ class SiteWithProblems(SiteService):
         status, state, of_file = self._source.cluster_status(), self._gateway.state, [*self._of_file]
         of_file += host_name.problems(self._web.address, state.settings, found)
         of_file += own_accounts.problems(self._own_accounts, state)
+        of_file += self._break_in.problems()
         if status.quorum:  # otherwise this node may be the one that is cut off from the machines
             of_file += self._lasting(found)
         if upgrades.takes_options_of_0_5(state):  # until then, there is no fix
@@ -83,6 +87,7 @@ class SiteWithProblems(SiteService):
         self, request: messages.ListProblemsRequest, context: Context
     ) -> messages.ListProblemsResponse:
         await self._read_file()
+        await self._break_in.refresh()
         return await in_slices(self.problems())
 
     async def AcknowledgeProblem(

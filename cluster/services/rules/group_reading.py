@@ -31,10 +31,10 @@ def unread(sides: Sides) -> list[SourcedGroup]:
         return []
     added = {each for group in after.groups() - before.groups() for each in known.followed_for(group)}
     alike = (each for each in sorted(added) if known.bound.get(each) == before.policy.known.bound.get(each))
-    return reviewed_groups.fitting(_pending(state, list(alike)))
+    return reviewed_groups.fitting(pending(state, list(alike)))
 
 
-def _pending(state: State, groups: Sequence[SourcedGroup]) -> list[SourcedGroup]:
+def pending(state: State, groups: Sequence[SourcedGroup]) -> list[SourcedGroup]:
     """Those for which a connector in use has reported neither members nor a problem."""
     known = known_groups.of(state, state.position.stamp_ms)
     running = {lease for lease, each in known.directories.items() if each.is_running}
@@ -49,8 +49,8 @@ async def read(
         await gateway.change(ReadGroups(tuple((each.source, each.name) for each in groups)), request_id, context)
     with suppress(TimeoutError):
         async with asyncio.timeout(min(WAIT_S, 0.75 * budget_s(context.time_remaining))):
-            while _pending(gateway.state, groups):  # noqa: ASYNC110 - the state announces no changes
+            while pending(gateway.state, groups):  # noqa: ASYNC110 - the state announces no changes
                 await asyncio.sleep(_POLL_S)
     state = gateway.state
-    leases = (state.read(LEASES, each.source.encode()) for each in _pending(state, groups))
+    leases = (state.read(LEASES, each.source.encode()) for each in pending(state, groups))
     return any(each and each.is_held(state.position.stamp_ms) for each in leases)

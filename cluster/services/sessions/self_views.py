@@ -3,6 +3,7 @@
 from cluster.services.challenges.phones import last_digits
 from cluster.services.views import app_message, browser_messages, web_session_messages
 from cluster.state.apply import State
+from cluster.state.break_in import exposure
 from cluster.state.core.results import REMEMBERED_BROWSER, Decision
 from cluster.state.rules import enforcement, permitted
 from cluster.state.rules.devices import needs_approval, would_need_approval
@@ -63,6 +64,7 @@ def self_message(state: State, session: Session) -> messages.Self:
         sign_ins=[_sign_in_message(state, each) for each in sign_in_reads.list_attempts(state, session.user_id)],
         browsers=browser_messages(state, session.user_id, now_ms),
         web_sessions=web_session_messages(state, session.user_id, now_ms),
+        exposed=exposure.is_exposed(state, session),
         needs_second_proof=own_rights.needs_second_proof(session, rules),
         second_proofs=map(messages.SecondProof.ValueType, second_proofs),
         needs_portal_pin=not second_proofs and not rules.code_alone,
@@ -74,6 +76,8 @@ def _permissions(state: State, session: Session, *, has_factor: bool) -> message
     rules = OwnRules.of(state.settings)
 
     def may(right: Right) -> bool:
+        if exposure.is_exposed(state, session):
+            return False
         return not own_rights.needs_second_proof(session, rules) and own_rights.is_allowed(session, right, rules)
 
     return messages.Permissions(

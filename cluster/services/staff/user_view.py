@@ -139,7 +139,7 @@ def _may(gateway: StateGateway, command: Command, generated: bytes = b"") -> Cod
     except CallError:  # some nodes don't know the command yet
         return Code.PERMISSION_DENIED
     # The caller may do it after signing in again.
-    return Code.OK if result.field in ("session_over", "passkey_needed") else result.code
+    return Code.OK if result.field in ("session_over", "passkey_needed", "proof_exposed") else result.code
 
 
 def _allowed(gateway: StateGateway, user: UserView, tokens: Sequence[TokenView]) -> list[Remedy]:

@@ -31,6 +31,7 @@ def _is_security_setting(subject: str) -> bool:
 EVENT_KINDS: Final[Mapping[str, Kind]] = {
     "cluster_failed_over": Kind("Failover"),
     "cluster_restored": Kind("Cluster restored"),
+    "break_in_changed": Kind("Record of a break-in changed"),
     "sign_in_reported": Kind("Fraud reported", own=True),
     "user_blocked": Kind("User blocked"),  # this includes fraud that was reported in a call or in the app
     "many_users_deleted": Kind("Many users deleted"),
@@ -180,6 +181,8 @@ EVENT_KINDS: Final[Mapping[str, Kind]] = {
     "location_changed": Kind(NO_ALERT),
     "authority_changed": Kind(NO_ALERT),
     "holder_certified": Kind(NO_ALERT),
+    "break_in_reviewed": Kind(NO_ALERT),
+    "secret_retired": Kind(NO_ALERT),
 }
 
 

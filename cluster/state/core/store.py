@@ -274,6 +274,10 @@ class Transaction:
                     count += sign * (each is not None and term in table.terms(key, each))
         return count
 
+    def unchanged(self) -> "Transaction":
+        """A view without this transaction's changes."""
+        return Transaction(self._store)
+
     def count_before(self, table: Table[Any], term: bytes) -> int:
         """The number of records that have this term, without this transaction's changes."""
         return self._store.count_of(table, term)

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from cluster.state.break_in import exposure
 from cluster.state.clients.leases import check_lease
 from cluster.state.core import features
 from cluster.state.core.context import Context
@@ -234,6 +235,8 @@ def take_mail(transaction: Transaction, command: TakeMail, context: Context) -> 
         if not to or _is_outdated(mail, to, context):
             events.append(_withheld(transaction, key, mail, context))
             continue
+        if mail.kind not in _NOTICES and exposure.awaits_review(transaction, mail.user_id.encode(), to):
+            continue  # it may have a link or a PIN, so it waits for the review
         if mail.kind in _WITH_LINK and context.command_version >= features.EMAILED_LINKS:
             if not links.is_due(transaction, mail.user_id, context, for_pin=mail.kind is MailKind.CHOOSE_PIN):
                 events.append(_withheld(transaction, key, mail, context))

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.state.break_in import exposure
 from cluster.state.browsers.commands import RecheckSignIn, RememberBrowser, UseBrowser
 from cluster.state.challenges.records import LEASE_OF, PROOF_OF
 from cluster.state.clients.records import LEASES
@@ -215,7 +216,9 @@ def _offer(reads: Reads, rule: Rule, user_id: str, asks: FrontEnd) -> Outcome:
         return Outcome.NO_FACTOR
     if rule.unenrolled is Unenrolled.ENROLL and asks.can_enroll:
         return Outcome.ENROLL
-    return Outcome.EMAIL_LINK if (reads.read(USER_DETAILS, user_id.encode()) or NOBODY).mail else Outcome.NO_FACTOR
+    address = (reads.read(USER_DETAILS, user_id.encode()) or NOBODY).mail
+    is_reachable = address and not exposure.awaits_review(reads, user_id.encode(), address)
+    return Outcome.EMAIL_LINK if is_reachable else Outcome.NO_FACTOR
 
 
 def _is_forwarded(reads: Reads, rule: Rule, who: Identity, asks: FrontEnd, now_ms: int) -> bool:

@@ -1,5 +1,6 @@
 """Issues a new link to the portal, for example after a phone was lost or when a required PIN is missing."""
 
+from cluster.state.break_in import exposure
 from cluster.state.core import expiring
 from cluster.state.core.context import Context
 from cluster.state.core.records import Role
@@ -11,7 +12,7 @@ from cluster.state.mail.records import MailKind
 from cluster.state.sessions import links, self_enrollment
 from cluster.state.sessions.commands import SendEnrollment, ShowLink
 from cluster.state.sessions.records import LINKS, LINKS_MAX
-from cluster.state.sign_in import one_time_codes
+from cluster.state.sign_in import one_time_codes, working_factors
 from cluster.state.staff import protection as staff_protection
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS
 
@@ -30,6 +31,8 @@ def send_enrollment(transaction: Transaction, command: SendEnrollment, context: 
     details = transaction.read(USER_DETAILS, command.user_id.encode()) or NOBODY
     if not details.mail:
         raise Refused(Code.FAILED_PRECONDITION, "no_mail_address")
+    if exposure.awaits_review(transaction, command.user_id.encode(), details.mail):
+        raise Refused(Code.FAILED_PRECONDITION, "address_unreviewed")
     outbox.put(transaction, kind, command.user_id, details.mail, details.language, context)
     return context.done("enrolment_requested", command.user_id)
 
@@ -66,6 +69,6 @@ def _prepare(transaction: Transaction, user_id: str, context: Context) -> MailKi
     kind = links.needed(transaction, key, context.now_ms)
     if kind is None:
         raise Refused(Code.FAILED_PRECONDITION, "has_factor")
-    if kind is MailKind.ENROLMENT:
+    if kind is MailKind.ENROLMENT and not working_factors.has_any(transaction, key, context.now_ms):
         self_enrollment.start_afresh(transaction, user_id)
     return kind

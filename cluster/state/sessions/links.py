@@ -15,6 +15,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.state.break_in import exposure
 from cluster.state.challenges.records import LEASE_OF
 from cluster.state.core import expiring, features
 from cluster.state.core.context import Context, Reads
@@ -52,6 +53,8 @@ def usable(reads: Reads, key: bytes, browser: bytes, now_ms: int) -> Link | None
     link = reads.read(LINKS, key)
     if link is None or now_ms >= link.until_ms or len(browser) != BROWSER_BYTES:
         return None
+    if exposure.is_exposed(reads, link):
+        return None
     if link.holder and not compare_digest(link.holder, browser):
         return None
     key = link.user_id.encode()
@@ -68,13 +71,13 @@ def usable_for_pin(reads: Reads, key: bytes, browser: bytes, user_id: str, conte
 
 def is_needed(reads: Reads, key: bytes, now_ms: int, *, for_pin: bool) -> bool:
     """Whether the user lacks what the link is for."""
-    has_factor = working_factors.has_any(reads, key, now_ms)
+    has_factor = working_factors.has_any(reads, key, now_ms) and not exposure.recovery_of(reads, key).needs_link
     return has_factor and may_choose_pin(reads, key) if for_pin else not has_factor
 
 
 def lacks_pin(reads: Reads, key: bytes) -> bool:
     """Whether the user needs a PIN, and has none."""
-    return reads.packed(PINS, key) is None and _needs_pin(reads, key)
+    return reads.packed(PINS, key) is None and needs_pin(reads, key)
 
 
 def may_choose_pin(reads: Reads, key: bytes) -> bool:
@@ -83,10 +86,10 @@ def may_choose_pin(reads: Reads, key: bytes) -> bool:
     An imported PIN may be empty or have letters, which its hash does not show. A link can replace it until it is used.
     """
     pin = reads.read(PINS, key)
-    return (pin is None or pin.imported) and _needs_pin(reads, key)
+    return (pin is None or pin.imported) and needs_pin(reads, key)
 
 
-def _needs_pin(reads: Reads, key: bytes) -> bool:
+def needs_pin(reads: Reads, key: bytes) -> bool:
     settings, details = reads.read(SETTINGS, SINGLE), reads.read(USER_DETAILS, key) or NOBODY
     is_required = settings is not None and settings.oath_pin == OathPin.REQUIRED
     return is_required or (details.pin_mode and not methods_of(reads, details).isdisjoint(LEASE_OF))
@@ -123,7 +126,8 @@ def with_link(transaction: Transaction, mail_id: bytes, mail: Mail, context: Con
     An email that may already have been sent keeps its link. An older node supplies no random bytes, so no link is
     added.
     """
-    if mail.link and transaction.packed(LINKS, expiring.key_of(mail.link)) is not None:
+    earlier = transaction.read(LINKS, expiring.key_of(mail.link)) if mail.link else None
+    if earlier is not None and not exposure.is_exposed(transaction, earlier):
         return mail
     if len(context.generated) != RANDOM_BYTES or transaction.count(LINKS) >= LINKS_MAX:
         return mail
@@ -144,7 +148,9 @@ def put(
     if context.command_version >= features.REVOCATION:
         sessions.end_those(transaction, user_id, lambda _, each: each.proof is Proof.LINK or each.for_pin)
     key = expiring.key_of(secret)
-    transaction.write(LINKS, key, Link(user_id, until_ms, for_pin=for_pin, shown=shown))
+    transaction.write(
+        LINKS, key, Link(user_id, until_ms, for_pin=for_pin, shown=shown, stamp=exposure.stamp_of(transaction))
+    )
     sessions.write_access(transaction, user_id, replace(sessions.access_of(transaction, user_id), link=key))
     return secret
 

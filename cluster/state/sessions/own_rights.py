@@ -5,6 +5,7 @@ from typing import Final, Literal
 from msgspec.structs import replace
 
 from cluster.state.app.records import APP_DEVICES
+from cluster.state.break_in import exposure
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
@@ -44,8 +45,13 @@ def is_allowed(session: Session, right: Right, rules: OwnRules) -> bool:
 
 
 def check(reads: Reads, key: bytes, right: Right | None, context: Context) -> Session:
-    """The session, if it allows this. FAILED_PRECONDITION: `session_over`, `password_needed` or `not_by_oneself`."""
+    """The session, if it allows this.
+
+    FAILED_PRECONDITION: `session_over`, `proof_exposed`, `password_needed` or `not_by_oneself`.
+    """
     session = sessions.session_of(reads, key, context.now_ms, for_pin=right == "pin")
+    if exposure.is_exposed(reads, session):
+        raise Refused(Code.FAILED_PRECONDITION, "proof_exposed")
     if needs_second_proof(session, context.rules.own):
         raise Refused(Code.FAILED_PRECONDITION, "password_needed")
     if right is not None and not is_allowed(session, right, context.rules.own):

@@ -180,6 +180,7 @@ def _opened(
         user_id,
         proof,
         context,
+        token_id=result.token_id,
         confirmed=confirmed,
         for_pin=for_pin,
         by_earlier_passkey=by_earlier_passkey,

@@ -64,6 +64,7 @@ class Session(Record, frozen=True):
     address: str = ""  # in the console: the IP address from which it was opened
     passkey: str = ""  # in a portal: the token id of the passkey that opened it
     account: str = ""  # the directory account whose password was given in it
+    stamp: int = 0  # that of the latest break-in, unless the intruder could have given the proof
 
 
 class Link(Record, frozen=True):
@@ -74,6 +75,7 @@ class Link(Record, frozen=True):
     holder: bytes = b""  # the digest of the browser in which the button was pressed
     for_pin: bool = False
     shown: bool = False  # to an operator, instead of emailed
+    stamp: int = 0  # that of the latest break-in when the link was made
 
 
 class CallerCheck(Record, frozen=True):
@@ -110,8 +112,8 @@ def _spent_by(_key: bytes, packed: bytes) -> tuple[bytes, ...]:
 
 
 # In portals and the console, by `expiring.key_of`.
-SESSIONS: Final[Table[Session]] = Table("sessions", Session, later_fields=9, in_order=True, terms=_opened_by)
-LINKS: Final = Table("links", Link, later_fields=1, in_order=True)  # to the portal, by `expiring.key_of`
+SESSIONS: Final[Table[Session]] = Table("sessions", Session, later_fields=10, in_order=True, terms=_opened_by)
+LINKS: Final = Table("links", Link, later_fields=2, in_order=True)  # to the portal, by `expiring.key_of`
 # The challenges that were answered, by `expiring.key_of`. Each has its client, or True before features.SHARED_TABLES.
 SPENT: Final[Table[bool | str]] = Table("spent", cast("type[bool | str]", bool | str), in_order=True, terms=_spent_by)
 SELF_ENROLLED: Final = Table("self_enrolled", bool, of_user=RESTORED, revoked=KEPT)  # see `self_enrollment`

@@ -18,6 +18,7 @@ from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Event, Reason, Result
 from cluster.state.core.store import ERASED, ERASED_IF_LOST, OF_A_USER, Table, Transaction
 from cluster.state.mail import outbox
+from cluster.state.mail.commands import FinishMail
 from cluster.state.sessions import sessions
 from cluster.state.sessions.commands import OfSession
 from cluster.state.sessions.records import LINKS
@@ -27,7 +28,7 @@ from cluster.state.tokens.records import TOKENS, TokenStatus
 from cluster.state.users import deleted_users
 from cluster.state.users.records import NOBODY, USER_DETAILS
 
-_ALWAYS: Final = frozenset({"user_disabled", "user_left", "user_blocked", "phone_lost"})
+_ALWAYS: Final = frozenset({"user_disabled", "user_left", "user_blocked", "phone_lost", "secret_retired"})
 # These also delete unsent emails with links. A user who is only disabled keeps the welcome email, for the return.
 _OF_THEFT: Final = frozenset({"user_blocked", "phone_lost"})
 _OF_TOKENS: Final = frozenset({"token_deleted", "token_disabled", "token_unassigned"})
@@ -43,6 +44,8 @@ def follow(before: Reads, transaction: Transaction, command: Command, result: Re
     for event in result.events:
         if event.kind in _WATCHED and event.user_id and _revokes(before, transaction, event):
             _end_sessions(transaction, event.user_id, command.session if isinstance(command, OfSession) else b"")
+            if not isinstance(command, FinishMail):  # after a break-in, sending a link is what retires the old devices
+                _end_link(transaction, event.user_id)
             _erase(transaction, event, context)
             forgetting.forget_all(transaction, event.user_id, context)
             ended = _end_challenge(transaction, event.user_id, context)
@@ -78,13 +81,18 @@ def _erase(transaction: Transaction, event: Event, context: Context) -> None:
 
 
 def _end_sessions(transaction: Transaction, user_id: str, kept: bytes) -> None:
-    """End the user's sessions except `kept`, the link, the activation codes, and a caller verification."""
+    """End the user's sessions except `kept`, the activation codes, and a caller verification."""
     sessions.end_others(transaction, user_id, kept)
     own = sessions.access_of(transaction, user_id)
-    transaction.delete(LINKS, own.link)
     for each in own.activations:
         transaction.delete(ACTIVATIONS, each)
-    sessions.write_access(transaction, user_id, replace(own, link=b"", activations=(), caller_check=None))
+    sessions.write_access(transaction, user_id, replace(own, activations=(), caller_check=None))
+
+
+def _end_link(transaction: Transaction, user_id: str) -> None:
+    own = sessions.access_of(transaction, user_id)
+    transaction.delete(LINKS, own.link)
+    sessions.write_access(transaction, user_id, replace(own, link=b""))
 
 
 def _end_challenge(transaction: Transaction, user_id: str, context: Context) -> tuple[Event, ...]:

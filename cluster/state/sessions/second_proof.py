@@ -14,6 +14,7 @@ from typing import Final
 
 import msgspec
 
+from cluster.state.break_in import exposure
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Reason, Refused, Result
 from cluster.state.core.store import Transaction
@@ -58,6 +59,8 @@ def available(reads: Reads, user_id: str) -> tuple[SecondProof, ...]:
 def may_use_email(reads: Reads, user_id: str) -> bool:
     """Whether the user has an email address that may serve as a proof. Other users can choose a PIN for the portal."""
     details = reads.read(USER_DETAILS, user_id.encode()) or NOBODY
+    if exposure.awaits_review(reads, user_id.encode(), details.mail):
+        return False
     return bool(details.mail) and not staff_protection.is_protected(reads, user_id)
 
 

@@ -11,6 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.state.app.records import ACTIVATIONS
+from cluster.state.break_in import exposure
 from cluster.state.browsers.records import BROWSERS, WEB_SESSIONS
 from cluster.state.core import expiring, features, shares
 from cluster.state.core.context import Context, Reads, command_version_of
@@ -47,6 +48,7 @@ def begin(
     proof: Proof,
     context: Context,
     *,
+    token_id: str,
     confirmed: bool,
     in_console: bool = False,
     for_pin: bool = False,
@@ -69,6 +71,9 @@ def begin(
     )
     is_self_enrolled = transaction.packed(SELF_ENROLLED, user_id.encode()) is not None
     session = replace(session, self_enrolled=is_self_enrolled, added_with=added_with)
+    # A session that sets the first PIN also rests on a link, which the intruder doesn't have.
+    if for_pin or not exposure.is_exposed_proof(transaction.unchanged(), user_id.encode(), token_id, context.now_ms):
+        session = replace(session, stamp=exposure.stamp_of(transaction))
     transaction.write(SESSIONS, key, session)
     write_access(transaction, user_id, replace(own, sessions=(*open_, key)))
     kind = "console_opened" if in_console else "session_opened"

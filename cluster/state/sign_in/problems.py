@@ -10,6 +10,8 @@ from enum import IntEnum
 from typing import Final, NamedTuple
 
 from cluster.state.apply import State
+from cluster.state.break_in import exposure
+from cluster.state.break_in.records import Kind as Work
 from cluster.state.challenges import rate_limits
 from cluster.state.challenges.first_method import Screen, first_method
 from cluster.state.challenges.records import COUNTRIES, LEASE_OF, USER_CHALLENGES, UserChallenges
@@ -97,6 +99,8 @@ class Kind(IntEnum):
     NOT_PERMITTED = 62
     NO_PASSWORD_TRIES = 70
     REFUSED = 71
+    ADDRESS_UNREVIEWED = 80
+    EXPOSED = 81
 
 
 class Remedy(IntEnum):
@@ -211,6 +215,7 @@ def explain(
     seen_ms = max([tried_ms, *(each.latest.at_ms for each in refusals.of_user(state, key))])
     if not problems and seen_ms < now_ms - QUIET_MS:
         problems = (Problem(Kind.NOT_SEEN, (Remedy.TRY_AGAIN,), seen_ms),)
+    problems += tuple(_of_break_in(case))
     return Explained(problems, () if offline or barred else works)
 
 
@@ -294,6 +299,14 @@ def _of_deletion(case: _Case) -> Iterator[Problem]:
         yield Problem(
             Kind.RESTORABLE, (Remedy.RESTORE_USER,), since_ms, until_ms, len(deleted.devices), detail=permanent_id
         )
+
+
+def _of_break_in(case: _Case) -> Iterator[Problem]:
+    left = {each.kind for each in exposure.of_user(case.state, case.key, case.now_ms)}
+    if Work.EMAILS in left:
+        yield Problem(Kind.ADDRESS_UNREVIEWED)
+    if left - {Work.EMAILS, Work.PINS}:
+        yield Problem(Kind.EXPOSED)
 
 
 # Problems with the password, and other refusals by front ends
@@ -425,7 +438,7 @@ def _of_link(case: _Case) -> Iterator[Problem]:
     """Yield the status of the user's link and of the email that carries it."""
     link = case.state.read(LINKS, sessions.access_of(case.state, case.key.decode()).link)
     is_good = link is not None and links.is_needed(case.state, case.key, case.now_ms, for_pin=link.for_pin)
-    if link is not None and is_good and case.now_ms < link.until_ms:
+    if link is not None and is_good and case.now_ms < link.until_ms and not exposure.is_exposed(case.state, link):
         since_ms = link.until_ms - case.rules.own.link_ms
         is_opened = bool(link.holder) and not link.for_pin
         yield Problem(Kind.LINK_UNUSED, (Remedy.SEND_LINK,), since_ms, link.until_ms, int(is_opened))

@@ -7,6 +7,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from cluster.state.break_in import exposure
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Decision, Reason, Refused, Result
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
@@ -68,6 +69,8 @@ def _with_word(transaction: Transaction, result: Result, context: Context) -> Re
         return replace(result, value="")
     token = transaction.read(TOKENS, result.token_id.encode())
     if token is None:  # the code of a text message
+        return replace(_NOT_A_DEVICE, events=result.events)
+    if exposure.is_exposed_proof(transaction, token.user_id.encode(), result.token_id, context.now_ms):
         return replace(_NOT_A_DEVICE, events=result.events)
     check = _open_check(transaction, token.user_id, context)
     if check is None:

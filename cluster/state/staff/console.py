@@ -106,7 +106,9 @@ def _opened(transaction: Transaction, user_id: str, result: Result, context: Con
     if is_locked(attempts.lockout_of(transaction, key), context.now_ms):
         return replace(result, reason=Reason.LOCKED, value="")  # passkey verification ignores lockouts
     proof = proof_of(transaction, result.token_id)
-    session, event = sessions.begin(transaction, user_id, proof, context, confirmed=confirmed, in_console=True)
+    session, event = sessions.begin(
+        transaction, user_id, proof, context, token_id=result.token_id, confirmed=confirmed, in_console=True
+    )
     if context.command_version >= features.CONSOLE_ADDRESSES and (opened := transaction.read(SESSIONS, session)):
         address = next((each.address for each in result.events if each.address), "")
         transaction.write(SESSIONS, session, replace(opened, address=address))
@@ -182,11 +184,11 @@ def role_of(reads: Reads, user_id: str, now_ms: int) -> Role | None:
 
 def roles_of(reads: Reads, user_id: str, now_ms: int) -> frozenset[Role]:
     """Return the roles of a console identity. It has none without an open session that is confirmed."""
-    role = role_of(reads, user_id, now_ms) if any(_confirmed(reads, user_id, now_ms)) else None
+    role = role_of(reads, user_id, now_ms) if any(confirmed_sessions(reads, user_id, now_ms)) else None
     return frozenset() if role is None else frozenset({role})
 
 
-def _confirmed(reads: Reads, user_id: str, now_ms: int) -> Iterator[Session]:
+def confirmed_sessions(reads: Reads, user_id: str, now_ms: int) -> Iterator[Session]:
     """Yield the user's open console sessions that are confirmed, which normally takes more than a code."""
     for each in sessions.access_of(reads, user_id).sessions:
         session = reads.read(SESSIONS, each)
@@ -201,7 +203,7 @@ def with_address(reads: Reads, result: Result, context: Context) -> Result:
     """
     if context.person is None:
         return result
-    addresses = {each.address for each in _confirmed(reads, context.person, context.now_ms)}
+    addresses = {each.address for each in confirmed_sessions(reads, context.person, context.now_ms)}
     if len(addresses) != 1:
         return result
     (address,) = addresses
@@ -218,7 +220,7 @@ def has_recent_passkey(session: Session, now_ms: int) -> bool:
 
 def _check_passkey(reads: Reads, context: Context) -> None:
     """The log names only the user. The gate has checked that the call came in this very session."""
-    open_ones = () if context.person is None else _confirmed(reads, context.person, context.now_ms)
+    open_ones = () if context.person is None else confirmed_sessions(reads, context.person, context.now_ms)
     if not any(has_recent_passkey(each, context.now_ms) for each in open_ones):
         raise Refused(Code.FAILED_PRECONDITION, "passkey_needed")
 
@@ -241,6 +243,6 @@ def check_others(transaction: Transaction, command: Command, context: Context) -
         if user_id == context.person or (is_staff and Role.OPERATOR not in context.roles):
             raise Refused(Code.PERMISSION_DENIED, "user_id")
     if context.person is not None and isinstance(command, IssueBypass):
-        begun = (each.until_ms - SESSION_MS for each in _confirmed(transaction, context.person, context.now_ms))
+        begun = (each.until_ms - SESSION_MS for each in confirmed_sessions(transaction, context.person, context.now_ms))
         if max(begun, default=0) < context.now_ms - PROOF_MS:
             raise Refused(Code.FAILED_PRECONDITION, "session_over")

@@ -1,11 +1,13 @@
 """Remembers deleted OATH tokens, so that an import can warn before it adds one of them again.
 
-Only a hash of the secret is kept, which names neither a user nor a serial number.
+Only a hash of the secret is kept, which names neither a user nor a serial number. Its record is False if the
+token was added after the new keys of a break-in.
 """
 
 from hashlib import sha256
 from typing import Final
 
+from cluster.state.break_in import exposure
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.store import Transaction
@@ -24,12 +26,20 @@ def remember(transaction: Transaction, token: Token, context: Context) -> None:
     ):
         return
     if transaction.count(DELETED_TOKENS) < REMEMBERED_MAX:
-        transaction.write(DELETED_TOKENS, _key(token.secret), True)
+        break_in = exposure.open_break_in(transaction)
+        is_old = break_in is None or exposure.is_old(break_in, token.created_ms)
+        transaction.write(DELETED_TOKENS, _key(token.secret), is_old)
 
 
 def was_deleted(reads: Reads, secret: bytes) -> bool:
     """Whether a token with this secret was ever deleted."""
     return reads.packed(DELETED_TOKENS, _key(secret)) is not None
+
+
+def date_for(reads: Reads, secret: bytes, now_ms: int) -> int:
+    """The creation time for a new token. A secret from before a break-in stays exposed when it is imported again."""
+    break_in = exposure.open_break_in(reads)
+    return min(now_ms, break_in.stamp) if break_in and reads.read(DELETED_TOKENS, _key(secret)) else now_ms
 
 
 def _key(secret: bytes) -> bytes:

@@ -80,7 +80,7 @@ def new_token(transaction: Transaction, command: AddToken, context: Context) -> 
         digits=command.digits,
         period_s=command.period_s,
         secret=secret,
-        created_ms=context.now_ms,
+        created_ms=deleted_tokens.date_for(transaction, secret, context.now_ms),
         counter=command.counter,
         last_step=used.last_step if used else STEP_NONE,
         drift_steps=used.drift_steps if used else 0,

@@ -1,0 +1,1 @@
+"""The calls for the recovery from a break-in."""

@@ -1,0 +1,60 @@
+"""The problem that counts what is left to do after a break-in."""
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable
+from typing import Final
+
+from cluster.services.break_in import remaining
+from cluster.services.core.slices import in_slices
+from cluster.state.apply import State
+from cluster.state.break_in import exposure
+from cluster.state.break_in.records import BreakIn
+from watchword.break_in import summary_of
+from watchword.problems import warning
+from watchword.v1.problems_pb2 import SiteProblem
+
+WAIT_S: Final = 1.0
+SLOWER_WHEN_DONE: Final = 20  # work can return, for example with a deleted user who is restored
+
+
+class BreakInProblem:
+    """Counting reads every user, so it runs in the background, and then pauses for a second for each 1,000 users."""
+
+    def __init__(self, state: Callable[[], State], wall_ms: Callable[[], int]) -> None:
+        self._state, self._wall_ms = state, wall_ms
+        self._counted: BreakIn | None = None
+        self._counts = Counter[str]()
+        self._index = self._at_ms = 0
+        self._task: asyncio.Task[None] | None = None
+
+    def problems(self) -> list[SiteProblem]:
+        """The problem as it was last counted. Without a count, the work is not known to be done."""
+        if (break_in := exposure.open_break_in(self._state())) is None:
+            return []
+        self._start(break_in)
+        if not self._counts and self._counted == break_in:
+            return []
+        left = summary_of(self._counts) or "not counted yet"
+        text = f"the recovery from the break-in is not finished ({left}); to continue, run: watchword break-in status"
+        return [warning("break_in", text, since_ms=break_in.recorded_ms, cause=left)]
+
+    async def refresh(self) -> None:
+        """Wait briefly for a new count, if one is due."""
+        if break_in := exposure.open_break_in(self._state()):
+            self._start(break_in)
+            if self._task:
+                await asyncio.wait([self._task], timeout=WAIT_S)
+
+    def _start(self, break_in: BreakIn) -> None:
+        state = self._state()
+        thousands = sum(map(state.count, remaining.OWNERS.values())) // 1_000
+        pause_ms = 1_000 * thousands * (1 if self._counts else SLOWER_WHEN_DONE)
+        is_due = state.position.index != self._index and abs(self._wall_ms() - self._at_ms) >= pause_ms
+        if (is_due or self._counted != break_in) and (self._task is None or self._task.done()):
+            self._task = asyncio.create_task(self._count(state, break_in))
+
+    async def _count(self, state: State, break_in: BreakIn) -> None:
+        index = state.position.index
+        self._counts = await in_slices(remaining.counted(state, break_in))
+        self._counted, self._index, self._at_ms = break_in, index, self._wall_ms()

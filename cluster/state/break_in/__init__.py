@@ -1,0 +1,1 @@
+"""The record of a break-in, what it has exposed, and how that is replaced."""

@@ -1,0 +1,152 @@
+"""Notes the progress that ordinary commands make after a break-in.
+
+Apply calls `follow` after every command, so no handler can forget it.
+"""
+
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from cluster.state.app.commands import IssueActivation
+from cluster.state.app.records import ACTIVATIONS
+from cluster.state.break_in import exposure, replacing, reviews, site_secrets
+from cluster.state.break_in.records import ADDRESSES, BREAK_IN, RECOVERIES, BreakIn, Kind
+from cluster.state.clients.records import ISSUING_KEY
+from cluster.state.core import expiring
+from cluster.state.core.commands import Command
+from cluster.state.core.context import Context, Reads
+from cluster.state.core.results import Code, Event, Refused, Result
+from cluster.state.core.store import SINGLE, Table, Transaction
+from cluster.state.mail.commands import FinishMail, Outcome
+from cluster.state.mail.records import MAILS
+from cluster.state.members import key_rotation
+from cluster.state.rules.records import DIRECTORY_REPORTS
+from cluster.state.sessions import sessions
+from cluster.state.sessions.commands import ConfirmOwnPhone
+from cluster.state.sessions.records import LINKS
+from cluster.state.sign_in.commands import ChangePin, IssueBypass, IssueRecoveryCodes, SetPin
+from cluster.state.sign_in.records import BYPASSES, PINS
+from cluster.state.staff import console
+from cluster.state.tokens.commands import AddToken, AssignToken
+from cluster.state.tokens.records import TOKENS, TokenStatus
+from cluster.state.users.commands import PutUser, RestoreUser
+from cluster.state.users.records import NOBODY, USER_DETAILS
+
+# With these commands, staff in the console and API keys can get a method of a user into their own hands.
+_SUPPLYING: Final = (AddToken, AssignToken, IssueActivation, IssueBypass, IssueRecoveryCodes, SetPin)
+
+
+def follow(before: Reads, transaction: Transaction, command: Command, result: Result, context: Context) -> Result:
+    """`before` is the state before the command. FAILED_PRECONDITION: `proof_exposed`, `review_pending`."""
+    if (break_in := before.read(BREAK_IN, SINGLE)) is None or isinstance(command, RestoreUser):
+        return result
+    if doubt := _doubt_about_caller(before, context):
+        if isinstance(command, _SUPPLYING):
+            raise Refused(Code.FAILED_PRECONDITION, doubt)
+    elif not break_in.keys_ms and not break_in.is_accepted:
+        _follow_keys(transaction, break_in, result, context)
+    elif not isinstance(command, PutUser) or not command.lease or Kind.SITE in break_in.confirmed:
+        _trust_addresses(before, transaction, command, context)
+        _trust_pins(before, transaction, command, result, context)
+    events = [
+        *_follow_mail(before, transaction, command, context),
+        *_follow_methods(before, transaction, command, context),
+    ]
+    return replace(result, events=(*result.events, *events)) if events else result
+
+
+def _doubt_about_caller(reads: Reads, context: Context) -> str:
+    """Why the caller may be the intruder, or an empty string.
+
+    API keys outlast a new authority, and are reviewed with the staff. For the console, the log names only the staff
+    member, so any of that member's open sessions counts.
+    """
+    if context.is_api_key and (break_in := exposure.open_break_in(reads)) and Kind.STAFF not in break_in.confirmed:
+        return "review_pending"
+    own = () if context.person is None else console.confirmed_sessions(reads, context.person, context.now_ms)
+    return "proof_exposed" if any(exposure.is_exposed(reads, each) for each in own) else ""
+
+
+def _written(transaction: Transaction, table: Table[Any]) -> list[bytes]:
+    return sorted(key for (name, key), packed in transaction.writes.items() if name == table.name and packed)
+
+
+def _follow_keys(transaction: Transaction, break_in: BreakIn, result: Result, context: Context) -> None:
+    """The authority counts only after the key-encryption key, since the old one would reveal it in the next backup."""
+    is_exchanged = any(each.kind == "kek_exchanged" for each in result.events)
+    if is_exchanged and key_rotation.rotation(transaction).asked_ms >= break_in.recorded_ms:
+        transaction.write(BREAK_IN, SINGLE, replace(break_in, has_new_kek=True))
+    if not break_in.has_new_kek or not _written(transaction, ISSUING_KEY):
+        return
+    transaction.write(BREAK_IN, SINGLE, replace(break_in, keys_ms=reviews.next_stamp(transaction, context.now_ms)))
+    site_secrets.note_exposed(transaction, transaction)
+    # The thief could issue these until now. They are short-lived, so they end here, as they do in a restore.
+    for key in transaction.keys(BYPASSES):
+        transaction.delete(BYPASSES, key)
+    for key in transaction.keys(ACTIVATIONS):
+        if activation := transaction.read(ACTIVATIONS, key):
+            own = sessions.access_of(transaction, activation.user_id)
+            sessions.write_access(transaction, activation.user_id, replace(own, activations=()))
+            transaction.delete(ACTIVATIONS, key)
+
+
+def _earlier_keys(command: Command, key: bytes) -> tuple[bytes, ...]:
+    """The keys under which a user may have been stored before the command. A rename makes nothing new."""
+    return (key, command.former_user_id.encode()) if isinstance(command, PutUser) else (key,)
+
+
+def _trust_addresses(before: Reads, transaction: Transaction, command: Command, context: Context) -> None:
+    """An address needs no review if it is new, or if a directory has supplied it again."""
+    for key in _written(transaction, USER_DETAILS):
+        earlier = [before.read(USER_DETAILS, each) or NOBODY for each in _earlier_keys(command, key)]
+        old = {address for each in earlier for address in (each.mail, *each.phones, *each.phones_before)}
+        details = transaction.read(USER_DETAILS, key) or NOBODY
+        exposure.trust(transaction, key, {details.mail, *details.phones} - old, context.now_ms)
+    if isinstance(command, PutUser) and transaction.packed(DIRECTORY_REPORTS, command.lease.encode()) is not None:
+        key = command.user_id.encode()
+        details = transaction.read(USER_DETAILS, key) or NOBODY
+        supplied = [text for name, text in command.values if name in ADDRESSES and text == getattr(details, name)]
+        exposure.trust(transaction, key, supplied, context.now_ms)
+
+
+def _trust_pins(before: Reads, transaction: Transaction, command: Command, result: Result, context: Context) -> None:
+    """A PIN is not new if it was imported, or if the intruder could have chosen it with an exposed code."""
+    for key in _written(transaction, PINS):
+        pin, earlier = transaction.read(PINS, key), (before.read(PINS, each) for each in _earlier_keys(command, key))
+        if pin is None or pin.imported or any(each and each.version == pin.version for each in earlier):
+            continue
+        if not (
+            isinstance(command, ChangePin) and exposure.is_exposed_proof(before, key, result.value, context.now_ms)
+        ):
+            exposure.trust(transaction, key, [exposure.pin_name(pin)], context.now_ms)
+
+
+def _follow_mail(before: Reads, transaction: Transaction, command: Command, context: Context) -> list[Event]:
+    """Retire what a user has kept until now, if a mail server has accepted a link that still works."""
+    if not isinstance(command, FinishMail) or command.outcome is not Outcome.SENT:
+        return []
+    mail = before.read(MAILS, command.mail_id)
+    if mail is None or not mail.link or before.packed(LINKS, expiring.key_of(mail.link)) is None:
+        return []
+    return _finish(transaction, mail.user_id, context, needs_link=True)
+
+
+def _follow_methods(before: Reads, transaction: Transaction, command: Command, context: Context) -> list[Event]:
+    """A user who has got a new method needs no link anymore, and no exposed device."""
+    users, stamp = [], exposure.stamp_of(before)
+    for key in _written(transaction, TOKENS):
+        old, new = before.read(TOKENS, key), transaction.read(TOKENS, key)
+        was_unusable = old is None or old.status is TokenStatus.PENDING or not old.user_id
+        if was_unusable and new and new.status is TokenStatus.ACTIVE and new.created_ms > stamp:
+            users.append(new.user_id)
+    if isinstance(command, ConfirmOwnPhone):
+        users += map(bytes.decode, _written(transaction, USER_DETAILS))
+    return [event for each in users for event in _finish(transaction, each, context, needs_link=False)]
+
+
+def _finish(transaction: Transaction, user_id: str, context: Context, *, needs_link: bool) -> list[Event]:
+    own = exposure.recovery_of(transaction, user_id.encode())
+    if not own.needs_link:
+        return []
+    transaction.write(RECOVERIES, user_id.encode(), replace(own, needs_link=needs_link, retiring=()))
+    return replacing.retire(transaction, user_id, own.retiring, context)

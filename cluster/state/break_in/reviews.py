@@ -1,0 +1,89 @@
+"""Records a break-in, and the operator's reviews of what the intruder may have changed."""
+
+from hashlib import sha256
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from cluster.state.break_in import exposure
+from cluster.state.break_in.commands import ChangeBreakIn, Step
+from cluster.state.break_in.fates import tables_of
+from cluster.state.break_in.records import BREAK_IN, REVIEWED_AS_A_WHOLE, REVIEWED_BY_USER, BreakIn, Kind
+from cluster.state.clients import connectors
+from cluster.state.core.context import Context, Reads
+from cluster.state.core.results import Code, Refused, Result
+from cluster.state.core.store import SINGLE, TABLES, Table, Transaction
+from cluster.state.core.vocabulary import handles
+from cluster.state.rules.records import DIRECTORY_REPORTS
+
+ENTRIES_MAX: Final = 100  # in one command
+
+
+@handles(ChangeBreakIn)
+def change_break_in(transaction: Transaction, command: ChangeBreakIn, context: Context) -> Result:
+    """FAILED_PRECONDITION: `no_break_in`, `keys_exposed`, `list_changed`."""
+    if not 0 <= command.began_ms <= context.now_ms:
+        raise Refused(Code.INVALID_ARGUMENT, "began_ms")
+    if command.step is Step.RECORD:
+        earlier = exposure.open_break_in(transaction)  # its passkeys may still await their review
+        began_ms = min(command.began_ms, earlier.began_ms) if earlier else command.began_ms
+        transaction.write(BREAK_IN, SINGLE, BreakIn(next_stamp(transaction, context.now_ms), began_ms))
+        return context.changed("break_in_changed", f"record {began_ms}")
+    if command.step is Step.CONFIRM:
+        return _confirm(transaction, command, context)
+    break_in = existing(transaction)
+    if command.step is Step.ACCEPT:
+        transaction.write(BREAK_IN, SINGLE, replace(break_in, is_accepted=True))
+        return context.changed("break_in_changed", "accept")
+    if command.began_ms > break_in.recorded_ms:
+        raise Refused(Code.INVALID_ARGUMENT, "began_ms")
+    transaction.write(BREAK_IN, SINGLE, replace(break_in, began_ms=command.began_ms))
+    return context.changed("break_in_changed", f"began {command.began_ms}")
+
+
+def next_stamp(reads: Reads, now_ms: int) -> int:
+    """The present time, unless that would repeat a stamp."""
+    return max(now_ms, exposure.stamp_of(reads) + 1)
+
+
+def existing(reads: Reads) -> BreakIn:
+    if (found := exposure.open_break_in(reads)) is None:
+        raise Refused(Code.FAILED_PRECONDITION, "no_break_in")
+    return found
+
+
+def with_new_keys(reads: Reads) -> BreakIn:
+    """The open break-in. Before the keys are new, the intruder could undo any review, and read any new secret."""
+    if not (found := existing(reads)).keys_ms:
+        raise Refused(Code.FAILED_PRECONDITION, "keys_exposed")
+    return found
+
+
+def version_of(reads: Reads, kind: Kind) -> str:
+    """A digest of a list that is reviewed as a whole."""
+    tables: list[Table[Any]] = [TABLES[name] for name in tables_of(kind)]
+    records = [[(key, reads.packed(table, key)) for key in reads.keys(table)] for table in tables]
+    return sha256(msgspec.msgpack.encode(records)).hexdigest()
+
+
+def _confirm(transaction: Transaction, command: ChangeBreakIn, context: Context) -> Result:
+    break_in, kind = with_new_keys(transaction), command.kind
+    if kind is None or kind not in (*REVIEWED_AS_A_WHOLE, *REVIEWED_BY_USER):
+        raise Refused(Code.INVALID_ARGUMENT, "kind")
+    if len(command.entries) > ENTRIES_MAX:
+        raise Refused(Code.INVALID_ARGUMENT, "entries")
+    if kind in REVIEWED_BY_USER:
+        events = []
+        for user_id, name in command.entries:
+            if (kind, name) in exposure.of_user(transaction, user_id.encode(), context.now_ms):
+                exposure.trust(transaction, user_id.encode(), [name], context.now_ms)
+                events.append(context.change("break_in_reviewed", kind.value, user_id))
+        return Result(Code.OK, events=tuple(events))
+    if command.version != version_of(transaction, kind):
+        raise Refused(Code.FAILED_PRECONDITION, "list_changed")
+    transaction.write(BREAK_IN, SINGLE, replace(break_in, confirmed=tuple(sorted({*break_in.confirmed, kind}))))
+    if kind is Kind.SITE:  # the directories are now known to be the organization's own, so their addresses count
+        for lease in transaction.keys(DIRECTORY_REPORTS):
+            connectors.ask_for_run(transaction, lease.decode(), context)
+    return context.changed("break_in_reviewed", kind.value)

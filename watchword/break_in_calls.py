@@ -1,0 +1,48 @@
+"""The client's calls for the recovery from a break-in. They are internal: only `watchword break-in` uses them."""
+
+from collections.abc import Sequence
+
+from watchword.calls import Calls, newer_call
+from watchword.v1 import break_in_pb2 as messages
+from watchword.verification import text
+
+
+class BreakInCalls(Calls):
+    """A part of `watchword.client.Client`."""
+
+    async def get_break_in(self) -> messages.GetBreakInResponse:
+        """Internal: all that is left to do, with the items of all pages."""
+        request, whole = messages.GetBreakInRequest(), messages.GetBreakInResponse()
+        while True:
+            with newer_call():
+                page = await self._call(lambda stubs: stubs.site.GetBreakIn, request)
+            whole.MergeFrom(page)
+            if not page.next_after:
+                return whole
+            request.after = page.next_after
+
+    async def change_break_in(
+        self,
+        step: str,
+        *,
+        began_ms: int = 0,
+        kind: str = "",
+        version: str = "",
+        items: Sequence[messages.BreakInItem] = (),
+    ) -> None:
+        """Internal: ChangeBreakInRequest describes the arguments."""
+        request = messages.ChangeBreakInRequest(
+            request_id=self._request_id(None), step=step, began_ms=began_ms, kind=kind, version=version, items=items
+        )
+        with newer_call():
+            await self._call(lambda stubs: stubs.site.ChangeBreakIn, request)
+
+    async def replace_exposed(
+        self, also: Sequence[str], *, owners: Sequence[bytes] = (), group: str = "", after: bytes = b""
+    ) -> messages.ReplaceExposedResponse:
+        """Internal: replace the secrets of `owners`. Without any, return a page of the plan."""
+        request = messages.ReplaceExposedRequest(
+            request_id=self._request_id(None), also=also, owners=owners, group=text("group", group), after=after
+        )
+        with newer_call():
+            return await self._call(lambda stubs: stubs.site.ReplaceExposed, request)
