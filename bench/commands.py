@@ -27,8 +27,8 @@ from cluster.node.events.trail import DIRECTORY, Owner, Trail, TrailLimits
 from cluster.state.genesis import GENESIS_INDEX
 from datastore.files import RealFiles
 from frontends.site.texts import dumped
+from tools.audit.events import LIMIT
 from tools.cluster import history
-from tools.cluster.events import LIMIT
 from watchword.client import Client
 from watchword.v1.events_pb2 import ReadEventsRequest
 

@@ -8,8 +8,8 @@ is merely not recognized, and fails nothing.
 """
 
 import os
+from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack
 from dataclasses import dataclass, field
 
 from datastore.archive import ArchiveReader, parse_archive_name, read_archive
@@ -202,14 +202,15 @@ def read_entries(
     `on_file` is called at the end of each file. The reader's summary then has the running digest that a state with
     these entries must have. Raises ArchiveGap, ArchivesDiffer, and the errors of `read_archive`.
     """
-    waiting = sorted(archive for archive in archives if archive.last_index > after_index)
+    waiting = deque(sorted(archive for archive in archives if archive.last_index > after_index))
     expected = after_index + 1
-    with ExitStack() as opened:
+    opened: list[ArchiveReader] = []  # a year's archive has more files than a process may keep open
+    try:
         active: list[_Cursor] = []
         while waiting or active:
             while waiting and waiting[0].first_index <= expected:
-                reader = opened.enter_context(read_archive(files, waiting[0].path, keys, identity))
-                active.append(_Cursor(reader, waiting.pop(0), expected))
+                opened.append(read_archive(files, waiting[0].path, keys, identity))
+                active.append(_Cursor(opened[-1], waiting.popleft(), expected))
             if not active:
                 directory = os.path.dirname(waiting[0].path)
                 raise ArchiveGap(directory, expected, waiting[0].first_index - 1)
@@ -222,7 +223,12 @@ def read_entries(
             for cursor in active:
                 if not cursor.advance():
                     on_file(cursor.reader)
+                    opened.remove(cursor.reader)
+                    cursor.reader.close()
             active = [cursor for cursor in active if not cursor.ended]
+    finally:
+        for reader in opened:
+            reader.close()
 
 
 class _Cursor:

@@ -25,6 +25,11 @@ def in_folder(folder: str | Path, action: Callable[[], T]) -> T:
     except (OSError, StorageFailed) as error:
         if error.errno not in {errno.EACCES, errno.EPERM} or os.geteuid() or (owned := _nearest(folder)) is None:
             raise
+    return as_owner(owned, action)
+
+
+def as_owner(owned: os.stat_result, action: Callable[[], T]) -> T:
+    """Call `action` with the rights of a file's owner, who also owns what it creates. Only root's rights change."""
     libc = ctypes.CDLL(None)
     group, user = libc.setfsgid(owned.st_gid), libc.setfsuid(owned.st_uid)
     try:

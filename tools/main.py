@@ -82,7 +82,7 @@ MODULES: Final = {
     "users.verify": {"verify"},
     "cluster.settings": {"settings"},
     "site.tighten": {"tighten"},
-    "cluster.events": {"events"},
+    "audit.events": {"events"},
     "cluster.keys": {"key"},
     "authority.commands": {"authority"},
     "backup.commands": {"backup"},

@@ -91,6 +91,7 @@ class Output:
         *,
         empty: str = "",
         has_heading: bool = True,
+        keeps_words: bool = False,
     ) -> None:
         """Print a table.
 
@@ -112,7 +113,7 @@ class Output:
         width = None if self.wide else terminal_width(sys.stdout)
         if width is not None:
             columns, cells = fitting(columns, cells, core, width)
-        heading, *lines = table_lines(columns, cells, width)
+        heading, *lines = table_lines(columns, cells, width, keeps_words=keeps_words)
         print(f"{BOLD}{heading}{NORMAL}", *lines, sep="\n")
 
     def error(self, error: BaseException) -> ExitCode:

@@ -26,6 +26,11 @@ def _plain(text: str) -> str:
     return " ".join(normalize("NFC", text).casefold().split())
 
 
+def is_called(text: str, user_id: str, display_name: str, mail: str) -> bool:
+    """Whether the text is a user's whole display name or email address, or the user name without its domain."""
+    return _plain(text) in map(_plain, (display_name, mail, user_id.partition("@")[0]))
+
+
 async def user_meant(client: ConsoleCalls, text: str) -> Meant:
     """Resolve a user name, or else a whole display name or email address, or a user name without its domain.
 
@@ -36,11 +41,7 @@ async def user_meant(client: ConsoleCalls, text: str) -> Meant:
     if known.HasField("user") or any(each.kind == console.HINDRANCE_KIND_DELETED for each in known.hindrances):
         return Meant(normalised_name(text))
     found = await client.find_people(console.FindPeopleRequest(text=text, page_size=EXAMINED_MAX))
-    exact = [
-        each
-        for each in found.people
-        if _plain(text) in map(_plain, (each.display_name, each.mail, each.user_id.partition("@")[0]))
-    ]
+    exact = [each for each in found.people if is_called(text, each.user_id, each.display_name, each.mail)]
     if len(exact) == 1 and not found.next_page_token:
         return Meant(exact[0].user_id, exact)
     return Meant("", exact or found.people, is_ambiguous=len(exact) > 1)

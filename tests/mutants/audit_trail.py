@@ -9,11 +9,15 @@ import typer
 
 from cluster.node.consensus import observation
 from cluster.node.events import addresses, earlier, pages, verification
+from cluster.node.restore import period
 from cluster.state.core import event_details, features
 from cluster.state.staff import console
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Patch, Test
 from tests.raft.remedies import replacing
+from tools.audit import from_backups, tracing
+from tools.nodes import last_trail
+from tools.restore import preparation
 
 
 def ignore_chain_values_from_elsewhere(patch: pytest.MonkeyPatch) -> None:
@@ -42,6 +46,7 @@ def _row(name: str, patch: Patch, test: str, complaint: str) -> Mutant:
 
 
 _SEALED = "node/test_event_addresses.py::test_addresses_are_sealed_on_disk_and_opened_for_readers"
+_REPLAYED = "recovery/test_replayed_events.py::test_"
 AUDIT_TRAIL: tuple[Mutant, ...] = (
     _row(
         "show_a_gap_as_no_entries",
@@ -54,6 +59,42 @@ AUDIT_TRAIL: tuple[Mutant, ...] = (
         replacing(earlier.History, "_old_sides", lambda *_: ()),
         "node/test_earlier_trails.py::test_the_time_in_which_the_old_side_may_have_run_is_named",
         "the old side is not named",
+    ),
+    _row(
+        "replay_without_naming_what_is_missing",
+        editing(period.PeriodReplay._run, "*found.missing, *_uncovered(found.covered)", ""),
+        f"{_REPLAYED}the_off_site_copies_answer_across_a_gap_and_a_failover",
+        "missing without notice",
+    ),
+    _row(
+        "replay_the_backups_of_a_stranger",
+        replacing(preparation, "_check_authority", lambda *_: None),
+        f"{_REPLAYED}backups_under_another_authority_are_not_trusted",
+        "DID NOT RAISE",
+    ),
+    _row(
+        "keep_the_events_of_a_forged_archive",
+        replacing(period.PeriodReplay, "_leave_out", lambda *_: None),
+        f"{_REPLAYED}a_file_that_does_not_continue_the_history_adds_no_events",
+        "a forged event is shown",
+    ),
+    _row(
+        "replay_names_that_no_user_has",
+        editing(from_backups._Observer.applied, "user_id in ended", "True"),
+        f"{_REPLAYED}users_have_the_names_of_that_time",
+        "a typed text is shown",
+    ),
+    _row(
+        "trace_the_next_holder_of_a_name",
+        editing(tracing.Trace._is_by_followed, "has_name and not self._has_begun", "has_name"),
+        "tools/test_tracing.py::test_a_trace_says_what_it_leaves_out",
+        "the trace is wrong",
+    ),
+    _row(
+        "remove_the_last_trail_silently",
+        replacing(last_trail, "_is_within", lambda *_: False),
+        "node/test_imported_trails.py::test_a_removal_warns_exactly_if_events_would_be_lost",
+        "a loss is not noticed",
     ),
     _row(
         "guess_the_address_of_a_change",

@@ -110,6 +110,10 @@ def test_copies_by_sftp_are_watched_and_restore_the_cluster(new_host, sftp, tmp_
     shutil.rmtree(tmp_path / "backups")
 
     new = new_host("vpn-9")
+    found = new.run(
+        "events", "search", "--kit", kit, "--kind", "user_added", "--json", stdin=done.document["passphrase"]
+    )
+    assert [each["user_id"] for each in found.document["events"]] == ["bob"]
     assert new.run("restore", "--kit", kit, "--json", stdin=done.document["passphrase"]).document["users"] == 1
     assert is_accepted(new, made["gateway"]["secret"], CODES[22])
     until_copied(new)

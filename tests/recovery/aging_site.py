@@ -68,7 +68,8 @@ class AgingSite:
             monkeypatch.setattr(os, name, lambda *_: None)
         self.chance, self.clock, self.folder, self.share = Random(seed), Clock(), folder, folder / "share"
         self.share.mkdir(mode=0o750)
-        cluster = bootstrap.new_cluster(NODES, {"op": (Role.OPERATOR,)}, self.chance.randbytes, self.now_ms)
+        clients = {"op": (Role.OPERATOR,), "vpn": (Role.FRONTEND,)}
+        cluster = bootstrap.new_cluster(NODES, clients, self.chance.randbytes, self.now_ms)
         self.ring = KeyRing.generate(new_kek(os.urandom), os.urandom)
         self.recovery_key, self.log = new_recovery_key(os.urandom), make_logger(io.StringIO(), "error")
         self.options = BackupOptions(keep_hourly=3, keep_daily=2, keep_weekly=2, keep_monthly=1)
@@ -99,12 +100,11 @@ class AgingSite:
     def compact(self):
         self.entries, self.base_index = [], self.state.position.index
 
-    def commit(self, command, client="client/op"):
+    def commit(self, command, client="client/op", generated=b""):
         index = self.state.position.index + 1
         name = f"{self.identity.name}-{index}"
-        payload = pack_group(
-            [pack(command, request_id=name, client=f"watchword://{self.identity.cluster_id}/{client}")]
-        )
+        client = f"watchword://{self.identity.cluster_id}/{client}"
+        payload = pack_group([pack(command, request_id=name, client=client, generated=generated)])
         self.entries.append(JournalEntry(pack_groups(self.now_ms, [Group(bytes(16), payload)]), index, 1))
         ((result,),) = self.state.apply(index, 1, self.now_ms, [payload])
         assert result.code is Code.OK or type(command).__name__ == "HoldNodeLease", (command, result)

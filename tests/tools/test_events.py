@@ -12,7 +12,7 @@ from tests.support.client.fake_cluster import FakeCluster, FakeNode
 from tests.support.node.trails import NOW_MS, PREFIX, PSEUDONYMS, locked, open_trail, sign_in
 from tests.tools.in_process import Run, node, watchword
 from tools import output
-from tools.cluster import events as trail
+from tools.audit import events as trail
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import events_pb2 as events
 
@@ -280,3 +280,19 @@ def test_other_subjects_stay_unchanged(watchword: Run, node: FakeNode) -> None:
     ]
     _, out, _ = watchword("events", "tail")
     assert "oath_pin=1" in out
+
+
+@pytest.mark.parametrize("user", ["anna.berg@example.org", "anna-katharina.berg-lindqvist@sales.corp.example.org"])
+def test_no_word_is_split_at_80_columns(
+    watchword: Run, node: FakeNode, monkeypatch: pytest.MonkeyPatch, user: str
+) -> None:
+    words = {"kind": "challenge_refused", "user_id": user, "address": "203.0.113.177", "application": "intranet"}
+    node.answers["Read"] = [
+        events.ReadEventsResponse(events=[events.AuditEvent(decision=SIGN_IN.decision, reason=SIGN_IN.reason, **words)])
+    ]
+    for module in (output, trail):
+        monkeypatch.setattr(module, "is_terminal", lambda: True)
+    monkeypatch.setenv("COLUMNS", "80")
+    shown = watchword("events", "search")[1].replace(output.BOLD, "").replace(output.NORMAL, "")
+    assert all(each in shown for each in words.values()), shown
+    assert max(map(len, shown.splitlines())) <= 80

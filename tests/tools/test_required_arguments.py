@@ -89,6 +89,7 @@ REFUSALS = {
     "diagnose": "watchword.toml: no such file",
     "directory approve": "no run waits",
     "directory status": "has never run",
+    "events import": "no node's audit trail",
     "export open": "was sealed under",
     "group rebind": "no directory follows such a group",
     "group remove": "not in this local group",

@@ -1,8 +1,9 @@
 """Searches the audit trails of several nodes as one. A node lacks what happened before it joined."""
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
+from copy import copy
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -13,6 +14,8 @@ from watchword.errors import WatchwordError
 from watchword.v1.events_pb2 import AuditEvent, EventGap, ReadEventsRequest
 
 Period = tuple[int, int]  # its beginning and its end; 0 is an open end
+EventKey = tuple[int, int, int, str]
+PART_EVENTS: Final = 10_000  # the most that a node returns for one request
 _NEVER_MS: Final = 1 << 62
 
 
@@ -23,6 +26,16 @@ class Found:
     events: list[AuditEvent] = field(default_factory=list)
     gaps: list[EventGap] = field(default_factory=list)
     missing: list[Period] | None = None
+    warnings: list[str] = field(default_factory=list)
+    edges: set[int] = field(default_factory=set)  # the ends of one node's missing periods, before they were joined
+
+
+Read = Callable[[Client, ReadEventsRequest], Awaitable[Found]]
+
+
+def key_of(event: AuditEvent) -> EventKey:
+    """Identifies an event on all nodes and in the backups, and sorts events by time."""
+    return event.at_ms, event.index, event.number, event.request_id
 
 
 async def of_node(client: Client, request: ReadEventsRequest) -> Found:
@@ -32,6 +45,7 @@ async def of_node(client: Client, request: ReadEventsRequest) -> Found:
         found.gaps += response.gaps
         if response.HasField("missing"):
             found.missing = joined((each.since_ms, each.until_ms) for each in response.missing.periods)
+            found.edges = {at_ms for each in response.missing.periods for at_ms in (each.since_ms, each.until_ms)}
     return found
 
 
@@ -50,9 +64,26 @@ async def of_site(session: Session, client: Client, request: ReadEventsRequest) 
     return merged([first, *await asyncio.gather(*map(ask, session.profile().endpoints))], request.limit)
 
 
+async def in_parts(read: Read, client: Client, request: ReadEventsRequest) -> AsyncIterator[Found]:
+    """All events that match, oldest first. A period with too many events for one answer is divided."""
+    request, periods = copy(request), [(request.since_ms, request.until_ms)]
+    request.limit = PART_EVENTS
+    while periods:
+        request.since_ms, request.until_ms = since_ms, until_ms = periods.pop()
+        found = await read(client, request)
+        found.events.sort(key=key_of)
+        if len(found.events) < PART_EVENTS:
+            yield found
+        elif until_ms == since_ms + 1:
+            yield Found(found.events, missing=[(since_ms, until_ms)])
+        else:
+            cut_ms = max(since_ms + 1, found.events[PART_EVENTS // 10 + 1].at_ms)
+            periods += [(cut_ms, until_ms), (since_ms, cut_ms)]
+
+
 def merged(answers: Sequence[Found], limit: int) -> Found:
     """The latest events of all answers, and the periods that all of them lack."""
-    events = {(e.at_ms, e.index, e.number, e.request_id): e for each in reversed(answers) for e in each.events}
+    events = {key_of(e): e for each in reversed(answers) for e in each.events}
     missing = [(0, _NEVER_MS)]
     for periods in (each.missing for each in answers if each.missing is not None):
         common = {(max(a[0], b[0]), min(a[1], b[1] or _NEVER_MS)) for a in missing for b in periods}
@@ -76,15 +107,15 @@ def joined(periods: Iterable[Period]) -> list[Period]:
 
 
 def missing_line(period: Period) -> str:
-    since, until = (moment(each) if each else "" for each in period)
-    when = (
-        f" from {since} to {until}"
-        if since and until
-        else f" since {since}"
-        if since
-        else f" before {until}" * bool(until)
-    )
-    return f"events may be missing{when}"
+    return f"events may be missing{when(period)}"
+
+
+def when(period: Period) -> str:
+    """The period as the end of a sentence, with a space before it. It is empty if both ends are open."""
+    since, until = map(moment, period)
+    if since:
+        return f" from {since} to {until}" if until else f" since {since}"
+    return f" before {until}" if until else ""
 
 
 def missing_document(period: Period) -> dict[str, int | None]:

@@ -10,7 +10,7 @@ import typer
 
 from tools.nodes.commands import LocationOption
 from tools.output import ExitCode
-from tools.prompt import confirmed
+from tools.prompt import confirmed, is_interactive
 from tools.session import Session, command, group
 from watchword.errors import FailedPrecondition, InvalidArgument
 
@@ -216,11 +216,12 @@ async def leave(
     """Remove this machine from its cluster, and stop its services.
 
     Its data and keys are renamed, not deleted. It can then join again, or set up another cluster. A rehearsal
-    (`watchword restore --trial`) is ended, and its data and keys are erased.
+    (`watchword restore --trial`) is ended, and its data and keys are erased. If the node has the last audit trail of a
+    period, the command warns before it asks.
 
     Exit codes: 1 if you did not confirm, or if the other nodes would have no majority; 3 if the cluster has no quorum.
 
-    With --json: {"name", "removed", "kept"}
+    With --json: {"name", "removed", "kept"} and any "warnings"
     """
     from tools.install import maintenance
 
@@ -228,10 +229,12 @@ async def leave(
         question = f"Remove {host.name()} from its cluster? If it is the only node, all sign-ins stop."
         if host.is_trial:
             question = f"End the rehearsal on {host.name()}, and erase its data and keys?"
+        trail = await maintenance.own_last_trail(host)
+        trail.warn(session.output, will_ask=not yes and is_interactive())
         if host.is_member and not confirmed(question, yes):
             session.output.note("Nothing was changed.")
             return ExitCode.REJECTED
-        return await maintenance.leave(host, session.output, force=force)
+        return await maintenance.leave(host, session.output, trail, force=force)
 
 
 @command(kit, "create")

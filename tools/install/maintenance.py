@@ -15,10 +15,11 @@ from cluster.node.configuration.options import LoadedConfiguration, load_configu
 from tools.cluster.renewal import installed
 from tools.cluster.view import Answer, not_asked, view_of
 from tools.install import starting
+from tools.nodes.last_trail import LastTrail, last_trail
 from tools.nodes.node_operator import remove_node
 from tools.output import ExitCode, Output
 from watchword.client import Client
-from watchword.errors import FailedPrecondition, NotFound, Unavailable, WatchwordError
+from watchword.errors import FailedPrecondition, NotFound, ProfileError, Unavailable, WatchwordError
 from watchword.profile import Profile, load_profile
 
 ASK_S: Final = 3.0
@@ -106,7 +107,18 @@ async def _is_ready(node: LoadedConfiguration) -> bool:
     return False
 
 
-async def leave(host: Host, output: Output, *, force: bool) -> ExitCode:
+async def own_last_trail(host: Host) -> LastTrail:
+    """What only this machine's node has of the audit trail. Without a cluster that answers, nothing is removed."""
+    if host.config.exists() and not host.is_trial:
+        node = load_configuration(host.config)
+        statuses = [each for each in (await _answers(host, node)).values() if not isinstance(each, WatchwordError)]
+        if statuses:
+            with contextlib.suppress(ProfileError):  # the removal reports it
+                return await last_trail(load_profile(host.profile), statuses[0], node.options.name)
+    return LastTrail(host.name())
+
+
+async def leave(host: Host, output: Output, trail: LastTrail, *, force: bool) -> ExitCode:
     name, is_removed = host.name(), False
     if host.is_trial:
         trial_machine.erase(host)
@@ -139,10 +151,11 @@ async def leave(host: Host, output: Output, *, force: bool) -> ExitCode:
         removal = f"  watchword machine remove {name}" + " --with-node" * had_node
         lines += ["If other machines of the cluster are left, run on one of them:", removal]
     lines += [
-        "Data and keys are kept. Delete them when you no longer need them:",
+        "Data, keys and the audit trail are kept. Delete them when you no longer need them:",
         *(f"  {e}" for e in (*kept, host.etc)),
     ]
-    output.answer({"name": name, "removed": is_removed, "kept": [*kept, str(host.etc)]}, *lines)
+    output.answer({"name": name, "removed": is_removed, "kept": [*kept, str(host.etc)], **trail.document}, *lines)
+    trail.advise(output, *kept[:1])
     return ExitCode.OK
 
 

@@ -353,20 +353,31 @@ async def _view(session: Session) -> "ClusterView":
 
 
 @command(nodes, "remove")
-async def remove(session: Session, node: NodeArgument) -> ExitCode:
+async def remove(
+    session: Session,
+    node: NodeArgument,
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for a confirmation.")] = False,
+) -> ExitCode:
     """Permanently remove a node from the cluster.
 
-    If the node is running, it stops. To return, it must join again with an empty directory.
+    If the node is running, it stops. To return, it must join again with an empty directory. If it has the last audit
+    trail of a period, the command warns, and asks at a terminal.
 
-    Exit codes: 1 if the remaining nodes that respond would not form a majority; nothing was changed.
+    Exit codes: 1 if the remaining nodes that respond would not form a majority, or if you did not confirm.
 
-    With --json: {"member_id"}
+    With --json: {"member_id"} and any "warnings"
     """
     from agent.machine.host import this_host
+    from tools.nodes.last_trail import last_trail
     from tools.nodes.node_operator import remove_node
 
     async with session.client(timeout_s=WAIT_S) as client:
-        session.output.answer({"member_id": await remove_node(client, session.profile(), node)}, f"removed {node}")
+        trail = await last_trail(session.profile(), await client.get_status(), node)
+        if not trail.is_accepted(session.output, yes=yes):
+            return ExitCode.REJECTED
+        member_id = await remove_node(client, session.profile(), node)
+        session.output.answer({"member_id": member_id, **trail.document}, f"removed {node}")
+        trail.advise(session.output)
         statuses = [answer for answer in (await client.get_statuses()).values() if not isinstance(answer, Exception)]
     if any(
         status.quorum and status.HasField("failure_tolerance") and not status.failure_tolerance for status in statuses

@@ -131,6 +131,9 @@ async def _recover(recovery: Recovery) -> ExitCode:
     has_trail = any(Path(path).name.startswith(EVENTS) for path in aside)
     kept = "the old files, and above all the audit trail" if has_trail else "the old files"
     lines += [f"Keep {kept}: {', '.join(aside)}"] if aside else []
+    if has_trail:
+        importing = command_line("events", "import", f"{recovery.directory}/", "--dir", str(recovery.directory))
+        lines += ["Once the node has started, let searches read that trail again:", f"    {importing}"]
     recovery.session.output.answer(document, *lines)
     return ExitCode.OK
 

@@ -26,7 +26,7 @@ from cluster.node.restore.histories import NO_CHOICE, Choice, History, Undecided
 from cluster.node.restore.survey import origins_in
 from cluster.node.storage.replay import EVERYTHING, Until
 from datastore.archive import archive_name, parse_archive_name
-from datastore.archive_directory import ArchiveFile
+from datastore.archive_directory import ArchiveFile, list_archives, reach
 from datastore.backup_files import BackupFiles
 from datastore.datafile import verify_data_file
 from datastore.errors import Damaged, ForeignFile, NewerFormat, WrongKey
@@ -43,12 +43,16 @@ IF_ADDED: Final = "if an intruder has added it, revoke the machines' account and
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """`recovery_key_files` is "use" or "skip". If it is empty, a file that only that key opens is an error."""
+    """`recovery_key_files` is "use" or "skip". If it is empty, a file that only that key opens is an error.
+
+    With `since_ms`, all entries from that time on are wanted, in every history, and not only one state.
+    """
 
     until: Until = EVERYTHING
     stored_before_ms: int | None = None
     choice: Choice = NO_CHOICE
     recovery_key_files: str = ""
+    since_ms: int | None = None
 
 
 @dataclass(slots=True)
@@ -94,7 +98,47 @@ class Fetching:
         self._cluster_id = cluster_id
         self._unpacked.mkdir()
         with tempfile.TemporaryFile(dir=self._target) as spool:
-            return self._fetch(by_incarnation(self._list(), cluster_id, spool))
+            copies, since_ms = by_incarnation(self._list(), cluster_id, spool), self._wanted.since_ms
+            return self._fetch(copies) if since_ms is None else self._fetch_period(copies, since_ms)
+
+    def _fetch_period(self, copies: dict[str, Copies], since_ms: int) -> Fetched:
+        named = self._wanted.choice.incarnation
+        has_backup = False
+        for own in sorted(copies.values(), key=lambda each: each.last_ms, reverse=True):
+            has_ended = has_backup and own.last_ms + 1000 < since_ms  # names have whole seconds
+            if named.startswith(own.said.incarnation) if named else not has_ended:
+                for history in self._survey(own):
+                    if history.pieces and named in {"", history.name, history.incarnation}:
+                        self._take_period(history, own, since_ms)
+                        has_backup = True
+        if not has_backup:
+            raise self._no_backup()
+        shutil.rmtree(self._unpacked)
+        return self._result
+
+    def _take_period(self, history: History, own: Copies, since_ms: int) -> None:
+        """Take the last backup before the period, the archive after it, and the first backup after each gap."""
+
+        def first_after(index: int) -> _Backup | None:
+            later = sorted((it for it in own.backups if it.said.last > index), key=lambda it: it.said.last)
+            return next((it for it in map(self._backup, later) if it and history.admits(it.piece)), None)
+
+        backup = self._newest(own, Until(stamp_ms=since_ms - 1), history.admits) or first_after(0)
+        if backup is None:
+            return
+        for batch in _batches(own.bundles(backup.said.last)):
+            self._take_archives(history, batch, backup)
+            for each in batch:  # the descriptions of a month's files would fill the memory
+                self._bundles.pop(each, None)
+        archives = list_archives(self._files, str(self._target), backup.identity)
+        while backup is not None:
+            self._keep_backup(backup)
+            backup = first_after(reach(archives, backup.said.last))
+        until = EVERYTHING
+        for _ in range(2):  # `survey` examines every archive file after the last backup but one
+            if backup := self._newest(own, until, history.admits):
+                self._keep_backup(backup)
+                until = Until(index=backup.said.last - 1)
 
     def _fetch(self, copies: dict[str, Copies]) -> Fetched:
         histories, wanted = self._histories(copies), self._wanted
@@ -112,7 +156,10 @@ class Fetching:
         target, others = " for this target" * (wanted.until != EVERYTHING), ""
         if wanted.until == EVERYTHING and (opened := ", ".join(each.name for each in histories if each.pieces)):
             target, others = " in the newest incarnation", f", or choose one of {opened} with --from-incarnation"
-        raise DataRefusedError(
+        raise self._no_backup(target, others)
+
+    def _no_backup(self, target: str = "", others: str = "") -> DataRefusedError:
+        return DataRefusedError(
             f"the off-site storage has no authentic backup of this cluster{target}"
             f" ({len(self._result.skipped)} files were skipped); check the kit and the command's options{others}"
         )
@@ -160,11 +207,17 @@ class Fetching:
         if start is None or last is None:
             return False
         for each in (start, last):
-            self._keep(each.piece, backup_name(each.identity, each.said.last, each.said.created_s * 1000))
-        for piece in self._archives(own.bundles(start.said.last), start.identity):
+            self._keep_backup(each)
+        self._take_archives(history, own.bundles(start.said.last), start)
+        return True
+
+    def _keep_backup(self, backup: _Backup) -> None:
+        self._keep(backup.piece, backup_name(backup.identity, backup.said.last, backup.said.created_s * 1000))
+
+    def _take_archives(self, history: History, bundles: Iterable[Stored], start: _Backup) -> None:
+        for piece in self._archives(bundles, start.identity):
             if history.admits(piece):
                 self._keep(piece, archive_name(start.identity, piece.points[0].index, piece.end.index))
-        return True
 
     def _keep(self, piece: Piece, name: str) -> None:
         if Path(piece.path).exists() and not (self._target / name).exists():

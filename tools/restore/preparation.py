@@ -1,6 +1,6 @@
 """The one preparation of every restore, dry run, drill and rehearsal. DESIGN.md follows it from start to end."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
@@ -11,12 +11,13 @@ from cryptography import x509
 
 from agent.machine import host as hosts
 from cluster.node.configuration.options import BackupOptions
-from cluster.node.errors import DataRefusedError
+from cluster.node.errors import DataRefusedError, DirectoryError
 from cluster.node.restore.archive_source import ARCHIVE
 from cluster.node.restore.histories import Choice
+from cluster.node.restore.period import END_MS, ObserverT, PeriodReplay, Replayed
 from cluster.node.restore.source import BACKUP, recover_source
-from cluster.node.restore.state_copy import Recovered
-from cluster.node.storage.replay import EVERYTHING
+from cluster.node.restore.state_copy import Recovered, StateCopy
+from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.records import ROLES
@@ -56,6 +57,11 @@ class Request:
     keys: Keys
     wanted: Wanted = field(default_factory=Wanted)
     is_after_break_in: bool = False
+
+    def for_period(self, since_ms: int, until_ms: int) -> "Request":
+        """The request for all entries of a period, for `read_period`. `until_ms` is exclusive; 0 is an open end."""
+        until = Until(stamp_ms=until_ms - 1) if until_ms else EVERYTHING
+        return replace(self, wanted=replace(self.wanted, since_ms=since_ms, until=until))
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,14 +131,41 @@ def read(source: Source, request: Request) -> Recovered:
         recovered = recover_source(files, source.path, source.keys, until, progress.count, source.choice)
     if source.fetched is not None:
         recovered = _with_fetched(recovered, source.fetched)
-    root, roots = client_reads.issuing_key(recovered.state).root_certificate, request.keys.roots
+    _check_authority(recovered.state, recovered.file, request.keys)
+    return recovered
+
+
+def read_period(
+    source: Source, request: Request, new_observer: Callable[[], ObserverT], output: Output
+) -> tuple[Replayed[ObserverT], list[str]]:
+    """Show an observer the entries of the request's period. Also returns warnings about the files."""
+
+    def check(copy: StateCopy) -> None:
+        _check_authority(copy.state, copy.path, request.keys)
+
+    if not is_folder(source.path):
+        raise DirectoryError(f"{source.path}: is not a folder; name the folder with the backups and the archive")
+    since_ms, last_ms = request.wanted.since_ms or 0, request.wanted.until.stamp_ms or END_MS
+    memory.check(memory.backup_bytes(source.path, source.choice, Until(stamp_ms=last_ms)), output, writes_node=False)
+    output.note(f"Replaying the archive in {request.source or 'the copies'}.")
+    files, folder = BackupFiles(source.path), str(source.path)
+    done = PeriodReplay(files, folder, source.keys, source.choice, since_ms, last_ms, check, new_observer).run()
+    warnings = []
+    if problems := (*dict.fromkeys(done.problems), *(_skipped(source.fetched) if source.fetched else ())):
+        warnings.append(f"a copy is missing or was skipped{_and_more(problems)}: {problems[0]}")
+    if done.rivals:
+        warnings.append(f"{', '.join(done.rivals)} ran side by side; to see only one, add --from-incarnation ID")
+    return done, warnings
+
+
+def _check_authority(state: State, file: str, keys: Keys) -> None:
+    root, roots = client_reads.issuing_key(state).root_certificate, keys.roots
     if roots is not None and not (_certificates(root) and _certificates(root) <= _certificates(roots)):
         raise DataRefusedError(
-            f"{recovered.file} is not from the cluster of this {'kit' if request.keys.kit else 'machine'}, or has"
+            f"{file} is not from the cluster of this {'kit' if keys.kit else 'machine'}, or has"
             " another certificate authority; name that cluster's backups, and after `watchword authority replace` use"
             " the kit of the time that you restore"
         )
-    return recovered
 
 
 def _certificates(pem: bytes) -> set[x509.Certificate]:
@@ -142,15 +175,19 @@ def _certificates(pem: bytes) -> set[x509.Certificate]:
         return set()
 
 
-def _with_fetched(recovered: Recovered, fetched: Fetched) -> Recovered:
+def _skipped(fetched: Fetched) -> list[str]:
     skipped = [f"{each} is incomplete, or was not sealed with this kit's key" for each in fetched.skipped[:LISTED_MAX]]
     if more := len(fetched.skipped[LISTED_MAX:]):
         skipped.append(f"{more:,} more such files")
+    return skipped
+
+
+def _with_fetched(recovered: Recovered, fetched: Fetched) -> Recovered:
     return replace(
         recovered,
         file=Path(recovered.file).name,
         highest_incarnation=max(recovered.highest_incarnation, fetched.highest),
-        passed_over=(*recovered.passed_over, *skipped),
+        passed_over=(*recovered.passed_over, *_skipped(fetched)),
     )
 
 

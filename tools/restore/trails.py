@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from cluster.node.events.earlier import earlier_trails, kept_name
+from cluster.node.events.imported import imported_trails
 from cluster.node.events.lines import LINE_BYTES_MAX, peek
 from cluster.node.events.trail import DIRECTORY, number_of
 from cluster.state.apply import State
@@ -39,7 +40,7 @@ def _trails(former: Path, restored: State) -> Iterator[tuple[str, list[Path]]]:
     """Yield the name of the folder for each trail, and its files."""
     identity = restored.identity
     counters = {each.from_incarnation: each.from_counter for each in origins_of(restored).values()}
-    for trail in filter(Path.is_dir, (former / DIRECTORY, *earlier_trails(former).values())):
+    for trail in filter(Path.is_dir, (former / DIRECTORY, *earlier_trails(former).values(), *imported_trails(former))):
         files = sorted(each for each in trail.iterdir() if number_of(each.name) is not None and each.is_file())
         for first in files[:1]:
             with open(first, "rb", opener=_private) as file:

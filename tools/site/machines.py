@@ -315,17 +315,20 @@ async def remove(
     session: Session,
     name: NameArgument,
     with_node: Annotated[bool, typer.Option("--with-node", help="Remove its node too, as for a dead machine.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for a confirmation.")] = False,
 ) -> ExitCode:
     """Remove a machine, and revoke its certificates.
 
-    Without --with-node, its node stays, and still counts toward the majority.
+    Without --with-node, its node stays, and still counts toward the majority. If a node that is removed has the last
+    audit trail of a period, the command warns, and asks at a terminal.
 
-    Exit codes: 1 if the remaining nodes that respond would not form a majority; nothing was changed.
+    Exit codes: 1 if the remaining nodes that respond would not form a majority, or if you did not confirm.
 
-    With --json: {"name", "node_removed"}
+    With --json: {"name", "node_removed"} and any "warnings"
 
     For example: watchword machine remove vpn-3 --with-node
     """
+    from tools.nodes.last_trail import LastTrail, last_trail
     from tools.nodes.node_operator import WAIT_S, is_operator_of
 
     if with_node and is_operator_of(session.profile(), name):
@@ -333,6 +336,9 @@ async def remove(
     async with session.client(timeout_s=WAIT_S) as client:
         status = await client.get_status()
         has_node = any(each.id == name for each in (status.node, *status.peers))
+        trail = await last_trail(session.profile(), status, name) if with_node else LastTrail(name)
+        if not trail.is_accepted(session.output, yes=yes):
+            return ExitCode.REJECTED
         if removes_node := with_node and has_node:
             await client.remove_member(name)  # first, since the cluster may refuse it
         try:
@@ -348,5 +354,6 @@ async def remove(
         ]
     elif has_node:
         lines.append("Its node stays. To remove that too, repeat this command with --with-node.")
-    session.output.answer({"name": name, "node_removed": removes_node}, *lines)
+    session.output.answer({"name": name, "node_removed": removes_node, **trail.document}, *lines)
+    trail.advise(session.output)
     return ExitCode.OK

@@ -46,6 +46,7 @@ class ReadEventsRequest(_message.Message):
     AFTER_INDEX_FIELD_NUMBER: _builtins.int
     ADDRESS_FIELD_NUMBER: _builtins.int
     WHOLE_HISTORY_FIELD_NUMBER: _builtins.int
+    FILES_FIELD_NUMBER: _builtins.int
     limit: _builtins.int
     """The maximum number of past events: 1 to 10,000; 0 means 100."""
     follow: _builtins.bool
@@ -78,6 +79,8 @@ class ReadEventsRequest(_message.Message):
     """Also search what the node has kept from before a restore or a failover, and name the `missing` periods. Those events
     come first, and their indexes may repeat, so don't continue from them with `after_index`. Since release 0.5.0.
     """
+    files: _builtins.bool
+    """Return the files of all trails that the node has, in `file_data`, and no events. Since release 0.7.0."""
     @_builtins.property
     def kinds(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Kinds of events, such as "verify", "user_locked" and "token_added"."""
@@ -103,10 +106,11 @@ class ReadEventsRequest(_message.Message):
         after_index: _builtins.int = ...,
         address: _builtins.str = ...,
         whole_history: _builtins.bool = ...,
+        files: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "after_index", b"after_index", "application", b"application", "by_request_id", b"by_request_id", "client", b"client", "decision", b"decision", "follow", b"follow", "kinds", b"kinds", "limit", b"limit", "only_new", b"only_new", "pseudonym", b"pseudonym", "reason", b"reason", "since_ms", b"since_ms", "subject", b"subject", "token_id", b"token_id", "until_ms", b"until_ms", "user_id", b"user_id", "whole_history", b"whole_history"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "after_index", b"after_index", "application", b"application", "by_request_id", b"by_request_id", "client", b"client", "decision", b"decision", "files", b"files", "follow", b"follow", "kinds", b"kinds", "limit", b"limit", "only_new", b"only_new", "pseudonym", b"pseudonym", "reason", b"reason", "since_ms", b"since_ms", "subject", b"subject", "token_id", b"token_id", "until_ms", b"until_ms", "user_id", b"user_id", "whole_history", b"whole_history"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -336,6 +340,11 @@ class ReadEventsResponse(_message.Message):
     EVENTS_FIELD_NUMBER: _builtins.int
     GAPS_FIELD_NUMBER: _builtins.int
     MISSING_FIELD_NUMBER: _builtins.int
+    FILE_DATA_FIELD_NUMBER: _builtins.int
+    FILE_OFFSET_FIELD_NUMBER: _builtins.int
+    file_data: _builtins.bytes
+    """With `files`: the next part of a file, and its position there. A file's first line says whose trail it belongs to."""
+    file_offset: _builtins.int
     @_builtins.property
     def events(self) -> _containers.RepeatedCompositeFieldContainer[Global___AuditEvent]:
         """Ordered as in the log."""
@@ -358,10 +367,12 @@ class ReadEventsResponse(_message.Message):
         events: _abc.Iterable[Global___AuditEvent] | None = ...,
         gaps: _abc.Iterable[Global___EventGap] | None = ...,
         missing: Global___MissingPeriods | None = ...,
+        file_data: _builtins.bytes = ...,
+        file_offset: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["missing", b"missing"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["events", b"events", "gaps", b"gaps", "missing", b"missing"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["events", b"events", "file_data", b"file_data", "file_offset", b"file_offset", "gaps", b"gaps", "missing", b"missing"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -12,8 +12,9 @@ from __future__ import annotations
 import math
 import os
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -21,9 +22,11 @@ from msgspec.structs import replace
 
 from cluster.node.events.addresses import AddressKey
 from cluster.node.events.blocks import Block, Summary
+from cluster.node.events.imported import filled_page, imported_trails
 from cluster.node.events.pages import Reading, Search
 from cluster.node.events.trail import DIRECTORY
 from cluster.services.audit.event_source import EARLIER, EventPage, EventPlace, EventRecord, Missing, Wanted
+from cluster.state.core.records import ClusterIdentity
 from cluster.state.members.origins import old_side_until_ms
 from cluster.state.members.records import Origin
 
@@ -38,7 +41,7 @@ def kept_name(counter: int, incarnation_id: str) -> str:
 def earlier_trails(node_directory: Path) -> dict[str, Path]:
     """The trails that can be read, by `N-ID`, newest first."""
     found = {each.name.removeprefix(KEPT_PREFIX): each / DIRECTORY for each in node_directory.glob(f"{KEPT_PREFIX}*")}
-    names = sorted(filter(EARLIER.fullmatch, found), key=lambda name: (_counter(name), name), reverse=True)
+    names = sorted(filter(EARLIER.fullmatch, found), key=_order, reverse=True)
     return {name: found[name] for name in names if _is_readable(found[name])}
 
 
@@ -53,6 +56,10 @@ def _counter(name: str) -> int:
     return int(name.partition("-")[0])
 
 
+def _order(name: str) -> tuple[int, str]:
+    return _counter(name), name
+
+
 def _replaced(origin: Origin) -> str:
     return kept_name(origin.from_counter, origin.from_incarnation).removeprefix(KEPT_PREFIX)
 
@@ -64,6 +71,7 @@ class History:
     directory: Path
     summaries: Mapping[Block, Summary]
     key: AddressKey
+    identity: ClusterIdentity
     origins: Mapping[int, Origin]
     is_current: bool
     now_ms: int
@@ -71,43 +79,57 @@ class History:
 
     def page(self, wanted: Wanted, before: EventPlace | None, limit: int, within_s: float) -> EventPage:
         """As `Search.page`. `after_index` refers to the present log, so it leaves the earlier trails out."""
-        trails = {"": self.directory} | ({} if wanted.after_index else earlier_trails(self.directory.parent))
+        trails = {"": [self.directory]} if wanted.after_index else self._trails()
         page = self._page(trails, wanted, before, limit, within_s)
         if wanted.after_index:
             return page
         old_sides = self._old_sides(trails, max(wanted.since_ms, page.older_ms), wanted.until_ms)
         return EventPage(page.events, page.older, page.newest_index, [*page.missing, *old_sides], page.older_ms)
 
-    def _old_sides(self, trails: Mapping[str, Path], since_ms: int, until_ms: int) -> Iterator[Missing]:
+    def _trails(self) -> dict[str, list[Path]]:
+        """The trails of each incarnation, newest first. Its first trail is the one that reaches furthest."""
+        found = {name: [trail] for name, trail in earlier_trails(self.directory.parent).items()}
+        names = {name.partition("-")[2]: name for name in (*map(_replaced, self.origins.values()), *found)}
+        present = [self.directory]
+        for trail, incarnation in imported_trails(self.directory.parent).items():
+            if not _is_readable(trail):
+                continue
+            if self.identity.incarnation_id.startswith(incarnation):
+                present.append(trail)
+            else:  # an unknown incarnation is one that a restore has undone
+                name = names.get(incarnation, f"{self.identity.incarnation_counter - 1}-{incarnation}")
+                found.setdefault(name, []).append(trail)
+        for trails in (each for each in found.values() if len(each) > 1):
+            trails.sort(key=self._last_ms, reverse=True)
+        return {"": present} | {name: found[name] for name in sorted(found, key=_order, reverse=True)}
+
+    def _old_sides(self, trails: Mapping[str, Sequence[Path]], since_ms: int, until_ms: int) -> Iterator[Missing]:
         """For each replaced cluster, the period after its last event that is known here, if it overlaps this one."""
         for origin in self.origins.values():
             if not 0 < (end_ms := old_side_until_ms(origin, self.now_ms)) < since_ms:
-                trail = trails.get(_replaced(origin))
-                last_ms = self._last_ms(trail) if trail else origin.last_ms
+                kept = trails.get(_replaced(origin))
+                last_ms = self._last_ms(kept[0]) if kept else origin.last_ms
                 if not 0 < until_ms <= last_ms:
                     yield Missing(min(last_ms, end_ms or last_ms), end_ms, 0, old_side=True)
 
     def _page(
-        self, trails: Mapping[str, Path], wanted: Wanted, before: EventPlace | None, limit: int, within_s: float
+        self,
+        trails: Mapping[str, Sequence[Path]],
+        wanted: Wanted,
+        before: EventPlace | None,
+        limit: int,
+        within_s: float,
     ) -> EventPage:
         first, until_s = before.earlier if before else "", time.monotonic() + within_s
         newest = self._latest(self.directory).newest_index if first else 0
         if first not in trails:  # the previous page came from another node
             return EventPage([], None, newest, [Missing(0, 0, 0)])
         names, events, missing = [*trails][[*trails].index(first) :], list[EventRecord](), list[Missing]()
-        of_earlier = Reading(self.reading.is_abandoned) if self.reading else None
         for name, previous in zip(names, [*names[1:], None], strict=True):
-            search = Search(
-                trails[name],
-                self.summaries,
-                self.key,
-                wanted,
-                before._replace(earlier="") if before and name == first else None,
-                is_current=self.is_current or bool(name),
-                known_until_ms=self._known_until_ms(previous, trails[previous]) if previous else 0,
-                reading=of_earlier if name else self.reading,
-            )
-            page = search.page(limit - len(events), until_s - time.monotonic())
+            known_until_ms = self._known_until_ms(previous, trails[previous][0]) if previous else 0
+            searching = partial(self._search, trails[name][0], known_until_ms)
+            start = before._replace(earlier="") if before and name == first else None
+            page = filled_page(searching, trails[name], wanted, start, limit - len(events), until_s)
             events += [replace(each, earlier=name) for each in page.events] if name else page.events
             origin = self.origins.get(_counter(name) if name else max(self.origins, default=0))
             inherited = origin.index if origin and _replaced(origin) == previous else -1
@@ -116,6 +138,22 @@ class History:
             if page.older is not None:
                 return EventPage(events, page.older._replace(earlier=name), newest, missing, page.older_ms)
         return EventPage(events, None, newest, missing)
+
+    def _search(
+        self, first: Path, known_until_ms: int, trail: Path, wanted: Wanted, before: EventPlace | None
+    ) -> Search:
+        """Only an incarnation's `first` trail is taken to reach its end."""
+        is_own = trail == self.directory
+        return Search(
+            trail,
+            self.summaries,
+            self.key,
+            wanted,
+            before,
+            is_current=self.is_current if is_own else trail == first,
+            known_until_ms=known_until_ms,
+            reading=Reading(self.reading.is_abandoned) if self.reading and not is_own else self.reading,
+        )
 
     def _known_until_ms(self, name: str, trail: Path) -> int:
         """Until when an earlier trail tells the site's whole history: its last event, or the start of a successor."""

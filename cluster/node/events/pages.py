@@ -96,6 +96,10 @@ class Search:
         self._gaps.end(self._known_until_ms)
         return self._up_to(None)
 
+    def entry_before(self, gap: Missing) -> int:
+        """The log entry of the last event before one of the page's gaps."""
+        return min(after.entry for after, each in self._gaps.found if each == gap)
+
     def _blocks(self) -> Iterator[Block]:
         """Yield the blocks, newest first. If a file begins too late, only its beginning matters, for a gap."""
         for blocks in files_of(self._directory, self._reading.end):

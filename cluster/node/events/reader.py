@@ -22,6 +22,7 @@ from typing import Final
 from cluster.node.events.addresses import AddressKey, key_of
 from cluster.node.events.blocks import TrailIndex
 from cluster.node.events.earlier import History
+from cluster.node.events.imported import file_parts
 from cluster.node.events.lines import LINE_BYTES_MAX, Line, Note, peek
 from cluster.node.events.pages import Reading, Search, matched
 from cluster.node.events.scan import raw_lines
@@ -31,6 +32,7 @@ from cluster.services.audit.event_source import (
     EventPage,
     EventPlace,
     EventRecord,
+    FilePart,
     GapRecord,
     SourceClosed,
     Wanted,
@@ -117,6 +119,11 @@ class TrailReader:
     async def page(self, wanted: Wanted, before: EventPlace | None, limit: int, within_s: float) -> EventPage:
         return await asyncio.to_thread(self._history().page, wanted, before, limit, within_s)
 
+    async def files(self) -> AsyncGenerator[FilePart, None]:
+        parts = file_parts(self._directory.parent)
+        while part := await asyncio.to_thread(next, parts, None):
+            yield part
+
     async def _past(self, wanted: Wanted, limit: int, cursor: _Cursor) -> list[EventBatch]:
         """The last `limit` events before `cursor`, oldest first, with the gaps among them."""
         notes: list[Line] = []
@@ -141,6 +148,7 @@ class TrailReader:
             self._directory,
             self._index.summaries,
             key_of(state),
+            state.identity,
             origins_of(state),
             self._is_current(),
             state.position.stamp_ms,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from cluster.node.errors import DataRefusedError, DirectoryError, NodeError
@@ -19,11 +19,11 @@ from cluster.node.restore.state_copy import (
     read_copy,
 )
 from cluster.node.restore.survey import survey
-from cluster.node.storage.replay import EVERYTHING, Until, replay
+from cluster.node.storage.replay import EVERYTHING, OnEntry, Until, replay
 from cluster.node.storage.state_file import OnRecords
 from cluster.state.codes_used_later import LaterUse
 from datastore.archive import ArchiveReader
-from datastore.archive_directory import ArchiveFile, BackupFile, Holding, list_directory, reach, read_entries
+from datastore.archive_directory import ArchiveFile, BackupFile, Holding, Listing, list_directory, reach, read_entries
 from datastore.errors import (
     ArchiveGap,
     ArchivesDiffer,
@@ -72,9 +72,7 @@ def _from_chosen(
     files: Files, directory: str, keys: Opens, until: Until, on_records: OnRecords, choice: Choice
 ) -> Recovered:
     listing = list_directory(files, directory)
-    surveyed = survey(files, listing.holdings, keys)
-    holdings = {each: surveyed[each] for each in of_cluster([*surveyed], choice)}
-    problems = [error.problem for path, error in listing.unreadable if _may_belong(path, holdings)]
+    holdings, problems = histories_in(files, listing, keys, choice)
     wrong_key: WrongKey | None = None
     # The newest backup that another key or a retry might open: its incarnation, log index and problem.
     unread = (0, 0, "")
@@ -95,7 +93,7 @@ def _from_chosen(
                 if isinstance(error, WrongKey | StorageFailed):
                     unread = max(unread, (holding.incarnation_counter, backup.index, problems[-1]))
                 continue
-            problems += _apply_archives(files, holding, copy, keys, directory, until)
+            problems += apply_archives(files, holding, copy, keys, directory, until)
             if until.index is None:
                 _check_not_behind(holding, copy, unread)
             later = _LaterReader(files, keys, directory, problems)
@@ -110,7 +108,16 @@ def _from_chosen(
             return replace(found, hiding=tuple(renamed.hiding(files, directory, holding, found, until, choice)))
     if wrong_key is not None:
         raise wrong_key
-    raise _no_good_backup(holdings, directory, until, problems)
+    raise no_good_backup(holdings, directory, until, problems)
+
+
+def histories_in(
+    files: Files, listing: Listing, keys: Opens, choice: Choice
+) -> tuple[dict[History, Holding], list[str]]:
+    """The cluster's histories with their files, and the problems of its unreadable backups. Raises Undecided."""
+    surveyed = survey(files, listing.holdings, keys)
+    holdings = {each: surveyed[each] for each in of_cluster([*surveyed], choice)}
+    return holdings, [error.problem for path, error in listing.unreadable if _may_belong(path, holdings)]
 
 
 def _may_belong(path: str, histories: Collection[History]) -> bool:
@@ -149,9 +156,7 @@ def _recovered(
     )
 
 
-def _no_good_backup(
-    holdings: Mapping[History, Holding], directory: str, until: Until, problems: list[str]
-) -> NodeError:
+def no_good_backup(holdings: Mapping[History, Holding], directory: str, until: Until, problems: list[str]) -> NodeError:
     if not holdings and not problems:
         return DirectoryError(
             f"{directory}: is neither a node's directory nor one with backups; specify a backup file, a stopped node's"
@@ -239,7 +244,7 @@ class _LaterReader:
 
     def _follow(self, holding: Holding, copy: StateCopy) -> tuple[StateCopy, int]:
         def apply_rest(rest: StateCopy) -> None:
-            _apply_archives(self.files, holding, rest, self.keys, self.directory, EVERYTHING)
+            apply_archives(self.files, holding, rest, self.keys, self.directory, EVERYTHING)
 
         return note_later_use(copy, self.use, apply_rest, self.problems)
 
@@ -250,12 +255,20 @@ def _read_backup(files: Files, backup: BackupFile, keys: Opens, until: Until, on
     return read_copy(files, backup.path, keys, until, on_records)
 
 
-def _apply_archives(
-    files: Files, holding: Holding, copy: StateCopy, keys: Opens, directory: str, until: Until
+def apply_archives(
+    files: Files,
+    holding: Holding,
+    copy: StateCopy,
+    keys: Opens,
+    directory: str,
+    until: Until,
+    on_entry: OnEntry | None = None,
+    on_mismatch: Callable[[ArchiveReader], None] = lambda _reader: None,
 ) -> list[str]:
     """Applies the archived entries after the backup. At the end of each file the running digest must match.
 
     A damaged file is skipped if others have its entries, as they do once a node has noticed it. Returns their problems.
+    `on_mismatch` is told which file has another digest, before that is refused.
     """
     proven = copy.state.position
 
@@ -265,6 +278,7 @@ def _apply_archives(
         if at.index != summary.last_index:
             return
         if at.running_digest != summary.running_digest:
+            on_mismatch(reader)
             raise DataRefusedError(
                 f"{reader.path}, written {moment(summary.created_ms)}, does not continue"
                 f" {os.path.basename(copy.path)}, whose history ends at {moment(proven.stamp_ms)}: they have different"
@@ -277,7 +291,7 @@ def _apply_archives(
         entries = read_entries(files, archives, keys, copy.identity, copy.state.position.index, check)
         failure: DatastoreError | None = None
         try:
-            replay(copy.state, entries, directory, until)
+            replay(copy.state, entries, directory, until, on_entry)
         except (Damaged, ForeignFile, StorageFailed) as error:
             if damaged := [each for each in archives if each.path == error.path]:
                 skipped[damaged[0]], archives = error, tuple(each for each in archives if each not in damaged)

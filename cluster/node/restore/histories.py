@@ -163,10 +163,10 @@ def in_order(histories: Sequence[History], choice: Choice, until: Until = EVERYT
     """
     left, at_ms = list(histories), until.stamp_ms if until.index is None else None
     if choice.incarnation:
-        named = _named(left, choice)
-        if _had_begun(named, at_ms):
-            yield named
-        left = [each for each in left if each.counter < named.counter and at_ms is not None]
+        chosen = named(left, choice)
+        if _had_begun(chosen, at_ms):
+            yield chosen
+        left = [each for each in left if each.counter < chosen.counter and at_ms is not None]
     left = [each for each in left if _had_begun(each, at_ms)]
     while left:
         chosen = _newest(left)
@@ -178,7 +178,8 @@ def _had_begun(history: History, at_ms: int | None) -> bool:
     return at_ms is None or (history.began_ms is not None and history.began_ms <= at_ms)
 
 
-def _named(histories: Sequence[History], choice: Choice) -> History:
+def named(histories: Sequence[History], choice: Choice) -> History:
+    """The history that the choice names. Raises Undecided."""
     found = [each for each in histories if choice.incarnation in {each.name, each.incarnation}]
     if choice.through is not None:
         found = [each for each in found if each.passes(choice.through)]

@@ -5,7 +5,7 @@ No node has to run. The resulting state is the one that every node had at that e
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
 from cluster.node.errors import DataRefusedError, NewerDataError
@@ -13,6 +13,7 @@ from cluster.raft import entries as envelopes
 from cluster.raft.errors import FrameRefused
 from cluster.state.apply import State
 from cluster.state.core.errors import NewerCommand
+from cluster.state.core.results import Result
 from datastore.segment import JournalEntry
 
 
@@ -28,9 +29,17 @@ class Until:
 
 
 EVERYTHING = Until()
+# Takes the state after an entry, the entry's time, and its results by group.
+OnEntry = Callable[[State, int, Sequence[Sequence[Result]]], None]
 
 
-def replay(state: State, entries: Iterable[JournalEntry], source: str, until: Until = EVERYTHING) -> None:
+def replay(
+    state: State,
+    entries: Iterable[JournalEntry],
+    source: str,
+    until: Until = EVERYTHING,
+    on_entry: OnEntry | None = None,
+) -> None:
     """Applies the entries that follow `state`, up to the last one that `until` admits. Earlier entries are skipped.
 
     Raises:
@@ -55,7 +64,9 @@ def replay(state: State, entries: Iterable[JournalEntry], source: str, until: Un
             stamp_ms = envelope.stamp_ms
         if not until.admits(index, stamp_ms):
             return
-        _apply(state, entry, envelope, stamp_ms, source)
+        results = _apply(state, entry, envelope, stamp_ms, source)
+        if on_entry is not None:
+            on_entry(state, stamp_ms, results)
         if index == until.index:
             return
 
@@ -67,12 +78,14 @@ def _unpacked(entry: JournalEntry, source: str) -> envelopes.Envelope:
         raise DataRefusedError(f"{source}: entry {entry.index} can't be read ({error}); use another copy") from error
 
 
-def _apply(state: State, entry: JournalEntry, envelope: envelopes.Envelope, stamp_ms: int, source: str) -> None:
+def _apply(
+    state: State, entry: JournalEntry, envelope: envelopes.Envelope, stamp_ms: int, source: str
+) -> list[list[Result]]:
     configuration = envelope.configuration
     if configuration is not None:
         state.configure(entry.index, entry.term, stamp_ms, configuration.voters, configuration.learners)
-        return
+        return []
     try:
-        state.apply(entry.index, entry.term, stamp_ms, [group.payload for group in envelope.groups])
+        return state.apply(entry.index, entry.term, stamp_ms, [group.payload for group in envelope.groups])
     except NewerCommand as error:
         raise NewerDataError(f"{source}: was written by a newer version ({error}); install that version") from error

@@ -165,6 +165,13 @@ class Wanted:
         )
 
 
+class FilePart(NamedTuple):
+    """A part of one of the trail's files. The offset 0 begins the next file."""
+
+    offset: int
+    data: bytes
+
+
 @dataclass(frozen=True, slots=True)
 class EventBatch:
     """Events and gaps, in the order of the log. `missing` is as in ReadEventsResponse."""
@@ -219,6 +226,10 @@ class EventSource(Protocol):
         Raises:
             SourceClosed
         """
+        ...
+
+    def files(self) -> AsyncGenerator[FilePart, None]:
+        """The files of all trails that the node has."""
         ...
 
     async def names(self, pseudonyms: frozenset[str]) -> dict[str, str]:

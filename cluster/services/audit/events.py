@@ -57,6 +57,9 @@ class EventsService(events_pb2_grpc.EventsServicer):
     async def Read(  # type: ignore[override]  # noqa: N802 - named as in the contract; it writes its responses itself
         self, request: events_pb2.ReadEventsRequest, context: Context
     ) -> None:
+        if request.files:
+            await self._send_files(context)
+            return
         wanted = wanted_events(request, self._pseudonym)
         limit = fields.within("limit", request.limit or limits.EVENTS_DEFAULT, 1, limits.EVENTS_MAX)
         caller = current_caller()
@@ -70,6 +73,12 @@ class EventsService(events_pb2_grpc.EventsServicer):
         except SourceClosed:
             advice = "continue at another node, with the last index as after_index"
             raise CallError(ErrorKind.STOPPING, advice=advice) from None
+
+    async def _send_files(self, context: Context) -> None:
+        async with aclosing(self._source.files()) as parts:
+            async for offset, data in parts:
+                current_caller().authorize()
+                await self._write(context, events_pb2.ReadEventsResponse(file_offset=offset, file_data=data))
 
     async def _send(self, batch: EventBatch, context: Context) -> None:
         if batch.missing is not None:

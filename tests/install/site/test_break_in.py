@@ -14,6 +14,7 @@ from tests.install.gateway import ACCEPTED
 from tests.install.installation import KIT
 from tests.install.machines import DOMAIN, Machine, wait_for
 from tests.install.site.company import Company
+from tests.install.site.intrusion import STOLEN, Intrusion, intrude
 from tests.install.terminal import from_manual, typed
 
 LOOT, NODE = "/share/loot", "/var/lib/watchword/node"
@@ -70,8 +71,13 @@ def backups(company: Company) -> set[str]:
 
 
 @pytest.fixture(scope="module")
-def loot(company: Company) -> Loot:
-    """The intruder copies all keys, and adds a recipient, a syslog server, an operator and an API key."""
+def intrusion(company: Company) -> Intrusion:
+    return intrude(company)
+
+
+@pytest.fixture(scope="module")
+def loot(company: Company, intrusion: Intrusion) -> Loot:
+    """As root, the intruder copies all keys, and adds a recipient, a syslog server, an operator and an API key."""
     site, first = company.site, company.site.machines[0]
     site.dc.write("/srv/listener.py", LISTENER)
     site.dc.run("systemd-run --unit listener python3 /srv/listener.py")
@@ -105,15 +111,28 @@ def test_the_loot_works_at_the_old_site(company: Company, loot: Loot) -> None:
     assert loot.opening(site.machines[0], min(backups(company)))[2] == 0
 
 
-def test_the_restore_locks_the_intruder_out(company: Company, loot: Loot) -> None:
+def test_the_kit_and_the_folder_show_what_the_intruder_did(company: Company, intrusion: Intrusion, loot: Loot) -> None:
     site = company.site
+    live = from_manual("disaster-recovery.md", "trace").replace("NAME", STOLEN)
+    intrusion.check(site.machines[1].run(f"{live} --json"))
     for machine in site.machines:
         machine.remove()
-    earlier = backups(company)
     site.dc.path(SYSLOG_LOG).unlink()
     site.install_new_machines(12)
     first = site.machines[0]
     first.run(f"cp /share/{KIT} .")
+
+    search = f"{from_manual('events.md', 'backups')} --client {STOLEN} --trace"
+    intrusion.check(first.run(f"{search} --json", site.passphrase))
+    screen = typed(first, f"stty columns 80; {search}", {"passphrase": site.passphrase})
+    print(screen)  # noqa: T201
+    assert "replaying: " in screen
+    assert {word for each in intrusion.events for word in each[:2] if word} <= {*screen.split()}, "a word is split"
+    assert "what root did" in " ".join(screen.split())
+
+
+def test_the_restore_locks_the_intruder_out(company: Company, loot: Loot) -> None:
+    site, first, earlier = company.site, company.site.machines[0], backups(company)
 
     screen = typed(first, f"stty columns 80; {from_manual('ransomware.md', 'restore')}", {"": site.passphrase})
     print(screen)  # noqa: T201

@@ -1,24 +1,29 @@
-"""`watchword events …`: reads a node's audit trail, and verifies the trail's files."""
+"""`watchword events …`: the commands that read, import and verify the audit trail, and their output."""
 
+import os
 import re
 import shlex
 import sys
-from collections.abc import Awaitable, Callable
+import textwrap
 from datetime import UTC, datetime
 from enum import StrEnum
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 
 import typer
 
+from tools.kek_source import KEK_VARIABLE, KekOption, required_keys
 from tools.output import ExitCode, is_terminal, json_text, terminal_width
-from tools.session import EndpointOption, Session, command, group
+from tools.restore.commands import RecoveryKeyFilesOption, StoredBeforeOption
+from tools.session import Command, EndpointOption, Session, command, group
+from tools.short_names import NOT_LOOKED_UP, completed
 from tools.times import moment_ms
-from watchword.errors import InvalidArgument, NotFound, one_line
+from watchword.errors import FailedPrecondition, InvalidArgument, NotFound, one_line
 
 if TYPE_CHECKING:
-    from tools.cluster.history import Found
+    from tools.cluster.history import Found, Read
+    from tools.restore.keys import Keys
     from watchword.client import Client
     from watchword.v1 import events_pb2
 
@@ -31,6 +36,12 @@ LONG_ID = re.compile(r"\b([0-9a-f]{8})[0-9a-f]{16,}\b")
 SEVERAL_SERVICES = re.compile(r"\bservice/(\w+\+)[\w+]+")
 CHAIN = re.compile(r"[0-9a-fA-F]{64}")
 WIDE = 160  # the terminal width at which all columns usually fit
+BACKUP_OPTIONS = {
+    "To search the backups": "--backups --kit --kek --from-incarnation --stored-before --recovery-key-files"
+}
+TRY_BACKUPS = (
+    "The backups may have them: repeat this search with `--backups FOLDER`, or with `--kit FILE` if they are off-site."
+)
 
 trail = group("events", "Read and verify the audit trail of sign-ins and changes.")
 
@@ -49,6 +60,45 @@ UserOption = Annotated[
         show_default=False,
     ),
 ]
+KindOption = Annotated[
+    list[str] | None, typer.Option("--kind", metavar="KIND", help="Such as verify or user_added. May be repeated.")
+]
+DecisionOption = Annotated[DecisionName | None, typer.Option(show_default=False, help="The result of the sign-in.")]
+AddressOption = Annotated[str, typer.Option(metavar="IP", help="The IP address or network that a sign-in came from.")]
+SinceOption = Annotated[
+    str, typer.Option(metavar="TIME", help="The start time: 2026-11-24T08:00Z, or 1h for an hour ago.")
+]
+LimitOption = Annotated[int, typer.Option(metavar="N", min=1, max=LIMIT_MAX, help="The maximum number of events.")]
+TraceOption = Annotated[
+    bool,
+    typer.Option(
+        "--trace",
+        help="With --client: also show the events of the credentials and staff that it created, and so on, and the"
+        " sign-ins with the devices and codes that any of them supplied.",
+    ),
+]
+BackupsOption = Annotated[
+    Path | None,
+    typer.Option(
+        metavar="FOLDER",
+        readable=False,  # root may have to read it as its owner
+        help="Search this backup folder instead of the nodes. The default key is this machine's.",
+        show_default=False,
+    ),
+]
+KitOption = Annotated[
+    Path | None,
+    typer.Option(
+        metavar="FILE",
+        help="The recovery kit. Without --backups, its off-site copies are searched.",
+        show_default=False,
+    ),
+]
+IncarnationOption = Annotated[str, typer.Option(metavar="ID", help="Search only this history.", show_default=False)]
+
+
+class _Search(Command):
+    option_groups = BACKUP_OPTIONS
 
 
 def register(app: typer.Typer) -> None:
@@ -86,40 +136,37 @@ async def tail(
     return ExitCode.OK
 
 
-@command(trail, "search", has_table=True, short_names="accept")
-async def search(
+@command(trail, "search", has_table=True, short_names="never", cls=_Search)
+def search(
     session: Session,
     user: UserOption = "",
     pseudonym: Annotated[str, typer.Option(metavar="HEX", help="Show only events with this pseudonym.")] = "",
-    kind: Annotated[
-        list[str] | None, typer.Option("--kind", metavar="KIND", help="Such as verify or user_added. May be repeated.")
-    ] = None,
-    decision: Annotated[
-        DecisionName | None, typer.Option(show_default=False, help="The result of the sign-in.")
-    ] = None,
+    kind: KindOption = None,
+    decision: DecisionOption = None,
     reason: Annotated[str, typer.Option(metavar="REASON", help="Why a sign-in was rejected: WRONG, LOCKED, …")] = "",
     token: Annotated[str, typer.Option(metavar="TOKEN_ID", help="The token that was used or changed.")] = "",
-    client: Annotated[str, typer.Option(metavar="NAME", help="The client that made the request.")] = "",
+    client: Annotated[str, typer.Option(metavar="NAME", help="The caller: a client, key/NAME or person/USER.")] = "",
+    trace: TraceOption = False,
     application: Annotated[str, typer.Option(metavar="TEXT", help="The application that a sign-in was for.")] = "",
-    address: Annotated[
-        str, typer.Option(metavar="IP", help="The IP address or network that a sign-in came from.")
-    ] = "",
+    address: AddressOption = "",
     request_id: Annotated[str, typer.Option(metavar="ID", help="The request ID.")] = "",
     subject: Annotated[str, typer.Option(metavar="TEXT", help="The setting, client or member that was changed.")] = "",
-    since: Annotated[
-        str, typer.Option(metavar="TIME", help="The start time: 2026-11-24T08:00Z, or 1h for an hour ago.")
-    ] = "",
+    since: SinceOption = "",
     until: Annotated[str, typer.Option(metavar="TIME", help="The end time (exclusive), in the same format.")] = "",
-    limit: Annotated[
-        int, typer.Option(metavar="N", min=1, max=LIMIT_MAX, help="The maximum number of events.")
-    ] = LIMIT,
+    limit: LimitOption = LIMIT,
     endpoint: EndpointOption = None,
+    backups: BackupsOption = None,
+    kit: KitOption = None,
+    kek: KekOption = None,
+    from_incarnation: IncarnationOption = "",
+    stored_before: StoredBeforeOption = None,
+    recovery_key_files: RecoveryKeyFilesOption = None,
 ) -> ExitCode:
     """Search the audit trail.
 
     Shows the most recent events that match all options, oldest first. Times without a time zone are in UTC. The search
     reaches across restores and failovers. If one node lacks a period, the others are asked too, unless you give
-    --endpoint. A period that all of them lack is reported.
+    --endpoint. A period that all of them lack is reported. A search of the backups needs no cluster.
 
     If nothing is found because --user or --address names nothing that is known, a warning says so. A deleted user is
     found only by the user name.
@@ -129,7 +176,6 @@ async def search(
 
     For example: watchword events search --user alice --since 1h
     """
-    from tools.cluster import history
     from watchword.v1 import authentication_pb2, events_pb2
 
     request = events_pb2.ReadEventsRequest(
@@ -149,18 +195,101 @@ async def search(
         until_ms=moment_ms("until", until),
         whole_history=True,
     )
-    async with session.client(endpoint=endpoint) as asked:
-        found, warnings = await searched(
-            asked, request, history.of_node if endpoint else partial(history.of_site, session)
-        )
-    print_found(session, found, address, warnings)
+    copies = _Copies(backups, kit, kek, from_incarnation, stored_before or "", recovery_key_files or "")
+    if trace and not client:
+        return session.output.wrong_use("--trace follows one credential", "add --client NAME")
+    if conflict := copies.conflict(endpoint):
+        return session.output.wrong_use(*conflict)
+    return _in_backups(session, request, copies, trace) if backups or kit else _live(session, request, endpoint, trace)
+
+
+class _Copies(NamedTuple):
+    """The options that select backups."""
+
+    folder: Path | None
+    kit: Path | None
+    keks: list[Path] | None
+    incarnation: str
+    stored_before: str
+    recovery_key_files: str
+
+    def conflict(self, endpoint: str | None) -> tuple[str, str] | None:
+        """What is wrong with the combination of options, and what to do."""
+        if any(self) and not (self.folder or self.kit):
+            return "an option for backups is given, but no backups", "add --backups FOLDER or --kit FILE"
+        if any(self) and endpoint:
+            return "a search of the backups asks no node", "leave out --endpoint"
+        if self.kit and self.keks:
+            return "--kit has the keys", "leave out --kek"
+        if self.folder and (self.stored_before or self.recovery_key_files):
+            return "an option for off-site copies is given with --backups", "leave out one of them"
+        return None
+
+    def keys(self, session: Session) -> "Keys":
+        from agent.machine.host import this_host
+        from tools.install import kits
+        from tools.restore import keys
+
+        if self.kit:
+            return keys.of_kit(kits.read(self.kit, session.output))
+        if not self.keks and KEK_VARIABLE not in os.environ and os.path.exists(this_host().config):
+            return keys.of_machine(this_host())
+        return keys.Keys(required_keys(session, self.keks))
+
+
+def _in_backups(session: Session, request: "events_pb2.ReadEventsRequest", copies: _Copies, trace: bool) -> ExitCode:
+    from cluster.node.errors import NodeError
+    from cluster.node.restore.histories import Choice
+    from datastore.errors import DatastoreError
+    from tools.audit import from_backups
+    from tools.nodes.errors import print_node_error
+    from tools.restore.fetching import Wanted
+    from tools.restore.preparation import Request
+
+    wanted = Wanted(
+        stored_before_ms=moment_ms("stored-before", copies.stored_before, zone=True) or None,
+        choice=Choice(copies.incarnation),
+        recovery_key_files=copies.recovery_key_files,
+    )
+    try:
+        backups = Request(copies.folder, copies.keys(session), wanted)
+        found = from_backups.search(backups, request, session.output, trace=trace)
+    except (NodeError, DatastoreError) as error:
+        return ExitCode(print_node_error(error, session.output, ExitCode.REJECTED))
+    print_found(session, found, request.address)
     return ExitCode.OK
 
 
-def print_found(session: Session, found: "Found", address: str, warnings: list[str]) -> None:
+def _live(session: Session, request: "events_pb2.ReadEventsRequest", endpoint: str | None, trace: bool) -> ExitCode:
+    import asyncio
+
+    from tools.cluster import history
+
+    read: Read = history.of_node if endpoint else partial(history.of_site, session)
+    if trace:
+        from tools.audit.selection import traced
+
+        read = partial(traced, read)
+
+    async def ask() -> "Found":
+        async with session.client(endpoint=endpoint) as client:
+            return await searched(client, request, read)
+
+    if names := completed([request.user_id], "accept", session.client, session.output):
+        request.user_id = names[0]
+    print_found(session, asyncio.run(ask()), request.address, TRY_BACKUPS)
+    if names is None:
+        print(NOT_LOOKED_UP, file=sys.stderr)
+    return ExitCode.OK
+
+
+def print_found(session: Session, found: "Found", address: str, if_missing: str = "") -> None:
     from tools.cluster.history import missing_document, missing_line
     from watchword import addresses
 
+    warnings = found.warnings
+    if address and not found.events and not addresses.is_address_or_network(address):
+        warnings = ["--address is neither an IP address nor a network such as 192.0.2.0/24", *warnings]
     is_from = addresses.matcher(address)  # a node of an earlier release ignores the address in the request
     events = [document_of(each) for each in found.events if is_from(each.address)]
     gaps = [gap_document(each) for each in found.gaps]
@@ -169,20 +298,31 @@ def print_found(session: Session, found: "Found", address: str, warnings: list[s
         session.output.answer({"events": events, "gaps": gaps} | {name: each for name, each in more.items() if each})
         return
     if is_terminal() and not session.output.wide and terminal_width(sys.stdout) < WIDE:
-        session.output.table(SHORT, [short_row(document) for document in events], empty="no events")
+        _print_narrow(session, [short_row(document) for document in events])
     else:
         session.output.table(COLUMNS, [event_row(document) for document in events], empty="no events")
     lacking = map(line_of, gaps) if found.missing is None else map(missing_line, found.missing)
-    for line in (*lacking, *(f"warning: {each}" for each in warnings)):
+    advice = [if_missing] if found.missing and if_missing else []
+    sys.stdout.flush()
+    for line in (*lacking, *advice, *(f"warning: {each}" for each in warnings)):
         session.output.note(line)
 
 
-async def searched(
-    client: "Client",
-    request: "events_pb2.ReadEventsRequest",
-    read: "Callable[[Client, events_pb2.ReadEventsRequest], Awaitable[Found]]",
-) -> "tuple[Found, list[str]]":
-    """Return the events and gaps, and warnings about the search.
+def _print_narrow(session: Session, rows: list[tuple[str, ...]]) -> None:
+    """Print a table, or a paragraph for each event if the table could fit only by splitting words."""
+    from tools.table import has_room_for_words
+
+    width = terminal_width(sys.stdout)
+    if not rows or has_room_for_words(SHORT, rows, width):
+        session.output.table(SHORT, rows, empty="no events", keeps_words=True)
+        return
+    wrapper = textwrap.TextWrapper(width, subsequent_indent="    ", break_long_words=False, break_on_hyphens=False)
+    for *cells, source in rows:
+        print(wrapper.fill("  ".join(map(one_line, filter(None, (*cells, source and f"({source})"))))))
+
+
+async def searched(client: "Client", request: "events_pb2.ReadEventsRequest", read: "Read") -> "Found":
+    """Search the nodes' trails, and add warnings if nothing is found.
 
     The texts are first taken as they are: the trail also has names that no user has, and addresses of other forms.
     """
@@ -192,10 +332,8 @@ async def searched(
 
     found, warnings = await read(client, request), []
     if found.events:
-        return found, []
-    if request.address and not addresses.is_address_or_network(request.address):
-        warnings.append("--address is neither an IP address nor a network such as 192.0.2.0/24")
-    elif addresses.network_in(request.address) and (await client.get_status()).command_version < features.EVENT_VALUES:
+        return found
+    if addresses.network_in(request.address) and (await client.get_status()).command_version < features.EVENT_VALUES:
         warnings.append("nodes before release 0.5.0 can't search for a network")
     if request.user_id and not request.pseudonym:
         meant, name = await user_meant(client, request.user_id), request.user_id
@@ -207,7 +345,52 @@ async def searched(
         elif meant.candidates:
             request.user_id = meant.user_id
             found = await read(client, request)
-    return found, warnings
+    found.warnings += warnings
+    return found
+
+
+@command(trail, "import")
+async def import_(
+    session: Session,
+    source: Annotated[
+        str,
+        typer.Argument(
+            metavar="SOURCE",
+            help="The name of a running node, or the path of a former node's directory, such as ./node.",
+            show_default=False,
+        ),
+    ],
+    directory: Annotated[
+        Path | None,
+        typer.Option(
+            "--dir", metavar="NODE_DIR", help="The node that gets it. Default: this machine's.", show_default=False
+        ),
+    ] = None,
+) -> ExitCode:
+    """Copy another node's audit trail to this machine.
+
+    A node lacks the events from before it joined. So before you remove the last node that has them, run this as root on
+    a machine that stays. Searches and the console read the copy at once. A repeat adds only what is new.
+
+    With --json: {"files", "added", "warnings"}
+
+    For example: watchword events import vpn-1
+    """
+    from agent.machine.host import this_host
+    from datastore.errors import DatastoreError
+    from tools.audit.importing import import_trails
+
+    try:
+        done = await import_trails(session, source, directory or this_host().node)
+    except (OSError, DatastoreError) as error:
+        advice = "correct that, and run the command again as root"
+        raise FailedPrecondition(f"the audit trail was not copied completely: {error}", advice=advice) from error
+    warnings = [*dict.fromkeys(done.warnings)]
+    line = f"This node now has the audit trail of {source} (files: {done.files:,}, new or longer: {done.added:,})."
+    session.output.answer({"files": done.files, "added": done.added, "warnings": warnings}, line)
+    for each in warnings:
+        session.output.note(f"warning: {each}")
+    return ExitCode.OK
 
 
 @command(trail, "verify")

@@ -1,0 +1,172 @@
+"""Replays a period from a folder of backups and archive files, so that an observer sees the results of its entries.
+
+It reads the files with the functions of a restore. But a restore needs one unbroken history, while this replays every
+history of the cluster, continues with the next backup after a gap, and says what it has left out.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Final, Generic, Protocol, TypeVar
+
+from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError, NodeError
+from cluster.node.restore.archive_source import apply_archives, histories_in, no_good_backup
+from cluster.node.restore.histories import Choice, History, Undecided, is_rival, named
+from cluster.node.restore.state_copy import StateCopy, ignore, read_copy
+from cluster.node.storage.replay import EVERYTHING, Until
+from cluster.state.apply import State
+from cluster.state.core.results import Result
+from cluster.state.genesis import GENESIS_INDEX
+from datastore.archive import ArchiveReader
+from datastore.archive_directory import BackupFile, Holding, list_archives, list_directory
+from datastore.backup_files import retry_if_removed
+from datastore.errors import DatastoreError, NotFound
+from datastore.files import Files
+from datastore.wrapping import Opens
+
+END_MS: Final = 1 << 62
+
+
+class Observer(Protocol):
+    def began(self, state: State, last_ms: int) -> None:
+        """A backup was loaded. Its history will be replayed up to the time `last_ms` at most."""
+
+    def applied(self, state: State, stamp_ms: int, results: Sequence[Sequence[Result]]) -> None:
+        """An entry was applied. It may be from before the period, or one that two histories have in common."""
+
+    def ended(self, state: State) -> None:
+        """No further entry follows this state."""
+
+
+ObserverT = TypeVar("ObserverT", bound=Observer)
+
+
+@dataclass(slots=True)
+class Replayed(Generic[ObserverT]):
+    """`missing` has the first and last time of each period that was left out. The periods may overlap."""
+
+    observer: ObserverT
+    missing: list[tuple[int, int]] = field(default_factory=list)
+    covered: list[tuple[int, int]] = field(default_factory=list)
+    problems: list[str] = field(default_factory=list)
+    rivals: list[str] = field(default_factory=list)  # the histories between which a restore would have to choose
+    refusal: NodeError | DatastoreError | None = None  # why the last unusable backup was skipped
+
+
+class _StartOver(Exception):
+    """The observer has seen entries of a file that has then turned out not to belong to its history."""
+
+
+@dataclass(slots=True)
+class PeriodReplay(Generic[ObserverT]):
+    """Replays the time from `since_ms` to `last_ms`. `check` raises DataRefusedError for a backup of a stranger."""
+
+    files: Files
+    directory: str
+    keys: Opens
+    choice: Choice
+    since_ms: int
+    last_ms: int
+    check: Callable[[StateCopy], None]
+    new_observer: Callable[[], ObserverT]
+    _foreign: set[str] = field(default_factory=set)
+
+    def run(self) -> Replayed[ObserverT]:
+        """Raises NodeError or DatastoreError if no backup can be used."""
+        while True:
+            try:
+                return self._run()
+            except _StartOver:
+                continue  # each time, one more file is left out
+            except Undecided as error:
+                raise DirectoryError(f"{self.directory}: {error}") from error
+
+    def _run(self) -> Replayed[ObserverT]:
+        holdings, problems = retry_if_removed(
+            lambda: histories_in(self.files, list_directory(self.files, self.directory), self.keys, self.choice)
+        )
+        if not any(each.backups for each in holdings.values()):
+            raise no_good_backup(holdings, self.directory, EVERYTHING, problems)
+        problems += (f"{path} does not continue the history before it" for path in sorted(self._foreign))
+        found = Replayed(self.new_observer(), problems=problems)
+        histories = [named([*holdings], self.choice)] if self.choice.incarnation else [*holdings]
+        used: list[History] = []
+        for history in sorted(histories, key=lambda each: (each.counter, each.written_ms or 0)):
+            has_ended = bool(history.pieces) and (history.written_ms or END_MS) < self.since_ms
+            if not has_ended and self._history(history, holdings[history], found):
+                rivals = [each.name for each in used if is_rival(each, history)]
+                found.rivals = sorted({*found.rivals, *rivals, history.name}) if rivals else found.rivals
+                used.append(history)
+        if found.refusal and not used:
+            raise found.refusal
+        periods = (*found.missing, *_uncovered(found.covered))
+        found.missing = [(first, last) for first, last in periods if first <= self.last_ms and last >= self.since_ms]
+        return found
+
+    def _history(self, history: History, holding: Holding, found: Replayed[ObserverT]) -> bool:
+        """Replay one history. Returns whether it has a usable backup."""
+        origin, is_used = history.origins.get(history.counter), False
+        index, at_ms = (origin.index, origin.at_ms) if origin else (GENESIS_INDEX, 0)
+        for backup in self._in_order(history, holding):
+            if at_ms > self.last_ms:
+                break
+            if (is_used and backup.index <= index) or (copy := self._loaded(backup, found)) is None:
+                continue
+            if backup.index > index:
+                began_ms = copy.state.position.stamp_ms
+                found.missing.append((at_ms if is_used or origin else began_ms, began_ms))
+                at_ms = began_ms
+            found.observer.began(copy.state, min(self.last_ms, history.written_ms or END_MS))
+            has_passed = self._follow(history, holding, copy, found)
+            found.observer.ended(copy.state)
+            end_ms = max(copy.state.position.stamp_ms, self.last_ms + 1 if has_passed else at_ms)
+            found.covered.append((at_ms, end_ms))
+            index, at_ms, is_used = copy.state.position.index, end_ms, True
+            del copy  # so that only one state is in memory at a time
+        return is_used
+
+    def _in_order(self, history: History, holding: Holding) -> list[BackupFile]:
+        """The backups from before the period, newest first, and then the others, oldest first."""
+        early = {each.path for each in history.pieces if each.is_backup and (each.end.stamp_ms or 0) < self.since_ms}
+        before = [each for each in reversed(holding.backups) if each.path in early]
+        return before + [each for each in holding.backups if each.path not in early]
+
+    def _loaded(self, backup: BackupFile, found: Replayed[ObserverT]) -> StateCopy | None:
+        try:
+            copy = read_copy(self.files, backup.path, self.keys, EVERYTHING, ignore)
+            self.check(copy)
+        except (NodeError, DatastoreError) as error:
+            found.problems.append(error.problem)
+            found.refusal = error.with_traceback(None)  # the traceback would keep the state in memory
+            return None
+        return copy
+
+    def _follow(self, history: History, holding: Holding, copy: StateCopy, found: Replayed[ObserverT]) -> bool:
+        """Apply the archive as far as it can be read. Returns whether it has reached the end of the period."""
+        until, archives, on_entry = Until(stamp_ms=self.last_ms), holding.archives, found.observer.applied
+        while True:
+            holding = replace(holding, archives=tuple(each for each in archives if each.path not in self._foreign))
+            try:
+                found.problems += apply_archives(
+                    self.files, holding, copy, self.keys, self.directory, until, on_entry, self._leave_out
+                )
+            except (DatastoreError, DataRefusedError, NewerDataError) as error:
+                # During a long replay, a running cluster merges the newest files into larger ones.
+                is_merged = isinstance(error, NotFound) and not history.branch
+                if is_merged and archives != (archives := list_archives(self.files, self.directory, copy.identity)):
+                    continue
+                found.problems.append(error.problem)
+                return False
+            return holding.reach(copy.state.position.index) > copy.state.position.index
+
+    def _leave_out(self, reader: ArchiveReader) -> None:
+        self._foreign.add(reader.path)
+        raise _StartOver
+
+
+def _uncovered(covered: Sequence[tuple[int, int]]) -> Iterator[tuple[int, int]]:
+    reached_ms = 0
+    for first_ms, last_ms in sorted(covered):
+        if first_ms > reached_ms:
+            yield reached_ms, first_ms
+        reached_ms = max(reached_ms, last_ms)
+    yield reached_ms, END_MS
