@@ -185,7 +185,10 @@ async def decisions(stored: StoredCluster, version: int) -> dict[tuple[str, str]
         rules = tomllib.loads((await client.get_rules()).file.decode())["rules"]
         applications = {"other", "limited", *(name for each in rules for name in each.get("applications", ()))}
         users = [each.user_id for each in (await client.list_users(page_size=1_000)).users]
-        found = {(user, each): await client.explain_rules(user, each) for user in users for each in applications}
+        found = {}
+        for user in users:  # reads that are made together share a log entry
+            pairs = [(user, each) for each in applications]
+            found |= zip(pairs, await asyncio.gather(*(client.explain_rules(*each) for each in pairs)), strict=True)
     return {key: (each.rule, each.action) for key, each in found.items()}
 
 
