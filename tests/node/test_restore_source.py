@@ -260,6 +260,15 @@ def test_a_gap_is_reported_and_the_entries_before_it_can_be_restored(node: Stopp
     assert same(recover(shelf, Until(index=5)).state, node.state_at(5))
 
 
+def test_a_gap_is_reported_with_the_unusable_backup_that_would_bridge_it(node: Stopped, shelf: Path) -> None:
+    node.backup(shelf / "1.backup", 3)
+    node.backup(later := shelf / "2.backup", 8)
+    later.write_bytes(later.read_bytes()[:-1])
+    node.archive(shelf, 8, 9)
+    with pytest.raises(DataRefusedError, match=r"a later backup can't be used .*2\.backup.* from 4 to 7; .*--index 3"):
+        recover(shelf)
+
+
 def test_a_backup_before_a_gap_can_be_restored(node: Stopped, shelf: Path) -> None:
     node.append(9)
     node.backup(shelf / "1.backup", 3)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 
 from cluster.node.errors import DataRefusedError, DirectoryError, NodeError
@@ -77,7 +78,7 @@ def _from_chosen(
     # The newest backup that another key or a retry might open: its incarnation, log index and problem.
     unread = (0, 0, "")
     for history in in_order([*holdings], choice, until) if holdings else ():
-        holding = holdings[history]
+        holding, passed_over = holdings[history], ""
         if not holding.backups:
             problems.append(f"{_first_file(holding)} is of incarnation {history.counter}, which has no backup")
         for backup in reversed(holding.backups):
@@ -89,11 +90,12 @@ def _from_chosen(
                 continue
             except COPY_ERRORS as error:
                 wrong_key = wrong_key or (error if isinstance(error, WrongKey) else None)
-                problems.append(error.problem)
+                problems.append(passed_over := error.problem)
                 if isinstance(error, WrongKey | StorageFailed):
                     unread = max(unread, (holding.incarnation_counter, backup.index, problems[-1]))
                 continue
-            problems += apply_archives(files, holding, copy, keys, directory, until)
+            with _naming(passed_over):
+                problems += apply_archives(files, holding, copy, keys, directory, until)
             if until.index is None:
                 _check_not_behind(holding, copy, unread)
             later = _LaterReader(files, keys, directory, problems)
@@ -109,6 +111,17 @@ def _from_chosen(
     if wrong_key is not None:
         raise wrong_key
     raise no_good_backup(holdings, directory, until, problems)
+
+
+@contextmanager
+def _naming(passed_over: str) -> Iterator[None]:
+    """Add to a refusal why a later backup was skipped, since that one may bridge the gap in the archive."""
+    try:
+        yield
+    except DataRefusedError as error:
+        if not passed_over:
+            raise
+        raise type(error)(f"a later backup can't be used ({passed_over}), and {error}") from error
 
 
 def histories_in(
