@@ -1,6 +1,7 @@
 """The enrollment flow, from an emailed link to a first sign-in method and a backup method."""
 
 from dataclasses import dataclass
+from hmac import compare_digest
 from itertools import count
 
 import msgspec
@@ -19,6 +20,7 @@ from frontends.web.browsers import is_phone, system_of
 from frontends.web.form_pages import language_set
 from frontends.web.forms import form_of
 from frontends.web.site import origin_at
+from watchword import errors
 from watchword.methods import BY_API_VALUE, METHODS
 from watchword.v1 import self_service_pb2 as self_service
 
@@ -53,6 +55,8 @@ class Enrollment:
         if secret := request.query_params.get("t", "")[:LINK_MAX]:
             then, methods = request.query_params.get("then", ""), request.query_params.get("methods", "").split()
             wanted = tuple(each for each in METHODS if each in methods)
+            if await self._is_unfinished(visit, secret):
+                return self.portal.go("/add", visit)
             answer = self.portal.go(
                 "/enrol", PortalVisit(link=secret, then=then if then in RETURNS else "", methods=wanted)
             )
@@ -72,6 +76,16 @@ class Enrollment:
             ways = {METHODS[method].name for value, method in BY_API_VALUE.items() if value in found.methods}
             return self.portal.show("first-pin", visit, user=found.user_id, ways=ways)
         return self.portal.show("enroll", visit, user=found.user_id)
+
+    async def _is_unfinished(self, visit: PortalVisit, secret: str) -> bool:
+        """Whether this link's session is still open here. A new one would replace a secret that was already scanned."""
+        if visit.has_first or not visit.is_new or not compare_digest(visit.opened_by.encode(), secret.encode()):
+            return False
+        try:
+            await self.portal.cluster.get_self(visit.session)
+        except errors.FailedPrecondition:
+            return False
+        return True
 
     async def portal_link_pressed(self, request: Request, visit: PortalVisit) -> Response:
         form, browser = await form_of(request), browser_of(request)

@@ -119,7 +119,7 @@ class PortalSignIn:
         if expired:
             return self.portal.go("/password/new", visit.but(password_due=True, expired=expired))
         if from_link is not None:
-            visit = visit.but(is_new=True, then=from_link.then, methods=from_link.methods)
+            visit = visit.but(is_new=True, then=from_link.then, methods=from_link.methods, opened_by=from_link.link)
         return self.portal.go("/password" if due else next_page(visit), visit)
 
     async def portal_password(self, _: Request, visit: PortalVisit) -> Response:

@@ -21,7 +21,7 @@ class PortalVisit(msgspec.Struct, frozen=True, array_like=True):
     - `password_due`: the directory password is required before any other page is shown.
     - `is_new`: the user came from an emailed link, and is guided through enrollment. `has_first`: the first method is
       enrolled. `for_pin`: the link was for choosing a PIN, and the session can do nothing else.
-    - `link`: the link's secret.
+    - `link`: the link's secret. `opened_by`: the secret of the link that has opened the session.
     - `call`: the ID of a challenge that verifies a phone or signs the user in. `by_text`, `by_app`: it uses a text
       message or the Watchword app. `where`: the phone. `number`: the digits to enter on it.
     - `has_password`: the password was correct. `pin_due`: it was correct, and the PIN is required next.
@@ -55,6 +55,7 @@ class PortalVisit(msgspec.Struct, frozen=True, array_like=True):
     methods: tuple[str, ...] = ()
     is_local: bool = False
     expired: str = ""
+    opened_by: str = ""
 
     def __repr__(self) -> str:
         return "PortalVisit()"  # without names and secrets

@@ -56,6 +56,15 @@ def signed_in(site: Web) -> Visitor:
     return visitor
 
 
+def test_a_link_that_is_opened_again_continues_its_session(site: Web, cluster: FakePortalCluster) -> None:
+    visitor = enrolling(site)
+    assert title(visitor.get(f"/enrol?t={LINK}")).startswith("Choose a sign-in method")
+    cluster.sessions.clear()
+    assert 'action="/enrol"' in visitor.get(f"/enrol?t={LINK}").text, "an ended session is a dead end"
+    visitor.post("/enrol")
+    assert title(visitor.get("/enrol?t=another")) == "This link no longer works"
+
+
 def test_from_the_mail_to_an_app_and_recovery_codes(site: Web, cluster: FakePortalCluster) -> None:
     visitor = Visitor(site)
     assert "<strong>anna</strong>" in visitor.get(f"/enrol?t={LINK}").text
