@@ -44,7 +44,7 @@ class BackupFiles(RealFiles):
         except OSError as error:
             raise StorageFailed(path, "open", error) from error
         if not stat.S_ISDIR(status.st_mode):
-            raise NotFound(path, "it is a file and must be a directory: move the file elsewhere")
+            raise NotFound(path, "move the file elsewhere", what="is a file and must be a directory")
         mode = stat.S_IMODE(status.st_mode)
         if mode & OTHERS_WRITE:
             raise InsecurePermissions(path, mode, mode & ~OTHERS_WRITE)

@@ -50,9 +50,11 @@ class StorageFailed(DatastoreError):
 class NotFound(DatastoreError):
     """A required file or directory is missing."""
 
-    def __init__(self, path: str, remedy: str = "check the path, or restore the file") -> None:
+    def __init__(
+        self, path: str, remedy: str = "check the path, or restore the file", *, what: str = "does not exist"
+    ) -> None:
         self.path = path
-        super().__init__(f"{path} does not exist; {remedy}")
+        super().__init__(f"{path} {what}; {remedy}")
 
 
 class NotAFile(DatastoreError):

@@ -276,7 +276,7 @@ class RealFiles:
         except OSError as error:
             raise _failure(path, "open", error) from error
         if not stat.S_ISDIR(status.st_mode):
-            raise NotFound(path, "it is a file and must be a directory: move the file elsewhere")
+            raise NotFound(path, "move the file elsewhere", what="is a file and must be a directory")
         mode = stat.S_IMODE(status.st_mode)
         if mode & ~DIRECTORY_MODE:
             raise InsecurePermissions(path, mode, DIRECTORY_MODE)

@@ -78,10 +78,10 @@ class Output:
             for line in lines:
                 print(wrapped(_harmless(line), sys.stdout))
 
-    def note(self, line: str) -> None:
-        """Print a hint or warning to standard error, unless --json was given."""
+    def note(self, line: str, *, indent: str = "") -> None:
+        """Print a hint or warning to standard error, unless --json was given. `indent` begins each continuation."""
         if not self.as_json:
-            _to_standard_error(wrapped(_harmless(line), sys.stderr))
+            _to_standard_error(wrapped(_harmless(line), sys.stderr, indent))
 
     def table(
         self,
@@ -167,7 +167,7 @@ def error_document(error: BaseException) -> tuple[dict[str, Any], str]:
     return {**document, **({"field": field} if field else {})}, str(error)
 
 
-def wrapped(line: str, stream: TextIO | None) -> str:
+def wrapped(line: str, stream: TextIO | None, indent: str = "") -> str:
     """Word-wrap a line if `stream` is a terminal that is too narrow for it.
 
     Commands are never wrapped, so that they can be copied. A command is either an indented line, or follows `, run: `
@@ -179,8 +179,16 @@ def wrapped(line: str, stream: TextIO | None) -> str:
     if len(line) <= width:
         return line
     text, _, command = line.partition(BEFORE_COMMAND)
-    text = re.sub(r"`[^`]*`\S*", lambda each: each[0].replace(" ", "\0") if len(each[0]) < width else each[0], text)
-    lines = textwrap.wrap(text + BEFORE_COMMAND * bool(command), width, break_long_words=False, break_on_hyphens=False)
+    text = re.sub(
+        r"`[^`]*`\S*", lambda each: each[0].replace(" ", "\0") if len(indent + each[0]) < width else each[0], text
+    )
+    lines = textwrap.wrap(
+        text + BEFORE_COMMAND * bool(command),
+        width,
+        subsequent_indent=indent,
+        break_long_words=False,
+        break_on_hyphens=False,
+    )
     return "\n".join([*lines, f"  {command}"] if command else lines).replace("\0", " ")
 
 

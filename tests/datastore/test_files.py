@@ -97,7 +97,7 @@ async def test_a_missing_file_is_named(tmp_path: Path) -> None:
     with pytest.raises(NotFound):
         files.create(f"{path}/file")
     (tmp_path / "file").touch(0o600)
-    with pytest.raises(NotFound, match="it is a file and must be a directory"):
+    with pytest.raises(NotFound, match="is a file and must be a directory"):
         files.check_directory(str(tmp_path / "file"))
 
 

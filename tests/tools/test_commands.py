@@ -20,6 +20,7 @@ from watchword.v1 import console_pb2, phones_pb2, settings_pb2
 from watchword.v1.challenges_pb2 import Challenge
 from watchword.v1.leases_pb2 import Lease
 from watchword.v1.people_pb2 import METHOD_APP
+from watchword.v1.site_pb2 import ListApplicationsResponse
 
 __all__ = ["node", "watchword"]  # fixtures
 
@@ -460,9 +461,11 @@ def test_a_locked_user_is_shown_as_locked_and_is_not_said_to_be_unblocked(watchw
 
 
 @pytest.mark.parametrize(
-    ("typed", "offered"), [("user show al", ["alice"]), ("settings set oath_p", ["oath_pin"])], ids=["user", "setting"]
+    ("typed", "offered"),
+    [("user show al", ["alice"]), ("settings set oath_p", ["oath_pin"]), ("application show w", ["wiki"])],
+    ids=["user", "setting", "application"],
 )
-def test_completion_offers_users_and_settings(
+def test_completion_offers_users_applications_and_settings(
     watchword: Run,
     node: FakeNode,
     monkeypatch: pytest.MonkeyPatch,
@@ -471,6 +474,7 @@ def test_completion_offers_users_and_settings(
     offered: list[str],
 ) -> None:
     users = [administration.User(user_id=name) for name in ("alice", "al$(id)")]
+    node.answers["ListApplications"] = [ListApplicationsResponse(display_names={"wiki": "Wiki", "vpn": "VPN"})]
     node.answers["ListUsers"] = [administration.ListUsersResponse(users=users)]
     for name, value in {
         "_WATCHWORD_COMPLETE": "complete_bash",

@@ -56,8 +56,7 @@ def problems_of(found: ListMachinesResponse) -> Iterator[str]:
 
 def summary_of(services: list[dict[str, Any]]) -> str:
     running = [each for each in services if each["state"] == "running"]
-    names = ", ".join(sorted({each["service"] for each in services}))
-    return f"services: {len(running)} of {len(services)} running ({names})"
+    return f"services: {len(running)} of {len(services)} running"
 
 
 def row_of(service: dict[str, Any]) -> tuple[str, ...]:

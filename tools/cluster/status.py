@@ -35,7 +35,7 @@ COLUMNS = (
     "ADDRESS",
 )
 
-CORE = ("NODE", "ROLE", "LAG", "DATA FILE", "CLOCK", "VERSION", "ADDRESS")
+CORE = ("NODE", "ROLE", "LAG", "CLOCK", "VERSION", "ADDRESS")
 ARCHIVE_COLUMNS = ("ARCHIVE OF", "ARCHIVED", "BEHIND", "LAST BACKUP", "OF INDEX", "RECOVERY POINT")
 # The timeout for nodes that the profile does not name: this machine may be unable to reach them.
 FURTHER_S = 2.0
@@ -115,7 +115,7 @@ async def status(
         session.output.answer({}, *drain_lines(view), *floating, *recovery, *offsite)
     shown = [each for each in problems if session.output.verbose or not each.caused_by]
     for line in problem_lines(shown, is_brief=is_brief):
-        session.output.note(line)
+        session.output.note(line, indent="  ")
     return ExitCode.OK if view.quorum else ExitCode.NO_ANSWER
 
 

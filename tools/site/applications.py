@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 import typer
 
 from cluster.state.site.declarations import KINDS
+from tools.completion import application_names
 from tools.output import ExitCode, Output
 from tools.scopes import warn_of_groups
 from tools.session import Session, command, group
@@ -22,7 +23,12 @@ if TYPE_CHECKING:
 
 application = group("application", "VPNs, Entra ID and other programs that ask for a second factor.")
 
-NameArgument = Annotated[str, typer.Argument(metavar="NAME", help="The application's name.", show_default=False)]
+NameArgument = Annotated[
+    str,
+    typer.Argument(
+        metavar="NAME", help="The application's name.", show_default=False, autocompletion=application_names
+    ),
+]
 TRIES: Final = 8  # when other operators change the site at the same time
 # Of each kind, the option that says which program it is.
 PEERS: Final = {name: each.peers for name, each in KINDS.items()} | {"saml": "entity_ids"}
@@ -81,7 +87,7 @@ def _repeated(metavar: str, help: str) -> Any:  # noqa: A002 - typer's word
 @command(application, "add")
 async def add(
     session: Session,
-    name: NameArgument,
+    name: Annotated[str, typer.Argument(metavar="NAME", help="The application's name.", show_default=False)],
     radius: Annotated[list[str] | None, _repeated("ADDRESS", "A RADIUS client's IP address or network.")] = None,
     oidc: Annotated[list[str] | None, _repeated("REDIRECT_URI", "An OpenID Connect client's redirect URI.")] = None,
     plugin: Annotated[list[str] | None, _repeated("NETWORK", "The network of a program with a plug-in.")] = None,

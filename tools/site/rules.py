@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
+from tools.completion import application_names
 from tools.output import ExitCode, Output
 from tools.prompt import confirmed
 from tools.session import Session, command, group
@@ -241,7 +242,13 @@ async def explain(
     session: Session,
     user: Annotated[str, typer.Argument(metavar="USER", help="The user's name.", show_default=False)],
     application: Annotated[
-        str, typer.Option(metavar="NAME", help="The application, or portal or console.", show_default=False)
+        str,
+        typer.Option(
+            metavar="NAME",
+            help="The application, or portal or console.",
+            show_default=False,
+            autocompletion=application_names,
+        ),
     ],
     address: Annotated[str, typer.Option(metavar="IP", help="The user's IP address.", show_default="unknown")] = "",
 ) -> ExitCode:
