@@ -94,6 +94,12 @@ class ConsoleCalls(ScopeCalls):
         )
         await self._call(lambda stubs: stubs.console.ReviewFraudReport, request)
 
+    async def request_backup(self, *, request_id: str | None = None) -> None:
+        """Make the scheduled backup due. The nodes' statuses show when it is written."""
+        request = console.RequestBackupRequest(request_id=self._request_id(request_id))
+        with newer_call():
+            await self._call(lambda stubs: stubs.console.RequestBackup, request)
+
     def with_session(self, session: bytes, *, unattended: bool = False) -> Self:
         """Return a client that makes all calls in a user's session. It shares the connections, and needs no `close`.
 
@@ -108,14 +114,14 @@ class ConsoleCalls(ScopeCalls):
     async def find_people(self, request: console.FindPeopleRequest) -> console.FindPeopleResponse:
         return await self._call(lambda stubs: stubs.console.FindPeople, request)
 
-    async def explain_person(self, user_id: str) -> console.ExplainPersonResponse:
+    async def explain_person(self, user_id: str, *, with_bypass: bool = False) -> console.ExplainPersonResponse:
         """Return a user's sign-in problems, the most important first, and how to fix them."""
-        return await self._call(
-            lambda stubs: stubs.console.ExplainPerson, console.ExplainPersonRequest(user_id=text("user_id", user_id))
-        )
+        request = console.ExplainPersonRequest(user_id=text("user_id", user_id), with_bypass=with_bypass)
+        return await self._call(lambda stubs: stubs.console.ExplainPerson, request)
 
-    async def get_overview(self, *, since_ms: int = 0) -> console.GetOverviewResponse:
-        return await self._call(lambda stubs: stubs.console.GetOverview, console.GetOverviewRequest(since_ms=since_ms))
+    async def get_overview(self, *, since_ms: int = 0, applications: Sequence[str] = ()) -> console.GetOverviewResponse:
+        request = console.GetOverviewRequest(since_ms=since_ms, applications=applications)
+        return await self._call(lambda stubs: stubs.console.GetOverview, request)
 
     async def list_sign_ins(self, request: console.ListSignInsRequest) -> console.ListSignInsResponse:
         """Return a page of sign-ins. If the node's trail has a gap there, a more complete node's page is returned."""

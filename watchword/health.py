@@ -5,15 +5,26 @@ judges a status by itself.
 """
 
 from collections.abc import Iterable, Sequence
+from copy import copy
 from dataclasses import dataclass
-from enum import IntEnum
+from enum import Enum, IntEnum, auto
 from itertools import pairwise
+from typing import Final
 
-from watchword.problems import Answers, current_statuses, needs_attention
-from watchword.v1.cluster_pb2 import GetStatusResponse, RestorablePeriod
+from watchword.problems import NODE_AWAY, UNKNOWN, Answers, current_statuses, needs_attention
+from watchword.v1.cluster_pb2 import (
+    NODE_ROLE_LEADER,
+    NODE_ROLE_UNREACHABLE,
+    GetStatusResponse,
+    NodeStatus,
+    RestorablePeriod,
+)
 from watchword.v1.console_pb2 import OverviewProblem
 from watchword.v1.problems_pb2 import SEVERITY_CRITICAL, SEVERITY_NOTICE, SiteProblem
 from watchword.v1.site_pb2 import Drill, ListMachinesResponse
+
+# A problem concerns recovery if its name, or the service that it is about, has one of these words.
+_OF_RECOVERY: Final = frozenset({"archive", "backup", "backups", "drill", "kit", "offsite", "pruning", "share"})
 
 
 class Verdict(IntEnum):
@@ -23,6 +34,16 @@ class Verdict(IntEnum):
     WARNING = 1
     CRITICAL = 2
     UNKNOWN = 3
+
+
+class Readiness(Enum):
+    """The answer to "Could we recover?". The first one that applies counts."""
+
+    NO_BACKUP = auto()  # no restorable period is known, and no other copy
+    NO_SURVIVOR = auto()  # the backups may be lost together with the machines
+    DOUBTFUL = auto()  # a problem of recovery needs attention, or the last drill has not passed
+    UNTESTED = auto()
+    READY = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +56,12 @@ class Period:
     gaps: tuple[tuple[int, int], ...]
     earlier_kit_before_ms: int | None
 
+    @property
+    def parts(self) -> list[tuple[int, int]]:
+        """The times between the gaps, including both ends."""
+        edges = [self.from_ms, *(each for gap in self.gaps for each in gap), self.until_ms]
+        return [*zip(edges[::2], edges[1::2], strict=True)]
+
 
 @dataclass(frozen=True, slots=True)
 class Recovery:
@@ -44,6 +71,8 @@ class Recovery:
     - `at_risk_ms`: the changes of this long would be lost together with all machines.
     - `period` is that of the shared folder, or else of the one that reaches back furthest.
     - `last_backup_ms` is of the backup folders. A backup elsewhere counts only if there are none.
+    - `backups_ms` are the intact full backups in the folder of `period`.
+    - `requested_ms`: when an operator last asked for a scheduled backup. `is_request_open`: it is not yet written.
     """
 
     has_folder: bool
@@ -52,6 +81,9 @@ class Recovery:
     last_backup_ms: int | None
     last_drill: Drill | None
     last_offsite_drill: Drill | None
+    backups_ms: Sequence[int]
+    requested_ms: int | None
+    is_request_open: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,11 +91,52 @@ class Health:
     verdict: Verdict
     problems: Sequence[SiteProblem]
     recovery: Recovery
+    nodes: Sequence[NodeStatus]
+
+    @property
+    def nodes_online(self) -> int:
+        return sum(each.role != NODE_ROLE_UNREACHABLE for each in self.nodes)
+
+    @property
+    def recovery_problems(self) -> list[SiteProblem]:
+        return [*filter(_concerns_recovery, self.problems)]
+
+    @property
+    def readiness(self) -> Readiness:
+        recovery = self.recovery
+        if recovery.at_risk_ms is None:
+            return Readiness.NO_SURVIVOR if recovery.period else Readiness.NO_BACKUP
+        drills = [*filter(None, (recovery.last_drill, recovery.last_offsite_drill))]
+        has_failed = bool(drills and drills[0].failed_step)  # an acknowledgment doesn't make it pass
+        if has_failed or not recovery.period or any(map(needs_attention, self.recovery_problems)):
+            return Readiness.DOUBTFUL
+        return Readiness.READY if drills else Readiness.UNTESTED
+
+
+def _concerns_recovery(problem: SiteProblem) -> bool:
+    words = [problem.subject] if problem.name.startswith("service_") else problem.name.split("_")
+    return problem.name in {UNKNOWN, "second_copy"} or not _OF_RECOVERY.isdisjoint(words)
 
 
 def health_of(answers: Answers, problems: Sequence[SiteProblem], site: ListMachinesResponse) -> Health:
     """The arguments are the results of the client's `get_statuses`, `list_problems` and `list_machines`."""
-    return Health(verdict_of(answers, problems), problems, recovery_of([*current_statuses(answers).values()], site))
+    statuses = [*current_statuses(answers).values()]
+    return Health(verdict_of(answers, problems), problems, recovery_of(statuses, site), _nodes_of(statuses, problems))
+
+
+def _nodes_of(statuses: Sequence[GetStatusResponse], problems: Sequence[SiteProblem]) -> list[NodeStatus]:
+    """Each node by its own status, or else as the best informed node sees it."""
+    if not statuses:
+        return []
+    best, own = statuses[0], {each.node.id: each.node for each in statuses}
+    nodes = [copy(own.get(each.id, each)) for each in (best.node, *best.peers)]
+    for node in nodes:
+        if any((each.name, each.machine) == (NODE_AWAY, node.id) for each in problems):
+            node.role = NODE_ROLE_UNREACHABLE
+            node.ClearField("lag")
+        elif best.node.role == NODE_ROLE_LEADER and node.HasField("applied_index"):
+            node.lag = max(node.lag, best.node.commit_index - node.applied_index)  # it may not know that it is behind
+    return sorted(nodes, key=lambda each: each.id)
 
 
 def verdict_of(answers: Answers, problems: Sequence[SiteProblem]) -> Verdict:
@@ -78,17 +151,22 @@ def recovery_of(statuses: Sequence[GetStatusResponse], site: ListMachinesRespons
     archives = [each.node.archive for each in statuses if each.node.HasField("archive")]
     points = (each.surviving_recovery_point_ms for each in archives if each.HasField("surviving_recovery_point_ms"))
     seen = [each for each in archives if each.folder == "shared"] or archives
-    periods = filter(None, (period_of(each.restorable) for each in seen))
+    folders = (each.restorable for each in seen if each.restorable.parts)
+    folder = min(folders, key=lambda it: (it.parts[0].from_ms, -it.parts[-1].until_ms), default=RestorablePeriod())
+    requested_ms, index = max(((each.requested_ms, each.requested_index) for each in archives), default=(0, 0))
     return Recovery(
         has_folder=bool(archives),
         at_risk_ms=min(points, default=None),
-        period=min(periods, key=lambda each: (each.from_ms, -each.until_ms), default=None),
+        period=period_of(folder),
         last_backup_ms=max(
             _backup_times(statuses) if archives else (it.last_backup.made_ms for it in statuses), default=0
         )
         or None,
         last_drill=site.last_drill if site.last_drill.at_ms else None,
         last_offsite_drill=site.last_offsite_drill if site.last_offsite_drill.at_ms else None,
+        backups_ms=folder.backups_ms,
+        requested_ms=requested_ms or None,
+        is_request_open=bool(index) and all(each.backup_index < index for each in seen),
     )
 
 

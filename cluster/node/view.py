@@ -23,7 +23,7 @@ from cluster.state.core.store import SINGLE
 from cluster.state.members import locations
 from cluster.state.members import reads as member_reads
 from cluster.state.members.reads import key_status
-from cluster.state.members.records import LAST_BACKUP, Member, MemberReport
+from cluster.state.members.records import BACKUP_REQUEST, LAST_BACKUP, BackupRequest, Member, MemberReport
 from cluster.state.settings.declarations import unsafe_settings
 from cluster.state.staff.records import WAITING_CHANGES
 from datastore.keys import key_text
@@ -147,7 +147,7 @@ class ClusterViews:
             events_failing=bool(consensus.observation.events.trouble),
             heard_ms_ago=0,
             command_version=consensus.state.vocabulary.version,
-            archive=_archive(self.archiving, self.offsite()),
+            archive=_archive(self.archiving, self.offsite(), consensus.state),
             problems=map(_problem, consensus.observation.problems.all()),
         )
 
@@ -165,13 +165,16 @@ def last_backup(state: State) -> cluster_pb2.LastBackup | None:
     return cluster_pb2.LastBackup(made_ms=record.made_ms, made_by=made_by, index=record.index)
 
 
-def _archive(archiving: AutomaticBackups | None, offsite: OffsiteCopy | None) -> cluster_pb2.ArchiveStatus | None:
+def _archive(
+    archiving: AutomaticBackups | None, offsite: OffsiteCopy | None, state: State
+) -> cluster_pb2.ArchiveStatus | None:
     if archiving is None:
         return None
     now = archiving.status()
     offsite = None if now.is_stopped else offsite
     # A share that is full still has its files.
     kept_in = Folder.SHARED if now.was_shared and now.restorable and now.restorable.periods else now.folder
+    request = state.read(BACKUP_REQUEST, SINGLE) or BackupRequest(0, 0)
     return cluster_pb2.ArchiveStatus(
         archived_index=now.archived_index,
         lag_ms=_milliseconds(now.archive_lag_s),
@@ -181,6 +184,8 @@ def _archive(archiving: AutomaticBackups | None, offsite: OffsiteCopy | None) ->
         surviving_recovery_point_ms=surviving_point_ms(kept_in, _milliseconds(now.recovery_point_s), offsite),
         folder=now.folder,
         idle=now.is_idle,
+        requested_ms=request.at_ms,
+        requested_index=request.index,
         restorable=None if now.restorable is None else _restorable(now.restorable),
     )
 
@@ -190,6 +195,7 @@ def _restorable(found: Restorable) -> cluster_pb2.RestorablePeriod:
         directory=found.directory,
         parts=(cluster_pb2.RestorablePeriod.Part(from_ms=first, until_ms=last) for first, last in found.periods),
         earlier_kit_before_ms=found.earlier_kit_before_ms,
+        backups_ms=found.backups_ms,
     )
 
 

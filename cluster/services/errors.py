@@ -570,6 +570,9 @@ class ErrorKind(Enum):
         'give it to every node (`next_kek = "file:PATH"` in its configuration), see `watchword key list`',
         "kek_id",
     )
+    BACKUP_TOO_SOON = _precondition(
+        "a backup was already requested in the last five minutes", "wait, or run `watchword backup create`", "backup"
+    )
     ROTATION_PENDING = _precondition(
         "another rotation is in progress: it is waiting for {nodes}",
         "wait for it (`watchword key list`), and start or remove the nodes that are down",

@@ -47,6 +47,7 @@ from cluster.state.core.store import IDENTITY, OF_A_USER, REQUEST_KEY, RESTORED,
 from cluster.state.genesis import DIGEST_BYTES, UNFILLED_INDEX
 from cluster.state.mail.records import MAILS, MAILS_FAILED, MAILS_MAX, MAILS_OF_A_USER_MAX, USER_MAILS
 from cluster.state.members.records import (
+    BACKUP_REQUEST,
     FORMER_MEMBERS,
     FORMER_MEMBERS_KEPT,
     INVITATION_ID_BYTES,
@@ -429,6 +430,7 @@ RECORDS_MAX: Final[tuple[tuple[Table[Any], int], ...]] = (
     (TRANSFERS, 1),
     (JOIN_CODES, JOIN_CODES_MAX),
     (LAST_BACKUP, 1),
+    (BACKUP_REQUEST, 1),
     (MAILS, MAILS_MAX),
     (MAILS_FAILED, MAILS_MAX),
     (CONNECTORS, LEASES_MAX),

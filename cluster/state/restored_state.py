@@ -33,6 +33,7 @@ from cluster.state.members.failovers import new_failover
 from cluster.state.members.membership import members_of
 from cluster.state.members.records import (
     BACKUP_FOLDERS,
+    BACKUP_REQUEST,
     COMPARED,
     COMPARISON,
     FAILOVER,
@@ -201,6 +202,7 @@ class _Work:
             COMPARISON.name: _gone,
             COMPARED.name: _gone,
             TRANSFERS.name: _gone,
+            BACKUP_REQUEST.name: _gone,
             FAILOVER.name: _gone,  # a drill or a trial restore must not fence the cluster that it was made from
             JOIN_CODES.name: _gone,  # they may have been used
             CONTINUATIONS.name: _gone,  # these sign-ins must start again

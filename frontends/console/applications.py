@@ -32,6 +32,7 @@ from cluster.state.site.records import (
     options_of,
 )
 from frontends.console import reviews, rule_texts
+from frontends.console.application_activity import activity_of
 from frontends.console.application_names import id_for, labels_of, names_of
 from frontends.console.group_checks import unusable
 from frontends.console.pages import Console, Staff, address, number_in, signed_in, with_passkey
@@ -222,10 +223,16 @@ class ApplicationPages:
 
     @signed_in
     async def console_application(self, request: Request, staff: Staff) -> Response:
-        return await self._details(staff, request.query_params.get("name", ""))
+        query = request.query_params
+        return await self._details(staff, query.get("name", ""), days=number_in(query, "days"))
 
-    async def _details(self, staff: Staff, name: str, secret: str = "", unmet: Sequence[str] = ()) -> Response:
-        """Show an application. A new secret is shown without a redirect, so that no cookie or URL has it."""
+    async def _details(
+        self, staff: Staff, name: str, secret: str = "", unmet: Sequence[str] = (), days: int | None = None
+    ) -> Response:
+        """Show an application. A new secret is shown without a redirect, so that no cookie or URL has it.
+
+        Directly after a change, there are no `days` of sign-ins, so that the new values come first.
+        """
         site, tables = await site_of(staff)
         if (options := tables.get("applications", {}).get(name)) is None:
             return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="no_application"))
@@ -239,6 +246,8 @@ class ApplicationPages:
         )
         now_ms = int(self.console.site.now_s() * 1000)
         credentials = await valid_credentials(staff.client, now_ms) if options["kind"] == "program" else ()
+        display_name = (await names_of(staff)).get(name, name)
+        activity = {} if days is None else await activity_of(staff, name, display_name, days)
         return self.console.page(
             "application",
             staff,
@@ -246,7 +255,7 @@ class ApplicationPages:
             kind=KINDS.get(options["kind"]) or Kind(options["kind"], "", said("IP addresses")),
             is_radius=options["kind"] == "radius",
             peers=editable.peers_of(options),
-            display_name=(await names_of(staff)).get(name, name),
+            display_name=display_name,
             options=options,
             permitted=list(site.permitted_groups[name].names) if name in site.permitted_groups else [],
             unusable_group=await unusable(staff, (*options.get("permitted_groups", ()), *options.get("groups", ()))),
@@ -267,6 +276,10 @@ class ApplicationPages:
             is_without_sessions=name in site.without_sessions,
             is_editable=name in site.editable,
             table=texts.dumped({"applications": {name: options}}),
+            api_url=f"{tables['web']['address'].removesuffix(':443')}/api/v1"
+            if {"api", "web"} <= tables.keys()
+            else "",
+            **activity,
         )
 
     @signed_in

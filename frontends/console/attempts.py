@@ -10,6 +10,7 @@ from watchword.v1.administration_pb2 import Attempt
 # These are stored in notes, so the cluster never rewords them.
 BACKUP_MARK: Final = "backup phone: "
 REPORTED: Final = "the user says: it was not me"
+BY_SESSION: Final = "single sign-on"
 # By the values that replace a token ID.
 WITHOUT_DEVICE: Final = {
     "phone-call": said("Phone call"),
@@ -32,6 +33,8 @@ def _note(attempt: Attempt) -> str:
     """Reword the stored note. That of a bypass is the reason that was typed, and stays as it is."""
     if attempt.note == REPORTED:
         return translated(said("reported as fraud by the user"))
+    if attempt.note == BY_SESSION:
+        return translated(said("Single sign-on"))
     if attempt.token_id in {"phone-call", "text-message"}:
         return translated(said("Backup phone")) if BACKUP_MARK in attempt.note else ""
     if attempt.note and attempt.token_id in {"remembered-browser", "rule-skip", "rule-unenrolled"}:

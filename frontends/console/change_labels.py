@@ -130,9 +130,9 @@ KINDS: Final = {
         "client_revoked": said("Certificate revoked"),
     },
     "servers": {
-        "machine_added": said("Server added"),
-        "machine_changed": said("Server changed"),
-        "machine_removed": said("Server removed"),
+        "machine_added": said("Machine added"),
+        "machine_changed": said("Machine changed"),
+        "machine_removed": said("Machine removed"),
         "machine_certificate_issued": said("Certificate issued"),
         "holder_certified": said("Certificate renewed"),
         "authority_changed": said("Certificate authority changed"),
@@ -152,6 +152,7 @@ KINDS: Final = {
         "keys_rotated": said("Data keys rotated"),
         "kek_exchanged": said("Key encryption key replaced"),
         "backup_created": said("Backup created"),
+        "backup_requested": said("Backup requested"),
         "retention_shortened": said("Backup retention shortened"),
         "drill_finished": said("Restore drill finished"),
         "kit_created": said("Recovery kit created"),
@@ -197,7 +198,7 @@ def author(event: AuditEvent) -> tuple[str, str]:
     name = rest.partition("/")[0]
     if kind == "service" and "+" in name:  # all services of one process, which does not say which of them acted
         name = ""
-    return name, translated(_AUTHORS.get(kind, said("server")))
+    return name, translated(_AUTHORS.get(kind, said("node")))
 
 
 def acting(event: AuditEvent) -> str:

@@ -18,6 +18,7 @@ from watchword.v1.console_pb2 import GetOverviewResponse, HourOfSignIns
 HOUR_MS: Final = 3_600_000
 DAY_MS: Final = 24 * HOUR_MS
 ROWS_MAX: Final = 10
+PERIODS: Final = {1: said("24 hours"), 7: said("7 days"), 30: said("30 days")}
 
 
 class Bar(NamedTuple):
@@ -45,7 +46,7 @@ def edges_of(days: int, clock: Clock) -> list[int]:
     The cluster counts by hours of UTC, so in a time zone such as India's, a day begins with its first full hour.
     """
     if days == 1:
-        end = (int(clock.now.timestamp() * 1000) // HOUR_MS + 1) * HOUR_MS
+        end = (clock.now_ms // HOUR_MS + 1) * HOUR_MS
         return list(range(end - DAY_MS, end + 1, HOUR_MS))
     starts = (clock.start_ms(clock.now.date() + timedelta(days=each)) for each in range(1 - days, 2))
     return [each + -each % HOUR_MS for each in starts]
@@ -56,14 +57,14 @@ def counted_since_ms(found: GetOverviewResponse) -> int:
     return found.counted_since_ms or (found.now_ms // HOUR_MS - 47) * HOUR_MS
 
 
-def bars_of(found: GetOverviewResponse, edges: Sequence[int], clock: Clock) -> list[Bar]:
+def bars_of(found: GetOverviewResponse, edges: Sequence[int], clock: Clock, application: str = "") -> list[Bar]:
     accepted = Counter({each.hour_ms: each.accepted for each in found.hours})
     refused = Counter({each.hour_ms: each.rejected for each in found.hours})
     by_hour = edges[1] - edges[0] == HOUR_MS
     return [
         Bar(
             at=f"{clock.at(since):%H:%M}" if by_hour else clock.day(clock.at(since)),
-            link=address(SIGN_INS, since=max(since, counted_since_ms(found)), until=until),
+            link=address(SIGN_INS, since=max(since, counted_since_ms(found)), until=until, application=application),
             accepted=sum(accepted[each] for each in range(since, until, HOUR_MS)),
             refused=sum(refused[each] for each in range(since, until, HOUR_MS)),
             before=accepted[since - DAY_MS] + refused[since - DAY_MS] if by_hour else 0,

@@ -14,7 +14,7 @@ from watchword.machines import is_silent
 from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.site_pb2 import ConnectionReport, ListMachinesResponse, Machine
 
-NO_ANSWER: Final = said("The servers have not provided the current state.")
+NO_ANSWER: Final = said("The nodes have not provided the current state.")
 NO_SITE: Final = said("This cluster has no site file, so the console can’t see this configuration.")
 ONLY_STAFF: Final = said("There are no users besides staff yet.")
 MACHINES: Final = 3

@@ -17,11 +17,18 @@ from frontends.web.languages import said, translated
 COOKIE: Final = "__Host-zone"
 NAME: Final = re.compile(r"[A-Za-z0-9_+-]{1,32}(/[A-Za-z0-9_+-]{1,32}){0,2}")
 
+TODAY: Final = said("today, %(time)s")
 YESTERDAY: Final = said("yesterday, %(time)s")
 TOMORROW: Final = said("tomorrow, %(time)s")
 # The date format of this language. Year, month and day are numbers.
 DATE: Final = said("%(year)s-%(month)s-%(day)s")
 DATE_AND_TIME: Final = said("%(date)s, %(time)s")
+AGES: Final = {
+    1000: said("%(number)s s ago"),
+    60_000: said("%(number)s min ago"),
+    3_600_000: said("%(number)s hours ago"),
+    86_400_000: said("%(number)s days ago"),
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +46,10 @@ class Clock:
     @property
     def name(self) -> str:
         return str(self.zone)
+
+    @property
+    def now_ms(self) -> int:
+        return int(self.now.timestamp() * 1000)
 
     def at(self, at_ms: int) -> datetime:
         return datetime.fromtimestamp(at_ms / 1000, self.zone)
@@ -61,6 +72,16 @@ class Clock:
             case 1:
                 return translated(TOMORROW) % {"time": time}
         return translated(DATE_AND_TIME) % {"date": self.day(at), "time": time}
+
+    def ago(self, age_ms: int) -> str:
+        """Format an age in the largest unit of which it has at least two."""
+        unit_ms = max((each for each in AGES if age_ms >= 2 * each), default=1000)
+        return translated(AGES[unit_ms]) % {"number": max(0, age_ms) // unit_ms}
+
+    def exactly(self, at_ms: int) -> str:
+        """Format an end of a period. It always names its day, which could otherwise be taken for the other end's."""
+        text = self.text(at := self.at(at_ms), seconds=True)
+        return translated(TODAY) % {"time": text} if at.date() == self.now.date() else text
 
     def moment(self, at_ms: int, *, seconds: bool = False) -> Markup:
         """Format a time as an HTML element. Returns an empty value for 0, which means never."""

@@ -29,6 +29,18 @@ CAUSES: Final = {
     "code_only": said("A code is the only factor"),
     "any_application": said("A front end can choose its own application"),
 }
+# The title and the explanation of each section.
+RISKS: Final = {
+    "one_factor": (said("One factor only"), said("A password or a code alone is enough.")),
+    "earlier_factor": (
+        said("An earlier second factor counts"),
+        said("These users have given a second factor, and aren’t asked again for a while."),
+    ),
+    "other_proof": (
+        said("Another proof replaces the second factor"),
+        said("The helpdesk, a PC or another system checks the user."),
+    ),
+}
 CONDITIONS: Final = {
     "groups": said("Groups"),
     "named users": said("Users"),
@@ -53,6 +65,10 @@ def in_words(columns: Sequence[str], cells: Sequence[str], labels: Mapping[str, 
     name, others = row["application"], translated(said("All other applications"))
     row["application"] = others if name == "*" else labels.get(name, name)
     row["cause"] = translated(CAUSES.get(row["cause"], row["cause"]))
+    if row.get("risk") in RISKS:
+        row["risk"] = translated(RISKS[row["risk"]][0])
+    if "uses" not in row:  # it is a row of the exempt users
+        return tuple(row.values())
     row["condition"] = _CONDITION.sub(lambda found: translated(CONDITIONS[found[0]]), row["condition"])
     row["uses"] = row["uses"] or translated(said("Not recorded"))
     return tuple(row.values())

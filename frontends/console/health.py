@@ -1,12 +1,15 @@
 """Gets the summary of health and recovery for a page, from the same calls as `watchword status`."""
 
+from collections.abc import Iterable
 from typing import Final
 
 from frontends.console import problems
 from frontends.console.pages import Staff
 from watchword import errors
 from watchword.health import Health, for_dashboard, health_of
-from watchword.problems import UNKNOWN, listed, of_cluster, warning
+from watchword.problems import UNKNOWN, id_of, listed, of_cluster, warning
+from watchword.v1.console_pb2 import OverviewProblem
+from watchword.v1.problems_pb2 import SiteProblem
 from watchword.v1.site_pb2 import ListMachinesResponse
 
 ASK_S: Final = 3.0  # a node that is offline delays the page by this
@@ -31,5 +34,16 @@ async def health_for(staff: Staff, site: ListMachinesResponse) -> Health:
     return health_of(answers, found, site)
 
 
-def shown_problems(health: Health, staff: Staff) -> list[problems.Shown]:
-    return [problems.shown(each, staff.clock) for each in for_dashboard(health.problems) if not each.consequence]
+def shown_problems(
+    found: Iterable[SiteProblem], staff: Staff, *, with_consequences: bool = False
+) -> list[problems.Shown]:
+    """A problem that several nodes have is shown once, as in `watchword status`."""
+    alike: dict[tuple[str, str, str], list[OverviewProblem]] = {}
+    for problem in found:
+        for each in for_dashboard([problem]):
+            if with_consequences or not each.consequence:
+                alike.setdefault((each.name, each.text, "" if problem.of_node else id_of(problem)), []).append(each)
+    return [
+        problems.shown(first, staff.clock)._replace(also_on=", ".join(each.subject for each in others))
+        for first, *others in alike.values()
+    ]

@@ -32,6 +32,7 @@ OF_SECTIONS: Final = {
     "/rules": "rules.md",
     "/staff": "console.md#roles",
     "/checklist": "console.md#finish-the-setup",
+    "/backups": "backups.md#check-the-backups",
     "/servers": "monitoring.md",
     "/mail": "mail.md",
     "/phones": "phones.md",

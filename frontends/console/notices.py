@@ -32,7 +32,7 @@ DONE: Final[Mapping[str, str]] = {
     "disconnecting": said("Approved. The users are being disconnected."),
     "approved": said("Approved. The synchronization continues within a minute."),
     "country_opened": said("Calls and text messages to this country are allowed again."),
-    "settings_changed": said("The settings were saved for all servers."),
+    "settings_changed": said("The settings were saved for all nodes."),
     "person_added": said("The user was added."),
     "fraud_reviewed": said("The report was marked as reviewed."),
     "lost_done": said("The lost phone’s access was revoked."),
@@ -46,9 +46,9 @@ DONE: Final[Mapping[str, str]] = {
     ),
     "lost_no_link": said("The lost phone’s access was revoked, but no setup link could be sent."),
     "user_deleted": said("The user was deleted."),
-    "branding_saved": said("The branding was saved. The servers apply the change within a minute."),
+    "branding_saved": said("The branding was saved. The machines apply the change within a minute."),
     "application_added": said("The application was added."),
-    "application_saved": said("The application was saved. The servers apply the change within a minute."),
+    "application_saved": said("The application was saved. The machines apply the change within a minute."),
     "application_removed": said("The application was removed."),
     "secret_replaced": said("The secret was replaced."),
     "permitted_saved": said("The permitted groups were saved, and are in effect."),
@@ -57,6 +57,7 @@ DONE: Final[Mapping[str, str]] = {
     "rules_wait": said("The rules were saved. They take effect when their directory groups have been synchronized."),
 }
 WRONG: Final[Mapping[str, str]] = {
+    "backup_too_soon": said("A backup was already requested in the last five minutes."),
     "try_again": said("The user name or code is incorrect. Wait for the next code, and try again."),
     "passkey_failed": said("The passkey couldn’t be verified. Try again, or use another method."),
     "no_code": said("Enter your user name and your code."),
@@ -129,7 +130,7 @@ WRONG: Final[Mapping[str, str]] = {
     "upload_over": said("This upload has expired. Upload the file again."),
     "other_name": said("The user was not deleted, because you entered a different name."),
     "site_full": said("There is no room for more uploads. Try again in ten minutes."),
-    "not_upgraded": said("This is available once all servers are upgraded."),
+    "not_upgraded": said("This is available once all nodes are upgraded."),
 }
 # The notice for each error reason from the cluster.
 REFUSED: Final[Mapping[str, str]] = {
@@ -149,6 +150,7 @@ REFUSED: Final[Mapping[str, str]] = {
     "NO_SUCH_MAIL": "mail_gone",
     "CERTIFICATE_NEEDED": "certificate_needed",
     "NO_SUCH_SERIAL_NUMBER": "no_token",
+    "BACKUP_TOO_SOON": "backup_too_soon",
     "SITE_CHANGED": "changed_meanwhile",
     "RULES_CHANGED": "changed_meanwhile",
     "RULES_SHUT_OUT": "rules_shut_out",

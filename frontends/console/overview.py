@@ -1,7 +1,6 @@
-"""The console's start page: fraud reports, current problems, and figures of sign-ins and users."""
+"""The console's start page: fraud reports, current problems, recovery, and figures of sign-ins and users."""
 
 from dataclasses import dataclass
-from typing import Final
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -14,11 +13,8 @@ from frontends.console.pages import START, Console, Staff, address, number_in, s
 from frontends.console.sign_ins import SIGN_INS
 from frontends.console.words import STATES
 from frontends.web.forms import form_of
-from frontends.web.languages import said
 from watchword.v1.authentication_pb2 import PROOF_PASSKEY
 from watchword.v1.console_pb2 import PERSON_STATE_NO_FACTOR
-
-PERIODS: Final = {1: said("24 hours"), 7: said("7 days"), 30: said("30 days")}
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,15 +36,17 @@ class Overview:
 
     @signed_in
     async def console_overview(self, request: Request, staff: Staff) -> Response:
-        days = asked if (asked := number_in(request.query_params, "days")) in PERIODS else 1
+        days = asked if (asked := number_in(request.query_params, "days")) in charts.PERIODS else 1
         edges = charts.edges_of(days, staff.clock)
         found, names = await staff.client.get_overview(since_ms=edges[0]), await names_of(staff)
         bars = charts.bars_of(found, edges, staff.clock)
         since_ms = max(edges[0], charts.counted_since_ms(found))
+        health = await health_for(staff, await machines_for(staff))
         return self.console.page(
             "overview",
             staff,
-            problems=shown_problems(await health_for(staff, await machines_for(staff)), staff),
+            health=health,
+            problems=shown_problems(health.problems, staff),
             is_unfinished=staff.is_operator and await checklist.is_unfinished(staff),
             people=found.people,
             states=STATES,
@@ -59,7 +57,7 @@ class Overview:
             sign_ins_hidden=found.sign_ins_hidden,
             bars=bars,
             scale=charts.scale_of(bars),
-            periods=PERIODS,
+            periods=charts.PERIODS,
             days=days,
             unknown_until_ms=since_ms if since_ms > edges[0] else 0,
             sign_ins=address(SIGN_INS, since=since_ms),

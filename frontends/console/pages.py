@@ -81,7 +81,7 @@ class Console(FormPages[ConsoleVisit]):
             return self.back(visit, notice)
         self.site.log.warning("no_decision", why=error.reason)
         text = said("Reload this page in a minute. If the problem persists, contact an operator.")
-        return self.site.pages.problem(503, said("The servers are not responding"), text)
+        return self.site.pages.problem(503, said("The nodes are not responding"), text)
 
     def back(self, visit: ConsoleVisit, notice: str) -> Response:
         """Redirect back to the form's page, and show a notice there."""

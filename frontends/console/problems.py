@@ -32,13 +32,13 @@ class Plain(NamedTuple):
 
 PROBLEMS: Final[Mapping[str, Plain]] = {
     "no_quorum": Plain(
-        said("No user can sign in, because most servers are offline."),
+        said("No user can sign in, because most nodes are offline."),
         said("Start them, or repair the network between them."),
     ),
-    "no_node_serves": Plain(said("No user can sign in, because no server is ready.")),
+    "no_node_serves": Plain(said("No user can sign in, because no node is ready.")),
     "node_away": Plain(
         said("%(subject)s is offline."),
-        said("The other servers have taken over. Restart it before another one fails."),
+        said("Start it, or repair the network to it."),
     ),
     "connector_away": Plain(
         said("The connector %(subject)s is not running."), said("Its work is on hold until you restart it.")
@@ -100,7 +100,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     ),
     "archive_lags": Plain(
         said("The archive of %(subject)s is behind."),
-        said("If all servers were lost now, the latest changes would be, too."),
+        said("If all machines were lost now, the latest changes would be, too."),
     ),
     "no_backup": Plain(said("There is no recent backup."), said("Create one with “watchword backup create”.")),
     "route_failed": Plain(
@@ -135,7 +135,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("%(subject)s has no location."), said("Run “watchword machine set %(subject)s --location LOCATION”.")
     ),
     "preferred_location_empty": Plain(
-        said("No server is at the preferred location."),
+        said("No node is at the preferred location."),
         said("Add one there, or change the setting preferred_location."),
     ),
     "directory_hidden_state": Plain(
@@ -217,7 +217,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     "machine_silent": Plain(said("The agent of %(subject)s is offline."), said("Start that machine, or its agent.")),
     **dict.fromkeys(("node_stopped", "node_fenced", "node_waiting"), Plain(said("%(subject)s is offline."))),
     "disk_full": Plain(
-        said("The disk of %(subject)s is full."), said("Free up space there. The server then starts by itself.")
+        said("The disk of %(subject)s is full."), said("Free up space there. The node then starts by itself.")
     ),
     **dict.fromkeys(
         ("change_failed", "configuration_refused", "key_refused"),
@@ -318,12 +318,12 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     ),
     **dict.fromkeys(("clock_jumped", "log_ahead_of_clock"), Plain(said("%(subject)s has a problem with the time."))),
     "archive_ahead": Plain(
-        said("The backups contain changes that the servers don’t have."),
-        said("The servers may have been reverted to snapshots. No backups are being made."),
+        said("The backups contain changes that the nodes don’t have."),
+        said("The machines may have been reverted to snapshots. No backups are being made."),
     ),
     "second_copy": Plain(said("A second copy of this site is writing to the backup folder.")),
-    "records_differ": Plain(said("The data on %(subject)s differs from that on the other servers.")),
-    "records_disputed": Plain(said("The servers have different data.")),
+    "records_differ": Plain(said("The data on %(subject)s differs from that on the other nodes.")),
+    "records_disputed": Plain(said("The nodes have different data.")),
     "records_not_compared": Plain(said("The data on %(subject)s has not been checked for over a day.")),
     "disk_filling": Plain(
         said("The disk of %(subject)s will be full within about a month."), said("Enlarge it, or free up space.")
@@ -339,6 +339,8 @@ class Shown(NamedTuple):
     label: str
     page: str
     is_urgent: bool
+    is_notice: bool
+    also_on: str = ""
 
 
 def shown(problem: OverviewProblem, clock: Clock) -> Shown:
@@ -359,4 +361,4 @@ def shown(problem: OverviewProblem, clock: Clock) -> Shown:
     if page == DIRECTORY:
         lease = problem.subject.partition(" ")[0]
         page = "/console/applications" if lease == TURN else address(page, name=lease)
-    return Shown(title, text, plain.label, page, problem.urgent)
+    return Shown(title, text, plain.label, page, problem.urgent, problem.notice)

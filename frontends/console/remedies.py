@@ -41,7 +41,7 @@ BUTTONS: Final[Mapping[int, Button]] = {
     console.REMEDY_ASSIGN_TOKEN: Button(said("Assign a token…"), page="give-token"),
     console.REMEDY_CHANGE_PERSON: Button(said("Edit details…"), page="change"),
     console.REMEDY_BLOCK: Button(said("Block…"), page="block", is_bad=True),
-    console.REMEDY_DISABLE: Button(said("Disable"), action="disable", is_bad=True),
+    console.REMEDY_DISABLE: Button(said("Disable…"), page="disable", is_bad=True),
     console.REMEDY_DELETE_USER: Button(said("Delete…"), page="delete", is_bad=True),
 }
 FOR_DEVICE: Final[Mapping[int, Button]] = {

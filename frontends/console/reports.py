@@ -5,7 +5,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
-from typing import Final
+from typing import Any, Final
 
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
@@ -31,11 +31,14 @@ KINDS: Final = {
     "factors": (console.REPORT_KIND_FACTORS, said("Registered methods")),
     "without-factor": (console.REPORT_KIND_WITHOUT_FACTOR, said("Users without a method")),
     "exemptions": (console.REPORT_KIND_EXEMPTIONS, said("Access without a second factor")),
+    "exempt-users": (console.REPORT_KIND_EXEMPT_USERS, said("Exempt users")),
     "bypasses": (console.REPORT_KIND_BYPASSES, said("Bypass codes")),
     "blocks": (console.REPORT_KIND_BLOCKS, said("Blocked users")),
     "staff": (console.REPORT_KIND_STAFF, said("Staff and roles")),
     "leavers": (console.REPORT_KIND_LEAVERS, said("Former users")),
 }
+SELECTING: Final = ("application", "cause", "rule")  # the columns, and parameters, that name one exemption
+CUT_OFF: Final = said("Only the first %(number)s rows were exported. “watchword report” prints all of them.")
 OVER_TIME: Final = frozenset({"exemptions", "bypasses", "blocks", "leavers"})
 TIME: Final = "_ms"  # the end of the names of columns with times
 COLUMNS: Final = {
@@ -44,6 +47,7 @@ COLUMNS: Final = {
     "cause": said("Cause"),
     "condition": said("Condition"),
     "others": said("Other accounts"),
+    "risk": said("Category"),
     "rule": said("Rule"),
     "users": said("Users"),
     "uses": said("Uses"),
@@ -106,7 +110,7 @@ class Reports:
         kind = query.get("kind", "")
         kind = kind if kind in KINDS else next(iter(KINDS))
         first, last = period(query, staff.clock)
-        wanted = request_of(kind, first, last, staff.clock)
+        wanted = request_of(kind, query, staff.clock)
         wanted.page_size, wanted.page_token = SHOWN, query.get("page", "")
         problem, found = "", console.GetReportResponse()
         try:
@@ -114,7 +118,7 @@ class Reports:
         except errors.NotAllowed:
             problem = "not_for_helpdesk"
         columns, rows = await _readable(staff, kind, found)
-        chosen = {"kind": kind, "first": first.isoformat(), "last": last.isoformat()}
+        chosen = {"kind": kind, "first": first.isoformat(), "last": last.isoformat(), **_selected(query)}
         return self.console.page(
             "reports",
             staff,
@@ -131,6 +135,7 @@ class Reports:
             following=address(REPORTS, **chosen, page=found.next_page_token) if found.next_page_token else "",
             table=address(f"{REPORTS}/table", **chosen),
             refusal=problem,
+            sections=_sections(found, columns, rows, staff.clock) if kind == "exemptions" and "risk" in columns else {},
         )
 
     @signed_in
@@ -139,7 +144,7 @@ class Reports:
         kind = query.get("kind", "")
         if kind not in KINDS:
             return self.console.go(REPORTS, staff.visit.but(next=""))
-        wanted = request_of(kind, *period(query, staff.clock), staff.clock)
+        wanted = request_of(kind, query, staff.clock)
         wanted.page_size = PAGE_MAX
         rows: list[list[Cell]] = []
         gaps: list[str] = []
@@ -151,6 +156,7 @@ class Reports:
             wanted.page_token = found.next_page_token
             if not found.next_page_token or len(rows) >= ROWS_MAX:
                 break
+        gaps += [translated(CUT_OFF) % {"number": len(rows)}] * bool(wanted.page_token)
         rows += [[translated(exemptions.SCOPE)]] * (kind == "exemptions")
         rows += [[each] for each in dict.fromkeys(gaps)]
         table = await asyncio.to_thread(workbook, [heading(each) for each in columns], rows)
@@ -161,10 +167,27 @@ async def _readable(
     staff: Staff, kind: str, page: console.GetReportResponse
 ) -> tuple[tuple[str, ...], list[tuple[str, ...]]]:
     columns, rows = for_reading(page.columns, (row.cells for row in page.rows))
-    if kind != "exemptions" or not rows:
+    if kind not in ("exemptions", "exempt-users") or not rows:
         return columns, rows
     labels = await names_of(staff)
     return columns, [exemptions.in_words(columns, each, labels) for each in rows]
+
+
+def _selected(query: QueryParams) -> dict[str, str]:
+    return {name: query[name] for name in SELECTING if name in query}
+
+
+def _sections(
+    page: console.GetReportResponse, columns: Sequence[str], rows: Sequence[Sequence[str]], clock: Clock
+) -> dict[tuple[str, str], list[dict[str, Any]]]:
+    """The exemptions by their risk, each with its first users and the link to all of them."""
+    found: dict[str, list[dict[str, Any]]] = {risk: [] for risk in exemptions.RISKS}
+    for row, worded in zip(page.rows, rows, strict=True):
+        raw = dict(zip(page.columns, row.cells, strict=True))
+        link = address(REPORTS, kind="exempt-users", **{name: raw[name] for name in SELECTING})
+        shown = dict(zip(columns, _shown(columns, worded, clock), strict=True))
+        found[raw["risk"]].append({**shown, "names": row.user_ids, "link": link, "has_others": raw["others"] == "yes"})
+    return {exemptions.RISKS[risk]: each for risk, each in found.items() if each}
 
 
 def _gaps(kind: str, page: console.GetReportResponse, clock: Clock) -> list[str]:
@@ -192,10 +215,13 @@ def period(query: QueryParams, clock: Clock) -> tuple[date, date]:
     return min(day("first", today - timedelta(days=DAYS)), last), last
 
 
-def request_of(kind: str, first: date, last: date, clock: Clock) -> console.GetReportRequest:
+def request_of(kind: str, query: QueryParams, clock: Clock) -> console.GetReportRequest:
     """Build the request. Days begin and end in the reader's time zone."""
     wanted = console.GetReportRequest(kind=KINDS[kind][0])
+    if "cause" in query:
+        wanted.exemption.CopyFrom(wanted.Exemption(**_selected(query)))
     if kind in OVER_TIME:
+        first, last = period(query, clock)
         wanted.since_ms, wanted.until_ms = clock.start_ms(first), clock.start_ms(last + timedelta(days=1))
     return wanted
 

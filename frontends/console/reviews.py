@@ -155,7 +155,7 @@ WARNINGS: Final = {
     ("ends_soon", ""): said("The rule “%(rule)s” ends after %(day)s."),
     ("group_unreadable", ""): said("Some members of the group “%(subject)s” can’t be read: %(detail)s"),
     ("time_zone_changed", ""): said(
-        "The data for the time zone %(subject)s has changed. Update tzdata on all servers, restart them, and save the "
+        "The data for the time zone %(subject)s has changed. Update tzdata on all machines, restart them, and save the "
         "rules again."
     ),
 }

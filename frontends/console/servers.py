@@ -1,4 +1,4 @@
-"""The page that shows the nodes, the machines with their services, and the state of backups."""
+"""The page that shows the nodes, and the machines with their services."""
 
 from dataclasses import dataclass
 from typing import Final
@@ -7,7 +7,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console.health import health_for, machines_for
+from frontends.console.health import health_for, machines_for, shown_problems
 from frontends.console.pages import Console, Staff, signed_in
 from frontends.site.running import services_of
 from frontends.web.languages import said
@@ -40,20 +40,15 @@ class ServerPages:
         status = await staff.client.get_status()
         site = await machines_for(staff)
         health = await health_for(staff, site)
-        nodes = sorted((status.node, *status.peers), key=lambda each: each.id)
         return self.console.page(
             "servers",
             staff,
-            quorum=status.quorum,
-            nodes=nodes,
-            online=sum(each.role in ROLES for each in nodes),
+            health=health,
+            outages=shown_problems((each for each in health.problems if each.outage), staff),
             node_roles=ROLES,
             locations=status.locations,
             preferred_location=status.preferred_location,
             site=site,
-            services=services_of(site),
+            services=sorted(services_of(site), key=lambda each: each["state"] == "starting"),
             states=STATES,
-            verdict=health.verdict.name,
-            recovery=health.recovery,
-            offsite_ms=status.wall_ms - site.offsite.age_ms,
         )

@@ -11,6 +11,7 @@ from frontends.addresses import parse_network
 from frontends.console import manual
 from frontends.console.applications import ApplicationPages
 from frontends.console.audit_trail import AuditPages
+from frontends.console.backups import BackupPages
 from frontends.console.branding import BRANDING, BrandingPages
 from frontends.console.callers import CallerPages
 from frontends.console.checklist import Checklist
@@ -70,6 +71,7 @@ PARTS: Final = (
     PermittedGroupPages,
     RulePages,
     ServerPages,
+    BackupPages,
     Documents,
 )
 

@@ -6,8 +6,10 @@ from typing import Final, NamedTuple
 from markupsafe import Markup, escape
 
 from frontends.console.clock import Clock
+from frontends.console.words import REASONS
 from frontends.web.languages import said, translated
-from watchword.v1.console_pb2 import Hindrance, HindranceKind
+from watchword.v1.authentication_pb2 import Reason
+from watchword.v1.console_pb2 import HINDRANCE_KIND_REFUSED, Hindrance, HindranceKind
 
 
 class Plain(NamedTuple):
@@ -28,7 +30,7 @@ _NOT_PERMITTED: Final = Plain(
 )
 KINDS: Final[Mapping[str, Plain]] = {
     "CLUSTER": Plain(
-        said("No user can sign in right now."), said("Most servers are offline. Contact an operator immediately.")
+        said("No user can sign in right now."), said("Most nodes are offline. Contact an operator immediately.")
     ),
     "UNKNOWN": Plain(
         said("No user has this name."),
@@ -397,6 +399,10 @@ WITH_DETAIL: Final[Mapping[str, Plain]] = {
         said("The sign-in did not meet the application’s requirements."),
         said("It asked for another user or method, or needs an email address that only this user has."),
     ),
+    "REFUSED LIMITED": Plain(
+        said("A sign-in was refused, because a rate limit was reached."),
+        said("The user can try again later, or use another method."),
+    ),
     "REFUSED GROUPS_UNKNOWN": Plain(
         said("The application needs groups that have not been synchronized."),
         said("Ask an operator to check the directory synchronization."),
@@ -420,7 +426,7 @@ NOT_SET_UP: Final = Plain(
 )
 SEEN_BEFORE: Final = Plain(said("No sign-in attempts since %(since)s."), KINDS["NOT_SEEN"].text)
 OTHER: Final = Plain(
-    said("An unknown sign-in problem was found."), said("This console is older than the servers. Update it.")
+    said("An unknown sign-in problem was found."), said("This console is older than the nodes. Update it.")
 )
 
 BOTH: Final = said("Last attempt: %(application)s, from %(address)s, %(since)s.")
@@ -466,13 +472,19 @@ def _plain(problem: Hindrance) -> Plain:
     return WITH_DETAIL.get(f"{name} {problem.detail}") or exact or KINDS.get(name, OTHER)
 
 
+def _detail(problem: Hindrance) -> str:
+    """The reason of a refusal has the same words as in the list of sign-ins."""
+    reason = dict(Reason.items()).get(f"REASON_{problem.detail}", 0) if problem.kind == HINDRANCE_KIND_REFUSED else 0
+    return translated(REASONS[reason]) if reason in REASONS else problem.detail
+
+
 def _said(sentence: str, problem: Hindrance, clock: Clock, device: str) -> Markup:
     """Translate a sentence and fill in its placeholders. All values are escaped."""
     return escape(translated(sentence)) % {
         "since": clock.moment(problem.since_ms),
         "until": clock.moment(problem.until_ms),
         "count": problem.count,
-        "detail": problem.detail,
+        "detail": _detail(problem),
         "by": problem.by.partition("://")[2].partition("/")[2] or problem.by,  # without the cluster
         "device": device,
         "application": problem.client.application,

@@ -87,5 +87,7 @@ def _is_accepted(row: console.SignInRow) -> bool:
 def _details(row: console.SignInRow) -> str:
     label = METHODS.get(row.method) if _is_accepted(row) else REASONS.get(row.reason)
     text = translated(label) if label else ""
+    if row.by_session:
+        return f"{translated(said('Single sign-on'))} · {text}"
     attempts = translated(said("attempts: %(number)s")) % {"number": row.count}
     return f"{text} ({attempts})" if row.count > 1 else text

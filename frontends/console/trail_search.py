@@ -29,13 +29,13 @@ LAST_MS: Final = 32_503_680_000_000  # the year 3000
 # How many days ago each period begins and ends.
 PERIODS: Final = {said("Today"): (0, 0), said("Yesterday"): (1, 1), said("7 days"): (6, 0), said("30 days"): (29, 0)}
 INVALID: Final = said("This search isn’t valid. Check the dates and the names.")
-OLD_SERVER: Final = said("Searches and figures are limited until all servers are upgraded.")
+OLD_SERVER: Final = said("Searches and figures are limited until all nodes are upgraded.")
 MISSING_BETWEEN: Final = said("Entries between %(since)s and %(until)s may be missing.")
 MISSING_BEFORE: Final = said("Entries before %(until)s may be missing.")
 MISSING_AFTER: Final = said("The latest entries may be missing.")
 MISSING_SINCE: Final = said("Entries after %(since)s may be missing.")
 OLD_SIDE: Final = said("This concerns only the cluster that a failover or a restore has replaced.")
-NOWHERE: Final = said("No reachable server has a complete audit trail for this search.")
+NOWHERE: Final = said("No reachable node has a complete audit trail for this search.")
 TRUNCATED: Final = said("Only the latest %(number)s entries were exported. Choose a shorter period for the others.")
 
 OUTSIDE_SCOPE: Final = said("This user isn’t in a group that you manage. Ask the user’s helpdesk or an operator.")

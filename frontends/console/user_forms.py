@@ -2,20 +2,21 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
 from connectors.typed_values import typed_serial
+from frontends.console.application_names import names_of
 from frontends.console.devices import device_of
 from frontends.console.pages import Console, Staff, address, recently_proved, signed_in
 from frontends.console.remedies import USER
 from frontends.console.user_list import USERS
 from frontends.pins import without_separators
 from frontends.web.forms import form_of
-from frontends.web.languages import said
+from frontends.web.languages import said, translated
 from watchword import errors
 from watchword.names import normalised_name
 from watchword.problems import CLOCK_WAS_AHEAD
@@ -74,6 +75,13 @@ FORMS: Final[Mapping[str, Asked]] = {
         said("Remove"),
         "device_removed",
     ),
+    "disable": Asked(
+        said("Disable this user?"),
+        said("Disabling a user also ends open sessions wherever disconnects are set up."),
+        (),
+        said("Disable"),
+        "disabled",
+    ),
     "delete": Asked(
         said("Delete this user?"),
         said(
@@ -110,7 +118,8 @@ class UserForms:
     @signed_in
     @recently_proved
     async def console_bypass(self, request: Request, staff: Staff) -> Response:
-        return self.console.page("bypass", staff, user=request.query_params.get("user", ""), times=BYPASS_S)
+        user = request.query_params.get("user", "")
+        return self.console.page("bypass", staff, user=user, times=BYPASS_S, **await _bypass_use(staff, user))
 
     @signed_in
     @recently_proved
@@ -120,12 +129,13 @@ class UserForms:
         user, reason = form.get("user", ""), form.get("reason", "").strip()
         if not reason:
             return self.console.back(staff.visit, "reason_missing")
+        use = await _bypass_use(staff, user)
         given = await staff.client.issue_bypass(
             user, reason, seconds=chosen(form, BYPASS_S), request_id=self.console.request_id(form, "bypass", user)
         )
         code = f"{given.passcode[:4]}-{given.passcode[4:]}"
         return self.console.page(
-            "bypass-given", staff, user=user, code=code, until_ms=given.expires_ms, refused_at=list(given.refused_at)
+            "bypass-given", staff, user=user, code=code, until_ms=given.expires_ms, ruled_out=given.refused_at, **use
         )
 
     @signed_in
@@ -174,6 +184,8 @@ class UserForms:
                     await client.confirm_token(token, typed["code"], request_id=request_id)
                 case "give-token":
                     await client.assign_token(typed_serial(form["serial"]), user, request_id=request_id)
+                case "disable":
+                    await client.disable_user(user, request_id=request_id)
                 case "remove-device":
                     await client.delete_token(token, request_id=request_id)
                 case "delete" if normalised_name(form.get("confirmation", "").strip()) != normalised_name(user):
@@ -193,6 +205,13 @@ class UserForms:
 
     def to_user(self, staff: Staff, user: str, notice: str) -> Response:
         return self.console.go(address(USER, user=user), staff.visit.but(next="", notice=notice))
+
+
+async def _bypass_use(staff: Staff, user: str) -> dict[str, Any]:
+    """The values for bypass-use.html."""
+    own = {"portal": translated(said("Portal")), "*": translated(said("All other applications"))}
+    found = await staff.client.explain_person(user, with_bypass=True)
+    return {"use": found.bypass, "names": own | await names_of(staff)}
 
 
 def chosen(form: Mapping[str, str], times: Mapping[int, str]) -> int:

@@ -74,7 +74,7 @@ FAILURES: Final = {
         ("NOT_ALLOWED", "PROTECTED_USER", "PROTECTION_PENDING", "OUTSIDE_SCOPE"), said("your role does not allow it")
     ),
 }
-NOT_DONE: Final = said("the servers did not respond; try again")
+NOT_DONE: Final = said("the nodes did not respond; try again")
 
 
 class Chosen(msgspec.Struct, frozen=True, array_like=True):

@@ -11,6 +11,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.console import attempts, remedies, sign_in_problems
+from frontends.console.application_names import names_of
 from frontends.console.devices import device_of
 from frontends.console.notices import REFUSED, WRONG
 from frontends.console.pages import Console, Staff, signed_in
@@ -123,6 +124,7 @@ class UserPage:
             device_buttons={token.token_id: remedies.for_device(token, found.may) for token in found.tokens},
             bypass_buttons=remedies.for_bypass(found.may),
             devices=devices,
+            names=await names_of(staff) if found.web_sessions else {},
             described=attempts.described,
             disconnect_text=disconnect_text,
             sending=DISCONNECT_RESULT_SENDING,

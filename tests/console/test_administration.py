@@ -175,17 +175,17 @@ async def test_the_servers_page_has_the_services_and_the_last_drill(desk: Desk) 
     await desk.cluster.machine("vpn-1")
     await desk.operator.record_drill(Drill(failed_step="restore"))
     said = text_of(await desk.get("/servers"))
-    for each in ("vpn-1 radius Starting", "Last backup never", "failed at the step “restore”"):
+    for each in ("vpn-1 radius Starting", "Last backup None", "Last drill Failed"):
         assert each in said
+    assert "Failed at the step “restore”" in text_of(await desk.get("/backups"))
 
 
-async def test_the_servers_page_has_the_age_of_the_off_site_copy(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert "off-site" not in text_of(await desk.get("/servers"))
+async def test_the_backups_page_has_the_age_of_the_off_site_copy(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert "Off-site copies Not set up" in text_of(await desk.get("/backups"))
     monkeypatch.setattr(OffsiteCopies, "newest", lambda *_: OffsiteCopy(age_ms=12_000, confirmed=True))
-    assert "Newest off-site copy 12 s ago" in text_of(await desk.get("/servers"))
-    assert "Last off-site restore drill never" in text_of(await desk.get("/servers"))
+    assert "Newest copy 12 s ago Last drill None yet" in text_of(await desk.get("/backups"))
     monkeypatch.setattr(OffsiteCopies, "newest", lambda *_: OffsiteCopy(age_ms=90_000, confirmed=True, overdue=True))
-    assert re.search(r'off-site copy</dt><dd class="bad">.*\d', (await desk.get("/servers")).text)
+    assert re.search(r'Newest copy</dt><dd class="bad">.*\d', (await desk.get("/backups")).text)
 
 
 async def test_the_servers_page_says_which_location_can_be_lost(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:

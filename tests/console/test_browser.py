@@ -14,15 +14,17 @@ from urllib.parse import urlsplit
 
 import pytest
 import uvicorn
-from playwright.sync_api import Browser, Page
+from playwright.sync_api import Browser, Page, expect
 
 from frontends.web.signing import new_key_file
+from tests.console.backup_sites import report
 from tests.console.visits import PAGES
 from tests.support.chromium import chromium
 from tests.support.console.fake import ALL_MAY, CODE, LOCKED, NOW_MS, FakeConsoleCluster, a_memory, explained
 from tests.support.end_to_end.running import wait_for
-from tests.support.web.accessibility import LOOKS, look, problems_of
+from tests.support.web.accessibility import LOOKS, examine, look, problems_of
 from tests.support.web.in_process import BASE, Web, web
+from watchword import errors
 from watchword.v1 import administration_pb2 as administration
 
 pytestmark = pytest.mark.timeout(300)
@@ -133,3 +135,52 @@ def test_new_sign_ins_appear_by_themselves_unless_somebody_pauses(desk: Desk) ->
         page.get_by_role("link", name="dora").wait_for()
         page.get_by_role("button", name="Pause").click()
         assert page.get_by_role("button", name="Resume").is_visible()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("case", ["new", "year", "gap"])
+def test_the_page_backups_has_no_barrier(desk: Desk, monkeypatch: pytest.MonkeyPatch, case: str) -> None:
+    report(desk.cluster, monkeypatch, case)
+    with desk.page() as page:
+        examine(page, f"console-dashboard-{case}")
+        page.goto(f"{BASE}/console/backups")
+        examine(page, f"console-backups-{case}")
+        page.get_by_text("Show as a table").press("Enter")
+        look(page, f"console-backups-{case}-table")
+
+
+def test_a_time_is_picked_by_mouse_and_by_keyboard(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
+    report(desk.cluster, monkeypatch, "gap")
+    with desk.page(timezone_id="Asia/Tokyo", locale="de-DE") as page:
+        page.goto(f"{BASE}/console/backups")
+        page.locator(".timeline .gap").click()
+        page.locator("#restore .wrong a").click()
+        expect(page.locator("#restore code")).to_contain_text("--at")
+        day = datetime.fromtimestamp(NOW_MS / 1000 - 86_400, UTC).date()
+        page.fill("#at", f"{day}T09:30:05")
+        page.press("#at", "Enter")
+        expect(page.locator("#restore code")).to_contain_text(f"--at {day}T00:30:05Z")
+        look(page, "console-backups-picked")
+
+
+def test_a_page_without_answers_says_so_and_is_not_green(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
+    def color() -> str:
+        return page.evaluate("getComputedStyle(document.querySelector('.verdict')).borderLeftColor")
+
+    def pass_time_until(alerts: int) -> None:
+        wait_for(lambda: page.clock.fast_forward(1_000) or page.get_by_role("alert").count() == alerts, "the refresh")
+
+    _, site, _ = report(desk.cluster, monkeypatch, "year")
+    with desk.page() as page:
+        page.clock.install()
+        page.goto(f"{BASE}/console/backups")
+        page.get_by_text("Show as a table").click()
+        green, desk.cluster.list_machines.side_effect = color(), errors.Unavailable("no node answers")
+        pass_time_until(alerts=1)
+        assert ("No answer since" in page.get_by_role("alert").inner_text(), color() == green) == (True, False)
+        look(page, "console-backups-no-answer")
+        desk.cluster.list_machines.side_effect, site.offsite.age_ms = None, 47_000
+        pass_time_until(alerts=0)
+        page.emulate_media(color_scheme="light")
+        assert (color(), page.locator("details[open]").count()) == (green, 1)
+        assert "47 s ago" in page.inner_text("#facts")

@@ -30,7 +30,15 @@ from watchword.v1 import console_pb2 as console
 from watchword.v1 import settings_pb2
 
 PAGES = ("", "/people", "/sign-ins", "/reports", "/mail", "/phones", "/directory", "/settings", "/person?user=anna")
-FURTHER_PAGES = ("/applications", "/rules", "/servers", "/tokens", "/people/import", "/person/lost?user=anna")
+FURTHER_PAGES = (
+    "/applications",
+    "/rules",
+    "/servers",
+    "/backups",
+    "/tokens",
+    "/people/import",
+    "/person/lost?user=anna",
+)
 
 
 def test_why_anna_cant_sign_in_and_the_button_that_mends_it(site: Web, cluster: FakeConsoleCluster) -> None:

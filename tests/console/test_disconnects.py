@@ -17,7 +17,7 @@ async def test_applications_without_disconnects_are_folded_away_unless_they_were
     assert await org.command("application", "add", "wiki", "--saml", ENTITY, "--acs-url", ACS) == 0
     assert "Not set up, so" in text_of(await desk.get("/application?name=campus"))
     assert "Disconnects Not supported." in text_of(await desk.get("/application?name=wiki"))
-    assert "also ends open sessions" in text_of(await desk.get("/person?user=anna"))
+    assert "also ends open sessions" in text_of(await desk.get("/person/disable?user=anna"))
     assert (await org.frontend.verify("anna", org.code("anna"), application="campus")).accepted
     await org.operator.disable_user("anna")
     shown, folded = text_of(await desk.get("/person?user=anna")).split("Applications without a recent sign-in")

@@ -104,13 +104,19 @@ async def test_the_report_of_exemptions_counts_the_uses_in_the_audit_trail(desk:
     assert (await org.frontend.verify("anna", code, access=wiki.access, application="wiki")).accepted
     page = await desk.get("/reports?kind=exemptions")
     assert "Systems that don’t ask it are not covered" in text_of(page)
-    assert [each for each in rows_of(page) if not each.startswith(("campus A code", "All other applications"))] == [
-        "campus The password is enough during an outage 2 yes Not recorded",
-        "nas A rule skips the second factor Office 2 no Networks: 192.0.2.0/24 2",
-        "wiki Remembered browser Weekly 1 no Duration: 7d 1",
-        "wiki Bypass code 0 no No longer in effect 1",
+    assert [each for each in rows_of(page, 3) if not each.startswith(("campus A code", "All other applications"))] == [
+        (
+            "campus The password is enough during an outage anna , olga"
+            " Also accounts that Watchword doesn’t know Not recorded"
+        ),
+        "nas A rule skips the second factor rule “Office” Networks: 192.0.2.0/24 anna , olga 2",
+        "wiki Remembered browser rule “Weekly” Duration: 7d anna 1",
+        "wiki Bypass code No longer in effect 0 1",
     ]
+    assert re.search("One factor only.*Office.*An earlier second factor counts.*Weekly", text_of(page))
+    named = sheet_of(await desk.get("/reports/table?kind=exempt-users&application=nas&cause=skip&rule=Office"))
+    assert [(each[0], each[4]) for each in named] == [("One factor only", "anna"), ("One factor only", "olga")]
     sheet = sheet_of(await desk.get("/reports/table?kind=exemptions"))
     assert any("are not covered" in each[0] for each in sheet)
     earlier = await desk.get("/reports?kind=exemptions&first=2020-01-01&last=2020-01-31")
-    assert "nas A rule skips the second factor Office 2 no Networks: 192.0.2.0/24 0" in rows_of(earlier)
+    assert "nas A rule skips the second factor rule “Office” Networks: 192.0.2.0/24 anna , olga 0" in rows_of(earlier)

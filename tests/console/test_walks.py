@@ -30,6 +30,7 @@ FURTHER_PAGES = {
     "rule-form": "/rules/edit",
     "delete-user": "/person/delete?user=anna",
     "servers": "/servers",
+    "backups": "/backups",
     "factors": "/reports",
 }
 

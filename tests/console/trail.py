@@ -17,7 +17,7 @@ from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import Trail
 from cluster.node.events.writer import EventWriter
 from cluster.services.audit import events
-from cluster.services.staff import console_reads
+from cluster.services.staff import console, console_reads
 from cluster.state.apply import State
 from cluster.state.core.names import client_prefix
 from datastore.files import RealFiles
@@ -60,13 +60,14 @@ def trail(desk: Desk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterat
     monkeypatch.setattr(events, "wanted_events", lambda request, _: wanted_events(request, reader.pseudonym_of))
     monkeypatch.setattr(Clock, "of", lambda request, _: clock_of(request, node.now_ms / 1000))
     monkeypatch.setattr(console_reads, "SEARCH_S", 60)
+    monkeypatch.setattr(console, "HISTORY_S", 60)
     monkeypatch.setattr(console_reads, "COUNTED_WITHIN_S", 60)
     yield trail
     trail.close()
 
 
-def rows_of(page: httpx.Response) -> list[str]:
-    rows = page.text.partition("<tbody>")[2].partition("</tbody>")[0].split("<tr>")[1:]
+def rows_of(page: httpx.Response, tables: int = 1) -> list[str]:
+    rows = "".join(re.findall("(?s)<tbody>(.*?)</tbody>", page.text)[:tables]).split("<tr>")[1:]
     return [text_of(httpx.Response(200, text=each)) for each in rows]
 
 

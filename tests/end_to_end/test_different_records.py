@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.end_to_end.machines import Machines
+from tests.support.console.verdicts import console_verdict
 from tests.support.end_to_end.running import COMMAND, WAIT_S, code, enrol, wait_for
 from watchword.problems import id_of, severity_of
 
@@ -57,6 +58,7 @@ async def test_an_altered_record_is_reported(machines: FaultyMachines) -> None:
     assert await machines.until_reported() == ["critical records_differ@machine-3"]
     exit_code, out, _ = machines.run("status", "--check")
     assert (exit_code, "machine-3: its data differs" in out) == (1, True), out
+    assert console_verdict(machines.node(1) / "client.toml") == exit_code
 
 
 @pytest.mark.long

@@ -7,6 +7,7 @@ import shutil
 import pytest
 
 from agent.machine.host import NODE
+from tests.support.console.verdicts import console_verdict
 from tests.support.end_to_end.running import code, wait_for
 from tests.support.setup.fixtures import new_host
 from tests.support.setup.gateway import add_bob, is_accepted, with_gateway
@@ -45,6 +46,7 @@ def test_a_failover_closes_the_folders_codes_and_repeats_its_revocations(new_hos
     wait_for(lambda: "archive_ahead" in problems_of(host), "the problem")
     archive = status_of(host)["nodes"][0]["archive"]
     assert (archive["recovery_point_ms"], host.run("status", "--check").code) == (None, 1)
+    assert console_verdict(host.profile) == 1
     assert host.run("acknowledge", "archive_ahead").code != 0
     assert host.run("drill", "--stored", "--kek", host.etc / "kek.key").code == 1
 

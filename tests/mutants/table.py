@@ -19,6 +19,7 @@ from tests.mutants import (
     claims,
     comparisons,
     console,
+    console_truth,
     continuing,
     credentials,
     deleted_users,
@@ -125,5 +126,6 @@ MUTANTS: tuple[Mutant, ...] = (
     *node_names.MUTANTS,
     *backup_histories.MUTANTS,
     *backup_periods.MUTANTS,
+    *console_truth.MUTANTS,
 )
 BY_NAME = {mutant.name: mutant for mutant in MUTANTS}

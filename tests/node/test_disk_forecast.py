@@ -13,6 +13,7 @@ import pytest
 
 from cluster.node.directory import FREE_SPACE
 from cluster.node.storage.disk_forecast import DAY, FILLING, SAMPLES, DiskForecast, daily_growth, filling_problem
+from tests.support.console.verdicts import console_verdict
 from tests.support.end_to_end.fixtures import start
 from tests.support.end_to_end.running import Cluster, Process, wait_for
 
@@ -102,6 +103,7 @@ def test_status_and_metrics_show_the_warning_of_a_real_node(start: Callable[...,
         return code == 1 and FILLING in [each["name"] for each in json.loads(status.output)["problems"]]
 
     wait_for(is_reported, "the warning")
+    assert console_verdict(profile) == 1
     address = tomllib.loads((cluster.node(1) / "watchword.toml").read_text())["metrics_address"]
     page = httpx.get(f"http://{address}/metrics", trust_env=False).text
     assert f'watchword_site_problems{{machine="node-1",name="{FILLING}",severity="warning"}} 1' in page

@@ -56,7 +56,18 @@ async def report(org: Organization, *applications: str) -> list[dict[str, str]]:
 
 
 async def counts(org: Organization, application: str) -> dict[str, int]:
-    return {each["cause"]: int(each["users"]) for each in await report(org, application)}
+    """It also checks that the report of exempt users, read in small pages, names as many users in each row."""
+    request, named = console.GetReportRequest(kind=console.REPORT_KIND_EXEMPT_USERS, page_size=3), []
+    while True:
+        page = await org.operator.get_report(request)
+        named += [tuple(each.cells[1:4]) for each in page.rows]
+        request.page_token = page.next_page_token
+        if not request.page_token:
+            break
+    rows = await report(org, application)
+    for each in (each for each in rows if each["cause"] != "service_accounts"):
+        assert named.count((application, each["cause"], each["rule"])) == int(each["users"])
+    return {each["cause"]: int(each["users"]) for each in rows}
 
 
 def test_each_option_of_an_application_declares_whether_it_exempts_anybody() -> None:
@@ -153,8 +164,8 @@ async def test_a_row_has_the_rule_with_its_condition_and_its_end(org: Organizati
     until_ms = org.node.state.access_rules.rules[2].until_ms
     condition = "groups: sales; hours: daily 03:00-03:01 UTC; networks: 192.0.2.0/24"
     assert [[*each.values()][1:] for each in await report(org, "vpn", "entra")] == [
-        ["skip", "Office", "3", "no", condition, str(until_ms), "0"],
-        ["allow", "Rollout", "1", "no", "", "0", "0"],
+        ["skip", "Office", "3", "no", condition, str(until_ms), "0", "one_factor"],
+        ["allow", "Rollout", "1", "no", "", "0", "0", "one_factor"],
     ]
     await org.add("dora")
     assert await counts(org, "vpn") == await counts(org, "*") == {"skip": 3, "allow": 0}, "the next new user has it"
@@ -244,4 +255,4 @@ async def test_uses_that_could_not_all_be_counted_are_called_incomplete(
     printed = capsys.readouterr()
     assert "uses before 2026-01-02 00:00:00Z were not all counted" in " ".join(printed.err.split())
     row = [exemption_report.OTHER_APPLICATIONS, "skip", "Gone", "0", "no", "no longer in effect", "", "1"]
-    assert printed.out.splitlines()[1].split("\t") == row
+    assert printed.out.splitlines()[1].split("\t") == [*row, "one_factor"]

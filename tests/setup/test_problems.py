@@ -7,6 +7,7 @@ import httpx
 import pytest
 
 from agent.machine.host import AGENT, NODE
+from tests.support.console.verdicts import console_verdict
 from tests.support.end_to_end.running import wait_for
 from tools.install.ask_services import prepare_folder
 from watchword.errors import InvalidArgument
@@ -28,6 +29,7 @@ def until_failing(host, *expected):
     except BaseException as error:
         error.add_note(seen[-1].stdout)
         raise
+    wait_for(lambda: console_verdict(host.profile) == seen[-1].code, "the same verdict in the console")
     return seen[-1].code
 
 

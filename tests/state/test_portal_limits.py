@@ -85,6 +85,16 @@ def test_a_portals_call_yields_to_that_of_the_vpn(version, is_weak):
     assert (cluster.begin("carla", FRONTEND).reason is Reason.CONTESTED) is is_weak
 
 
+@pytest.mark.parametrize(("version", "application", "calls"), [(10, "wiki", 3), (11, "wiki", 5), (11, "portal", 3)])
+def test_the_portals_limit_spares_applications_in_the_same_process(version, application, calls):
+    cluster, begun = with_carla(version, clients={PORTAL: [Role.PORTAL, Role.FRONTEND]}), 0
+    for _ in range(5):
+        if call := cluster.begin("carla", application=application).token_id:
+            cluster.network.report(call, Outcome.PRESSED)
+            begun += 1
+    assert begun == calls
+
+
 def exhausted():
     """A cluster whose portal has had its three failures, each for another name."""
     cluster = with_carla(failure_budget_hour=3)

@@ -227,6 +227,13 @@ def a_user_lacks_the_default_method(site):
     site.entry([pack(command, request_id="first", client=FRONTEND, generated=generated, access=access)])
 
 
+def an_application_shares_the_portals_certificate(site):
+    site.__init__(10, clients={FRONTEND: [Role.PORTAL, Role.FRONTEND]})
+    site.log = None
+    site.user("carla", phone=PHONE, method="2")
+    site.begin("carla", FRONTEND)
+
+
 def a_gone_group_is_bound_anew(site):
     site.ok(ActivateSite(0, site.upload(b"# site"), site.upload(needs_of())))
     for group in (BoundGroup("vpn", "first", misses=MISSES_UNTIL_GONE), BoundGroup("vpn", "second")):
@@ -398,6 +405,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_leavers_name_is_enabled_again,
         names_are_shared_and_used_again,
         a_session_is_signed_out,
+        an_application_shares_the_portals_certificate,
         a_session_is_recorded_again_before_its_logout_is_answered,
         an_expired_session_is_signed_out,
         a_sign_in_with_a_session_is_reported,

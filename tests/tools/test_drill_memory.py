@@ -8,6 +8,7 @@ import pytest
 
 from cluster.node.restore.histories import Choice
 from cluster.state.apply import State
+from tests.support.console.verdicts import console_verdict
 from tests.support.end_to_end.fixtures import start
 from tests.support.end_to_end.running import Cluster
 from tests.support.node.stopped import Stopped
@@ -106,6 +107,7 @@ def test_the_site_learns_why_its_drill_did_not_run(
         capsys.readouterr()
         assert run(["drill", *source, "--json", *options]) == 1
         assert json.loads(capsys.readouterr().out)["error"] == "NOT_ENOUGH_MEMORY"
+    assert console_verdict(options[1]) == 1
     assert run(["status", "--check", "--json", *options[:2]]) == 1
     problems = json.loads(capsys.readouterr().out)["problems"]
     assert [each["name"] for each in problems if "drill" in each["name"]] == ["drill_lacks_memory"]

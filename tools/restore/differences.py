@@ -38,7 +38,7 @@ _IRRELEVANT_BECAUSE: Final = {
         locations member_reports members origins transfers""",
     "programs report them again": """authority_holders connectors directory_reports disconnect_holds group_lists
         group_names last_backup last_drill last_offsite_drill leases lockout_policies machine_reports reviewed_groups
-        backup_folders watched_accounts""",
+        backup_folders backup_request watched_accounts""",
     "they follow from users, devices and rules": """bound_names bound_users deleted_tokens passkeys rule_entries
         serial_numbers""",
     "`revocations` compares the site file itself, and who may enter": """access_changed application_index

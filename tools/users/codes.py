@@ -1,5 +1,6 @@
 """`watchword pin …`, `watchword token recovery`, `watchword user activate` and `watchword bypass`."""
 
+from contextlib import suppress
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -11,7 +12,7 @@ from tools.times import moment, seconds_option
 from tools.users.several_users import UsersArgument, change_users, is_one
 from tools.users.tokens import tokens
 from tools.users.users import UserArgument, users
-from watchword.errors import InvalidArgument
+from watchword.errors import InvalidArgument, WatchwordError
 
 if TYPE_CHECKING:
     from watchword.client import Client
@@ -148,10 +149,15 @@ async def bypass(
 
     async def issued(client: "Client", name: str) -> dict[str, Any]:
         nonlocal expires_ms
+        with suppress(WatchwordError):  # issuing it reports the same error
+            if is_one(user) and (await client.explain_person(name, with_bypass=True)).bypass.useless:
+                session.output.note("warning: no application would take this bypass now: see `watchword rules explain`")
         found = await client.issue_bypass(name, reason, seconds=seconds, without_code=without_code)
         expires_ms = found.expires_ms
         if found.refused_at:
-            places = ", ".join("other applications" if each == "*" else each for each in found.refused_at)
+            places = ", ".join(
+                "every application without a rule of its own" if each == "*" else each for each in found.refused_at
+            )
             session.output.note(f"warning: an access rule refuses this bypass for: {places}")
         return {"user_id": name, "passcode": found.passcode, "expires_ms": found.expires_ms}
 

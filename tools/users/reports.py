@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 TIME = "_ms"  # the end of the names of columns with times
 PAGE = 1_000
 CORE = ("AT", "USER", "WHO", "CHANGE", "DEVICES", "METHODS", "ROLES", "STATE", "STATUS", "REASON", "BY")
-CORE_OF_EXEMPTIONS = ("APPLICATION", "CAUSE", "RULE", "USERS", "OTHERS", "USES")
+CORE_OF_EXEMPTIONS = ("APPLICATION", "CAUSE", "RULE", "USER", "USERS", "OTHERS", "USES", "RISK")
 SCOPE = (
     "This report covers only sign-ins that ask Watchword. Systems that don't ask it are not covered, and neither are "
     "the options of servers that are configured by hand."
@@ -32,6 +32,7 @@ class ReportName(StrEnum):
     FACTORS = "factors"
     WITHOUT_FACTOR = "without-factor"
     EXEMPTIONS = "exemptions"
+    EXEMPT_USERS = "exempt-users"
     BYPASSES = "bypasses"
     BLOCKS = "blocks"
     STAFF = "staff"
@@ -55,10 +56,11 @@ async def report(
 ) -> ExitCode:
     """Report on factors, exemptions, bypasses, staff and more.
 
-    REPORT is factors (each user's factors), without-factor, exemptions, bypasses, blocks, staff (users and certificates
-    with their roles) or leavers. The factors, without-factor and staff reports show the current state. The exemptions
-    report shows every way in without a second factor, with its uses in the period; docs/exemptions.md explains it. The
-    others cover a period, newest first. They come from the most complete audit trail, and any missing period is named.
+    REPORT is factors (each user's factors), without-factor, exemptions, exempt-users, bypasses, blocks, staff (users
+    and certificates with their roles) or leavers. The factors, without-factor and staff reports show the current state.
+    The exemptions report shows every way in without a second factor, with its uses in the period, and exempt-users
+    names its users; docs/exemptions.md explains both. The others cover a period, newest first. They come from the most
+    complete audit trail, and any missing period is named.
     Users deleted more than former_names_days days ago appear under a pseudonym. Requires the operator or auditor role.
 
     With --json: {"columns": [NAME], "rows": [{NAME: text}], "complete_since_ms"} and any "missing":
@@ -102,7 +104,7 @@ async def report(
     if as_csv:
         _print_csv(columns, rows)
     else:
-        _print_table(session.output, columns, rows, CORE_OF_EXEMPTIONS if is_exemptions else CORE)
+        _print_table(session.output, columns, rows, CORE_OF_EXEMPTIONS if "cause" in columns else CORE)
     for period in missing:
         session.output.note(missing_line(period))
     if counted_ms:

@@ -111,6 +111,7 @@ class RememberedBrowser(_message.Message):
     METHOD_FIELD_NUMBER: _builtins.int
     SIGNED_IN_MS_FIELD_NUMBER: _builtins.int
     UNTIL_MS_FIELD_NUMBER: _builtins.int
+    APPLICATION_NAMES_FIELD_NUMBER: _builtins.int
     browser_id: _builtins.str
     application: _builtins.str
     """As in ClientInfo."""
@@ -121,6 +122,10 @@ class RememberedBrowser(_message.Message):
     signed_in_ms: _builtins.int
     until_ms: _builtins.int
     """When it expires. A changed rule may end it earlier."""
+    @_builtins.property
+    def application_names(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Only for sessions, in SelfService.GetSelf: the display names of the applications whose IDs `application` lists."""
+
     def __init__(
         self,
         *,
@@ -130,10 +135,11 @@ class RememberedBrowser(_message.Message):
         method: _authentication_pb2.Proof.ValueType = ...,
         signed_in_ms: _builtins.int = ...,
         until_ms: _builtins.int = ...,
+        application_names: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "browser_id", b"browser_id", "method", b"method", "name", b"name", "signed_in_ms", b"signed_in_ms", "until_ms", b"until_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "application_names", b"application_names", "browser_id", b"browser_id", "method", b"method", "name", b"name", "signed_in_ms", b"signed_in_ms", "until_ms", b"until_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

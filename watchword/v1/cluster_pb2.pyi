@@ -298,6 +298,8 @@ class ArchiveStatus(_message.Message):
     FOLDER_FIELD_NUMBER: _builtins.int
     IDLE_FIELD_NUMBER: _builtins.int
     RESTORABLE_FIELD_NUMBER: _builtins.int
+    REQUESTED_MS_FIELD_NUMBER: _builtins.int
+    REQUESTED_INDEX_FIELD_NUMBER: _builtins.int
     archived_index: _builtins.int
     """The last entry in the archive."""
     lag_ms: _builtins.int
@@ -318,6 +320,9 @@ class ArchiveStatus(_message.Message):
     """Whether the entries after archived_index change no data. Such entries, like lease renewals, are archived later, and
     don't count for the lag or the recovery points.
     """
+    requested_ms: _builtins.int
+    """The time of the last RequestBackup, as Unix time in milliseconds, and the backup_index that fulfills it."""
+    requested_index: _builtins.int
     @_builtins.property
     def restorable(self) -> Global___RestorablePeriod:
         """Absent until the node has checked the folder's files, and while it can't. Front ends and connectors don't get it."""
@@ -334,10 +339,12 @@ class ArchiveStatus(_message.Message):
         folder: _builtins.str = ...,
         idle: _builtins.bool | None = ...,
         restorable: Global___RestorablePeriod | None = ...,
+        requested_ms: _builtins.int = ...,
+        requested_index: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_idle", b"_idle", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "_surviving_recovery_point_ms", b"_surviving_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "idle", b"idle", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms", "restorable", b"restorable", "surviving_recovery_point_ms", b"surviving_recovery_point_ms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_idle", b"_idle", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "_surviving_recovery_point_ms", b"_surviving_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "folder", b"folder", "idle", b"idle", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms", "restorable", b"restorable", "surviving_recovery_point_ms", b"surviving_recovery_point_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_idle", b"_idle", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "_surviving_recovery_point_ms", b"_surviving_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "folder", b"folder", "idle", b"idle", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms", "requested_index", b"requested_index", "requested_ms", b"requested_ms", "restorable", b"restorable", "surviving_recovery_point_ms", b"surviving_recovery_point_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__archived_index: _TypeAlias = _typing.Literal["archived_index"]  # noqa: Y015
     _WhichOneofArgType__archived_index: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index"]  # noqa: Y015
@@ -399,6 +406,7 @@ class RestorablePeriod(_message.Message):
     DIRECTORY_FIELD_NUMBER: _builtins.int
     PARTS_FIELD_NUMBER: _builtins.int
     EARLIER_KIT_BEFORE_MS_FIELD_NUMBER: _builtins.int
+    BACKUPS_MS_FIELD_NUMBER: _builtins.int
     directory: _builtins.str
     earlier_kit_before_ms: _builtins.int
     """Earlier times need the recovery kit or the keys of their time. 0 if none does."""
@@ -406,16 +414,21 @@ class RestorablePeriod(_message.Message):
     def parts(self) -> _containers.RepeatedCompositeFieldContainer[Global___RestorablePeriod.Part]:
         """The oldest first. Between two parts is a gap. Empty if the folder has no backup."""
 
+    @_builtins.property
+    def backups_ms(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """The times of the latest 500 intact full backups, the oldest first."""
+
     def __init__(
         self,
         *,
         directory: _builtins.str = ...,
         parts: _abc.Iterable[Global___RestorablePeriod.Part] | None = ...,
         earlier_kit_before_ms: _builtins.int = ...,
+        backups_ms: _abc.Iterable[_builtins.int] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["directory", b"directory", "earlier_kit_before_ms", b"earlier_kit_before_ms", "parts", b"parts"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backups_ms", b"backups_ms", "directory", b"directory", "earlier_kit_before_ms", b"earlier_kit_before_ms", "parts", b"parts"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

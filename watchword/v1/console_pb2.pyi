@@ -9,7 +9,7 @@ The console has a certificate with the role `console`, which by itself can only 
 
 Such a call has the permissions of the user (SetUserRole), and the audit trail names the user:
 watchword://CLUSTER/person/NAME. Changes are made with the regular calls, such as Administration.UnlockUser. Calls
-that concern clients, keys, members, leases, backups and users' roles require a certificate, and fail with
+that concern clients, keys, members, leases, backup files and users' roles require a certificate, and fail with
 PERMISSION_DENIED in a session. FAILED_PRECONDITION with the reason SESSION_OVER means that the user must sign in
 again, and with PASSWORD_NEEDED that the user has given only a code: see SelfService.BeginPassword. A page that
 refreshes automatically sends the metadata `watchword-unattended: 1`, so that the session still counts as idle.
@@ -96,7 +96,9 @@ class _HindranceKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Hindran
     HINDRANCE_KIND_UNKNOWN: _HindranceKind.ValueType  # 2
     """There is no such user. `detail`: a user with the same name and another domain, if there is one."""
     HINDRANCE_KIND_DISABLED: _HindranceKind.ValueType  # 3
-    """`detail`: the connector, if the account is disabled in its directory."""
+    """`detail`: the connector, if the account is disabled in its directory. `by` and `since_ms` are set if the audit
+    trail has them.
+    """
     HINDRANCE_KIND_LEFT_DIRECTORY: _HindranceKind.ValueType  # 4
     """The user is no longer in the directory `detail`. `count` is 1 if the user was restored, and no synchronization has
     found the account since.
@@ -226,7 +228,9 @@ Too few nodes are reachable, so no user can sign in.
 HINDRANCE_KIND_UNKNOWN: HindranceKind.ValueType  # 2
 """There is no such user. `detail`: a user with the same name and another domain, if there is one."""
 HINDRANCE_KIND_DISABLED: HindranceKind.ValueType  # 3
-"""`detail`: the connector, if the account is disabled in its directory."""
+"""`detail`: the connector, if the account is disabled in its directory. `by` and `since_ms` are set if the audit
+trail has them.
+"""
 HINDRANCE_KIND_LEFT_DIRECTORY: HindranceKind.ValueType  # 4
 """The user is no longer in the directory `detail`. `count` is 1 if the user was restored, and no synchronization has
 found the account since.
@@ -466,6 +470,8 @@ class _ReportKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_ReportKind
     """Every way in without a second factor that exists now, with its uses in the period. docs/exemptions.md describes the
     columns. If counting takes too long, `coverage.searched_since_ms` says from when on the uses are complete.
     """
+    REPORT_KIND_EXEMPT_USERS: _ReportKind.ValueType  # 8
+    """The users behind the rows of that report, with one row for each user and exemption. Since release 0.7.0."""
 
 class ReportKind(_ReportKind, metaclass=_ReportKindEnumTypeWrapper): ...
 
@@ -484,6 +490,8 @@ REPORT_KIND_EXEMPTIONS: ReportKind.ValueType  # 7
 """Every way in without a second factor that exists now, with its uses in the period. docs/exemptions.md describes the
 columns. If counting takes too long, `coverage.searched_since_ms` says from when on the uses are complete.
 """
+REPORT_KIND_EXEMPT_USERS: ReportKind.ValueType  # 8
+"""The users behind the rows of that report, with one row for each user and exemption. Since release 0.7.0."""
 Global___ReportKind: _TypeAlias = ReportKind  # noqa: Y015
 
 @_typing.final
@@ -725,6 +733,40 @@ class ReviewFraudReportResponse(_message.Message):
 Global___ReviewFraudReportResponse: _TypeAlias = ReviewFraudReportResponse  # noqa: Y015
 
 @_typing.final
+class RequestBackupRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RequestBackupRequest: _TypeAlias = RequestBackupRequest  # noqa: Y015
+
+@_typing.final
+class RequestBackupResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RequestBackupResponse: _TypeAlias = RequestBackupResponse  # noqa: Y015
+
+@_typing.final
 class FraudReport(_message.Message):
     """A user's latest report that somebody else began a sign-in."""
 
@@ -892,19 +934,55 @@ class ExplainPersonRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     USER_ID_FIELD_NUMBER: _builtins.int
+    WITH_BYPASS_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
+    with_bypass: _builtins.bool
+    """Also find out where a bypass would work."""
     def __init__(
         self,
         *,
         user_id: _builtins.str = ...,
+        with_bypass: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["user_id", b"user_id", "with_bypass", b"with_bypass"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ExplainPersonRequest: _TypeAlias = ExplainPersonRequest  # noqa: Y015
+
+@_typing.final
+class BypassUse(_message.Message):
+    """Where a bypass would work if it were issued now, from at least one network and at some time of the week. The entries
+    are the IDs of applications, "portal", and "*" for all programs that neither the site file nor a rule names.
+    """
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ACCEPTED_AT_FIELD_NUMBER: _builtins.int
+    REFUSED_AT_FIELD_NUMBER: _builtins.int
+    USELESS_FIELD_NUMBER: _builtins.int
+    useless: _builtins.bool
+    """None of the site's applications would take it. The portal doesn't count."""
+    @_builtins.property
+    def accepted_at(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    @_builtins.property
+    def refused_at(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    def __init__(
+        self,
+        *,
+        accepted_at: _abc.Iterable[_builtins.str] | None = ...,
+        refused_at: _abc.Iterable[_builtins.str] | None = ...,
+        useless: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted_at", b"accepted_at", "refused_at", b"refused_at", "useless", b"useless"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___BypassUse: _TypeAlias = BypassUse  # noqa: Y015
 
 @_typing.final
 class Hindrance(_message.Message):
@@ -1021,6 +1099,7 @@ class ExplainPersonResponse(_message.Message):
     WEB_SESSIONS_FIELD_NUMBER: _builtins.int
     DISCONNECTS_FIELD_NUMBER: _builtins.int
     LACKS_PASSWORD_TIME_FIELD_NUMBER: _builtins.int
+    BYPASS_FIELD_NUMBER: _builtins.int
     MAY_FORGET_BROWSERS_FIELD_NUMBER: _builtins.int
     REFUSAL_FIELD_NUMBER: _builtins.int
     SIGN_INS_HIDDEN_FIELD_NUMBER: _builtins.int
@@ -1076,6 +1155,10 @@ class ExplainPersonResponse(_message.Message):
     def disconnects(self) -> _containers.RepeatedCompositeFieldContainer[_disconnects_pb2.DisconnectReceipt]:
         """For 30 days after the user has lost access. Failures come first."""
 
+    @_builtins.property
+    def bypass(self) -> Global___BypassUse:
+        """Only if the request asks for it. Nodes before release 0.7.0 omit it."""
+
     def __init__(
         self,
         *,
@@ -1092,13 +1175,14 @@ class ExplainPersonResponse(_message.Message):
         web_sessions: _abc.Iterable[_browsers_pb2.RememberedBrowser] | None = ...,
         disconnects: _abc.Iterable[_disconnects_pb2.DisconnectReceipt] | None = ...,
         lacks_password_time: _builtins.bool = ...,
+        bypass: Global___BypassUse | None = ...,
         may_forget_browsers: _builtins.bool = ...,
         refusal: _builtins.str = ...,
         sign_ins_hidden: _builtins.bool = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["user", b"user"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["bypass", b"bypass", "user", b"user"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "browsers", b"browsers", "disconnects", b"disconnects", "hindrances", b"hindrances", "lacks_password_time", b"lacks_password_time", "mails", b"mails", "may", b"may", "may_forget_browsers", b"may_forget_browsers", "phones", b"phones", "refusal", b"refusal", "sign_ins_hidden", b"sign_ins_hidden", "states", b"states", "tokens", b"tokens", "user", b"user", "web_sessions", b"web_sessions", "works", b"works"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "browsers", b"browsers", "bypass", b"bypass", "disconnects", b"disconnects", "hindrances", b"hindrances", "lacks_password_time", b"lacks_password_time", "mails", b"mails", "may", b"may", "may_forget_browsers", b"may_forget_browsers", "phones", b"phones", "refusal", b"refusal", "sign_ins_hidden", b"sign_ins_hidden", "states", b"states", "tokens", b"tokens", "user", b"user", "web_sessions", b"web_sessions", "works", b"works"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1109,18 +1193,24 @@ class GetOverviewRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     SINCE_MS_FIELD_NUMBER: _builtins.int
+    APPLICATIONS_FIELD_NUMBER: _builtins.int
     since_ms: _builtins.int
     """Unix time in milliseconds. If it is set, `period` sums up the hours that begin at or after it, and `hours` has only
     the totals of each hour, for 35 days. Otherwise `hours` has the last two days in detail.
     """
+    @_builtins.property
+    def applications(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Count only the sign-ins at these applications: up to 16 names, in any case. Nodes before release 0.7.0 ignore this."""
+
     def __init__(
         self,
         *,
         since_ms: _builtins.int = ...,
+        applications: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["since_ms", b"since_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["applications", b"applications", "since_ms", b"since_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1463,6 +1553,7 @@ class SignInRow(_message.Message):
     REVISION_FIELD_NUMBER: _builtins.int
     ADDRESS_FIELD_NUMBER: _builtins.int
     COUNT_FIELD_NUMBER: _builtins.int
+    BY_SESSION_FIELD_NUMBER: _builtins.int
     index: _builtins.int
     """Together with `number`, it identifies the sign-in."""
     number: _builtins.int
@@ -1485,6 +1576,8 @@ class SignInRow(_message.Message):
     """The user's IP address, as the front end reported it."""
     count: _builtins.int
     """As in AuditEvent."""
+    by_session: _builtins.bool
+    """The sign-in used a session of single sign-on."""
     def __init__(
         self,
         *,
@@ -1503,10 +1596,11 @@ class SignInRow(_message.Message):
         revision: _builtins.int = ...,
         address: _builtins.str = ...,
         count: _builtins.int = ...,
+        by_session: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "application", b"application", "at_ms", b"at_ms", "client", b"client", "count", b"count", "decision", b"decision", "display_name", b"display_name", "index", b"index", "method", b"method", "number", b"number", "reason", b"reason", "revision", b"revision", "rule", b"rule", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "application", b"application", "at_ms", b"at_ms", "by_session", b"by_session", "client", b"client", "count", b"count", "decision", b"decision", "display_name", b"display_name", "index", b"index", "method", b"method", "number", b"number", "reason", b"reason", "revision", b"revision", "rule", b"rule", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1702,11 +1796,35 @@ Global___ListChangesResponse: _TypeAlias = ListChangesResponse  # noqa: Y015
 class GetReportRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    @_typing.final
+    class Exemption(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        APPLICATION_FIELD_NUMBER: _builtins.int
+        CAUSE_FIELD_NUMBER: _builtins.int
+        RULE_FIELD_NUMBER: _builtins.int
+        application: _builtins.str
+        cause: _builtins.str
+        rule: _builtins.str
+        def __init__(
+            self,
+            *,
+            application: _builtins.str = ...,
+            cause: _builtins.str = ...,
+            rule: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "cause", b"cause", "rule", b"rule"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     KIND_FIELD_NUMBER: _builtins.int
     SINCE_MS_FIELD_NUMBER: _builtins.int
     UNTIL_MS_FIELD_NUMBER: _builtins.int
     PAGE_SIZE_FIELD_NUMBER: _builtins.int
     PAGE_TOKEN_FIELD_NUMBER: _builtins.int
+    EXEMPTION_FIELD_NUMBER: _builtins.int
     kind: Global___ReportKind.ValueType
     since_ms: _builtins.int
     """A period in Unix time in milliseconds; `until_ms` is exclusive. 0 means no limit. The FACTORS, WITHOUT_FACTOR and
@@ -1717,6 +1835,10 @@ class GetReportRequest(_message.Message):
     """1 to 1,000; 0 means 100."""
     page_token: _builtins.str
     """The next_page_token of the previous response; empty for the first page."""
+    @_builtins.property
+    def exemption(self) -> Global___GetReportRequest.Exemption:
+        """For EXEMPT_USERS: only the users of this row of EXEMPTIONS."""
+
     def __init__(
         self,
         *,
@@ -1725,10 +1847,11 @@ class GetReportRequest(_message.Message):
         until_ms: _builtins.int = ...,
         page_size: _builtins.int = ...,
         page_token: _builtins.str = ...,
+        exemption: Global___GetReportRequest.Exemption | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["exemption", b"exemption"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["kind", b"kind", "page_size", b"page_size", "page_token", b"page_token", "since_ms", b"since_ms", "until_ms", b"until_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["exemption", b"exemption", "kind", b"kind", "page_size", b"page_size", "page_token", b"page_token", "since_ms", b"since_ms", "until_ms", b"until_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1780,18 +1903,24 @@ class ReportRow(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     CELLS_FIELD_NUMBER: _builtins.int
+    USER_IDS_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def cells(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """One for each column. Times are Unix time in milliseconds; columns of times end with "_ms"."""
+
+    @_builtins.property
+    def user_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """For EXEMPTIONS: the first five of its users, by name."""
 
     def __init__(
         self,
         *,
         cells: _abc.Iterable[_builtins.str] | None = ...,
+        user_ids: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cells", b"cells"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cells", b"cells", "user_ids", b"user_ids"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -55,6 +55,11 @@ class ConsoleStub:
                 request_serializer=watchword_dot_v1_dot_console__pb2.ReviewFraudReportRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_console__pb2.ReviewFraudReportResponse.FromString,
                 _registered_method=True)
+        self.RequestBackup = channel.unary_unary(
+                '/watchword.v1.Console/RequestBackup',
+                request_serializer=watchword_dot_v1_dot_console__pb2.RequestBackupRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_console__pb2.RequestBackupResponse.FromString,
+                _registered_method=True)
         self.FindPeople = channel.unary_unary(
                 '/watchword.v1.Console/FindPeople',
                 request_serializer=watchword_dot_v1_dot_console__pb2.FindPeopleRequest.SerializeToString,
@@ -121,6 +126,14 @@ class ConsoleServicer:
 
     def ReviewFraudReport(self, request, context):
         """Removes a user's fraud report from the overview. It also succeeds if there is none.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RequestBackup(self, request, context):
+        """Internal: makes the scheduled backup due. ArchiveStatus shows when it is written. Only for operators.
+        FAILED_PRECONDITION with the reason BACKUP_TOO_SOON within five minutes of the last request.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -198,6 +211,11 @@ def add_ConsoleServicer_to_server(servicer, server):
                     servicer.ReviewFraudReport,
                     request_deserializer=watchword_dot_v1_dot_console__pb2.ReviewFraudReportRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_console__pb2.ReviewFraudReportResponse.SerializeToString,
+            ),
+            'RequestBackup': grpc.unary_unary_rpc_method_handler(
+                    servicer.RequestBackup,
+                    request_deserializer=watchword_dot_v1_dot_console__pb2.RequestBackupRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_console__pb2.RequestBackupResponse.SerializeToString,
             ),
             'FindPeople': grpc.unary_unary_rpc_method_handler(
                     servicer.FindPeople,
@@ -343,6 +361,33 @@ class Console:
             '/watchword.v1.Console/ReviewFraudReport',
             watchword_dot_v1_dot_console__pb2.ReviewFraudReportRequest.SerializeToString,
             watchword_dot_v1_dot_console__pb2.ReviewFraudReportResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RequestBackup(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Console/RequestBackup',
+            watchword_dot_v1_dot_console__pb2.RequestBackupRequest.SerializeToString,
+            watchword_dot_v1_dot_console__pb2.RequestBackupResponse.FromString,
             options,
             channel_credentials,
             insecure,

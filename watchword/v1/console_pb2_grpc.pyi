@@ -9,7 +9,7 @@ The console has a certificate with the role `console`, which by itself can only 
 
 Such a call has the permissions of the user (SetUserRole), and the audit trail names the user:
 watchword://CLUSTER/person/NAME. Changes are made with the regular calls, such as Administration.UnlockUser. Calls
-that concern clients, keys, members, leases, backups and users' roles require a certificate, and fail with
+that concern clients, keys, members, leases, backup files and users' roles require a certificate, and fail with
 PERMISSION_DENIED in a session. FAILED_PRECONDITION with the reason SESSION_OVER means that the user must sign in
 again, and with PASSWORD_NEEDED that the user has given only a code: see SelfService.BeginPassword. A page that
 refreshes automatically sends the metadata `watchword-unattended: 1`, so that the session still counts as idle.
@@ -59,6 +59,10 @@ class ConsoleStub:
     """
     ReviewFraudReport: _grpc.UnaryUnaryMultiCallable[_console_pb2.ReviewFraudReportRequest, _console_pb2.ReviewFraudReportResponse]
     """Removes a user's fraud report from the overview. It also succeeds if there is none."""
+    RequestBackup: _grpc.UnaryUnaryMultiCallable[_console_pb2.RequestBackupRequest, _console_pb2.RequestBackupResponse]
+    """Internal: makes the scheduled backup due. ArchiveStatus shows when it is written. Only for operators.
+    FAILED_PRECONDITION with the reason BACKUP_TOO_SOON within five minutes of the last request.
+    """
     FindPeople: _grpc.UnaryUnaryMultiCallable[_console_pb2.FindPeopleRequest, _console_pb2.FindPeopleResponse]
     """Finds users by any part of their name, email address or phone number, and by their state."""
     ListGroups: _grpc.UnaryUnaryMultiCallable[_groups_pb2.ListGroupsRequest, _groups_pb2.ListGroupsResponse]
@@ -92,6 +96,10 @@ class ConsoleAsyncStub(ConsoleStub):
     """
     ReviewFraudReport: _aio.UnaryUnaryMultiCallable[_console_pb2.ReviewFraudReportRequest, _console_pb2.ReviewFraudReportResponse]  # type: ignore[assignment]
     """Removes a user's fraud report from the overview. It also succeeds if there is none."""
+    RequestBackup: _aio.UnaryUnaryMultiCallable[_console_pb2.RequestBackupRequest, _console_pb2.RequestBackupResponse]  # type: ignore[assignment]
+    """Internal: makes the scheduled backup due. ArchiveStatus shows when it is written. Only for operators.
+    FAILED_PRECONDITION with the reason BACKUP_TOO_SOON within five minutes of the last request.
+    """
     FindPeople: _aio.UnaryUnaryMultiCallable[_console_pb2.FindPeopleRequest, _console_pb2.FindPeopleResponse]  # type: ignore[assignment]
     """Finds users by any part of their name, email address or phone number, and by their state."""
     ListGroups: _aio.UnaryUnaryMultiCallable[_groups_pb2.ListGroupsRequest, _groups_pb2.ListGroupsResponse]  # type: ignore[assignment]
@@ -146,6 +154,16 @@ class ConsoleServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_console_pb2.ReviewFraudReportResponse, _abc.Awaitable[_console_pb2.ReviewFraudReportResponse]]:
         """Removes a user's fraud report from the overview. It also succeeds if there is none."""
+
+    @_abc_1.abstractmethod
+    def RequestBackup(
+        self,
+        request: _console_pb2.RequestBackupRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_console_pb2.RequestBackupResponse, _abc.Awaitable[_console_pb2.RequestBackupResponse]]:
+        """Internal: makes the scheduled backup due. ArchiveStatus shows when it is written. Only for operators.
+        FAILED_PRECONDITION with the reason BACKUP_TOO_SOON within five minutes of the last request.
+        """
 
     @_abc_1.abstractmethod
     def FindPeople(

@@ -39,6 +39,7 @@ from datastore.wrapping import KeyRing
 LOOK_S: Final = 20.0
 CONFIRM_S: Final = 10.0
 AWAY_MS: Final = 7 * 86_400_000  # after this time, a local folder is taken to have replaced the share
+BACKUPS_LISTED_MAX: Final = 500
 _PRESENT: Final = frozenset({Folder.SHARED, Folder.LOCAL, Folder.UNPROVEN})
 
 
@@ -49,6 +50,7 @@ class Restorable:
     directory: str
     periods: Sequence[tuple[int, int]]
     earlier_kit_before_ms: int
+    backups_ms: Sequence[int]
 
 
 class PeriodWatch:
@@ -76,6 +78,7 @@ class PeriodWatch:
         self._newest: DatedBackup | None = None
         self._spans: list[Span] | None = None  # of the last look; None if it has failed
         self._opens_from_ms: int | None = 0
+        self._backups_ms: Sequence[int] = ()
         self._tip = 0  # the last entry in this incarnation's archive files, at the last look
         self._known: BackupFolder | None = None  # the cluster's record, with what was archived since
         self._is_suspicious = self._has_new_loss = False
@@ -122,7 +125,7 @@ class PeriodWatch:
         found = periods.periods_of(spans)
         keys_ms = self._wall_ms() + 1 if self._opens_from_ms is None else self._opens_from_ms
         before_ms = max(keys_ms, self._authority_ms())
-        return Restorable(self._path, found, before_ms if found and before_ms > found[0][0] else 0)
+        return Restorable(self._path, found, before_ms if found and before_ms > found[0][0] else 0, self._backups_ms)
 
     def _authority_ms(self) -> int:
         """The state forgets this time while the next replacement is under way."""
@@ -140,6 +143,7 @@ class PeriodWatch:
     def _looked(self, stock: Stock, opens_from_ms: int | None) -> None:
         self._next_at, self._opens_from_ms = self._monotonic() + LOOK_S, opens_from_ms
         self._directory.damaged, state = stock.damaged, self._applied.state
+        self._backups_ms = sorted(each.backup_ms for each in stock.intact if each.backup_ms)[-BACKUPS_LISTED_MAX:]
         self._tip = stock.tips.get(state.identity.incarnation_counter, 0)
         recorded = folders_of(state).get(self._member_id)
         known = self._known or (recorded if recorded and recorded.path == self._path else None)

@@ -1,4 +1,4 @@
-"""Scheduled backups: writes the whole state to the directory when the last one there is old enough.
+"""Scheduled backups: writes the whole state to the directory when the last one there is old enough, or on request.
 
 The node that holds the lease `node:backups` writes, verifies and prunes. The names of the files tell when the last
 backup was made, so no node has to remember it. If all nodes share one directory, one backup serves them all. If each
@@ -20,7 +20,9 @@ from cluster.node.backup.directory import BackupDirectory, Merged, Pruned
 from cluster.node.backup.directory_contents import DirectoryContents
 from cluster.node.backup.problems import WorkProblems, defect, describe, not_responding
 from cluster.node.offload import SingleTaskWorker
-from cluster.state.apply import Snapshot
+from cluster.state.apply import Snapshot, State
+from cluster.state.core.store import SINGLE
+from cluster.state.members.records import BACKUP_REQUEST
 from datastore.errors import DatastoreError
 from datastore.retention import DatedBackup, KeepNumbers
 
@@ -45,6 +47,9 @@ class StateSource(Protocol):
 
     @property
     def leads(self) -> bool: ...
+
+    @property
+    def state(self) -> State: ...
 
     def freeze(self) -> Snapshot:
         """The state as it is now."""
@@ -131,6 +136,10 @@ class BackupSchedule:
         grace_s = 0.0 if self._source.leads else AFTER_THE_LEADER_S
         if seen.scheduled is None:
             return now - self._begun_at >= grace_s
+        request = self._source.state.read(BACKUP_REQUEST, SINGLE)
+        is_open = request is not None and seen.newest is not None and seen.newest.index < request.index
+        if request is not None and is_open and (self._wall_ms() - request.at_ms) / 1000 >= grace_s:
+            return True
         return (self._wall_ms() - seen.scheduled.created_ms) / 1000 >= self._every_s + grace_s
 
     def _check_overdue(self, seen: DirectoryContents) -> None:

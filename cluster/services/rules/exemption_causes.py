@@ -26,6 +26,8 @@ OFFLINE: Final = "offline"
 SINGLE_SIGN_ON: Final = "single_sign_on"
 CODE_ONLY: Final = "code_only"
 ANY_APPLICATION: Final = "any_application"
+# What a cause means for a sign-in, the most serious first.
+ONE_FACTOR, EARLIER_FACTOR, OTHER_PROOF = RISKS = ("one_factor", "earlier_factor", "other_proof")
 _FALLBACKS: Final = frozenset({Proof.RECOVERY_CODE, Proof.BYPASS})
 
 
@@ -71,6 +73,7 @@ class Cause(NamedTuple):
     result: str = ""
     event: str = ""  # empty if the audit trail doesn't record the uses
     until_ms: Callable[[Case], int] = lambda _: 0
+    risk: str = ONE_FACTOR
 
 
 def _bypass_until_ms(case: Case) -> int:
@@ -94,21 +97,26 @@ CAUSES: Final[Mapping[str, Cause]] = {
     "skip": Cause(lambda case: case.required.token_id == SKIPPED, ACTION, SKIPPED),
     "allow": Cause(lambda case: case.required.token_id == ALLOWED, UNENROLLED, ALLOWED),
     "enroll": Cause(lambda case: case.required.outcome is Outcome.ENROLL, UNENROLLED, "setup_link_requested"),
-    "forward": Cause(lambda case: case.required.outcome is Outcome.FORWARD, UNENROLLED, "forwarded"),
+    "forward": Cause(lambda case: case.required.outcome is Outcome.FORWARD, UNENROLLED, "forwarded", risk=OTHER_PROOF),
     "remember": Cause(
         lambda case: case.required.remember_ms and case.application.remembers and case.methods - _FALLBACKS,
         REMEMBER,
         REMEMBERED_BROWSER,
+        risk=EARLIER_FACTOR,
     ),
-    "bypass": Cause(lambda case: Proof.BYPASS in case.methods, event=BYPASS, until_ms=_bypass_until_ms),
+    "bypass": Cause(
+        lambda case: Proof.BYPASS in case.methods, event=BYPASS, until_ms=_bypass_until_ms, risk=OTHER_PROOF
+    ),
     EXEMPT_NETWORKS: Cause(lambda case: case.admitting_option == EXEMPT_NETWORKS, event=exemptions.NETWORK),
-    REMEMBER_CALL_S: Cause(_remembers_calls, event=exemptions.REMEMBERED),
+    REMEMBER_CALL_S: Cause(_remembers_calls, event=exemptions.REMEMBERED, risk=EARLIER_FACTOR),
     REQUIRE_TOKEN: Cause(lambda case: case.admitting_option == REQUIRE_TOKEN),
     REQUIRE_USER_MATCH: Cause(lambda case: case.admitting_option == REQUIRE_USER_MATCH),
     "on_unavailable": Cause(lambda case: case.options.get("on_unavailable") == "accept"),
-    "remember_s": Cause(lambda case: case.options.get("remember_s") and case.methods),
-    SINGLE_SIGN_ON: Cause(lambda case: case.options.get(SINGLE_SIGN_ON) and case.methods - _FALLBACKS),
-    OFFLINE: Cause(lambda case: case.options.get(OFFLINE) and Proof.PASSKEY in case.methods),
+    "remember_s": Cause(lambda case: case.options.get("remember_s") and case.methods, risk=EARLIER_FACTOR),
+    SINGLE_SIGN_ON: Cause(
+        lambda case: case.options.get(SINGLE_SIGN_ON) and case.methods - _FALLBACKS, risk=EARLIER_FACTOR
+    ),
+    OFFLINE: Cause(lambda case: case.options.get(OFFLINE) and Proof.PASSKEY in case.methods, risk=OTHER_PROOF),
     SERVICE_ACCOUNTS: Cause(lambda _: False),  # they are no users
     CODE_ONLY: Cause(_takes_a_code_alone),
     ANY_APPLICATION: Cause(lambda _: False),  # it has a row for each credential

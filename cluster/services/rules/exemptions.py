@@ -16,13 +16,17 @@ from cluster.services.rules.comparing import UNKNOWN
 from cluster.services.rules.exemption_causes import CAUSES, OPTIONS, SERVICE_ACCOUNTS, Case
 from cluster.services.rules.population import Population, Sides
 from cluster.services.site.file_facts import tables_in, texts_of
+from cluster.state.apply import State
 from cluster.state.rules import enforcement, permitted, requirements
 from cluster.state.rules.deciding import RuleIndex, UserFacts, Verdict, decide, each_bit
-from cluster.state.rules.records import DELETED, REMEMBER, UNENROLLED, CombinedRule, Rule
+from cluster.state.rules.records import CONSOLE, DELETED, PORTAL, REMEMBER, UNENROLLED, CombinedRule, Rule
 from cluster.state.rules.revisions import edges_of
 from cluster.state.rules.worst_case import results_of
+from cluster.state.sign_in.records import BYPASSES, Bypass
 from cluster.state.users.records import USERS, User
+from watchword.v1.console_pb2 import BypassUse
 
+OTHER_APPLICATIONS: Final = "*"
 _NEWCOMER: Final = "\0new"
 
 
@@ -42,6 +46,7 @@ class Reach:
     is_unconfirmed: bool = False  # some of the users have an unknown membership that matters here
     until_ms: int = 0
     names: set[str] = field(default_factory=set)
+    keys: population.Users = field(default_factory=list)  # of the users
 
 
 class _Situation(NamedTuple):
@@ -75,6 +80,25 @@ def by_application(
     return found
 
 
+def bypass_use(sides: Sides, user_id: str, now_ms: int) -> Generator[None, None, BypassUse]:
+    """Find out where a user's bypass works. The sides are those of a state from `with_bypass`."""
+    found = yield from by_application(sides, iter([[(user_id.encode(), None)]]), now_ms)
+    takes = {name or OTHER_APPLICATIONS: Way("bypass") in ways for name, ways in found.items() if name != CONSOLE}
+    applications = takes.keys() - {PORTAL, OTHER_APPLICATIONS} or {OTHER_APPLICATIONS}
+    return BypassUse(
+        accepted_at=[name for name in takes if takes[name]],
+        refused_at=[name for name in takes if not takes[name]],
+        useless=not any(takes[name] for name in applications),
+    )
+
+
+def with_bypass(state: State, user_id: str, now_ms: int) -> State:
+    """The state as it would be if the user had a bypass. Nothing is stored."""
+    draft = state.draft()
+    draft.write(BYPASSES, user_id.encode(), Bypass(b"", b"", now_ms + 60_000, "", ""))
+    return state.supposing(draft)
+
+
 def _service_accounts(options: Options) -> Iterator[tuple[Way, Reach]]:
     listing = (option for option, cause in OPTIONS["ldap"].items() if cause == SERVICE_ACCOUNTS)
     if names := {each.casefold() for option in listing for each in texts_of(options, option)}:
@@ -101,12 +125,12 @@ class _Examination:
     def ways(self) -> Generator[None, None, dict[Way, Reach]]:
         situations, kinds = (yield from self._situations()), (yield from self._users.at(self._name))
         subjects = [
-            (self._users.typical[population.devices_of(kind)], self._users.before.facts(kind), population.count(keys))
+            (self._users.typical[population.devices_of(kind)], self._users.before.facts(kind), keys)
             for kind, keys in kinds.items()
         ]
         anyone, found = self._anyone(), dict[Way, Reach]()
-        for user_id, facts, count in (*subjects, (_NEWCOMER, anyone, 0), (STRANGER, anyone, 0)):
-            own: set[Way] = set()
+        for user_id, facts, keys in (*subjects, (_NEWCOMER, anyone, []), (STRANGER, anyone, [])):
+            own, count = set[Way](), population.count(keys)
             for supposed in self._memberships(facts):
                 for key, decision in (yield from self._decided(supposed, situations)):
                     for cause, until_ms in self._causes_of(key, decision, user_id).items():
@@ -116,6 +140,7 @@ class _Examination:
                         if way not in own:
                             own.add(way)
                             reach.users += count
+                            reach.keys += keys
                             reach.has_others |= user_id == STRANGER
                             reach.is_unconfirmed |= bool(count and facts.unknown_groups & (self._own | self._limit))
                 yield

@@ -1,5 +1,6 @@
 """The SelfService service, with which users enroll and manage their own factors in a portal."""
 
+import asyncio
 from collections.abc import Callable
 from functools import partial
 from hashlib import blake2b
@@ -16,10 +17,12 @@ from cluster.services.core import fields
 from cluster.services.core.refusals import refusal
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.rules.policies import site_file
 from cluster.services.sessions.self_views import self_message
 from cluster.services.sessions.session_opening import SessionOpening
 from cluster.services.sign_in.authentication import access_of, client_info, origin_of
 from cluster.services.sign_in.sign_ins import PinOutcome, SignIns
+from cluster.services.site.file_facts import display_names_in
 from cluster.services.tokens.codes import fingerprints, issued
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.state.app.commands import IssueOwnActivation
@@ -267,7 +270,11 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
 
     async def GetSelf(self, request: messages.GetSelfRequest, context: Context) -> messages.Self:
         state = await self._gateway.fresh(context)
-        return self_message(state, self._session(state, request.session, for_pin=True))
+        own = self_message(state, self._session(state, request.session, for_pin=True))
+        names = await asyncio.to_thread(display_names_in, site_file(state)) if own.web_sessions else {}
+        for each in own.web_sessions:
+            each.application_names.extend(names.get(key, key) for key in each.application.split(", "))
+        return own
 
     def _session(self, state: State, secret: bytes, *, for_pin: bool = False) -> Session:
         """Return the session, or raise CallError (FAILED_PRECONDITION). `for_pin` also accepts a PIN-only session."""

@@ -1,5 +1,6 @@
 """The Console service: staff sign-in, and the queries behind the console's pages."""
 
+import asyncio
 from collections.abc import Callable
 from typing import Any, Final, TypeAlias
 
@@ -7,7 +8,8 @@ from grpc import aio
 from msgspec.structs import asdict
 
 from cluster.services import limits
-from cluster.services.audit.event_source import PagedEvents, Wanted
+from cluster.services.audit.event_source import EventPage, PagedEvents, Wanted
+from cluster.services.audit.events import client_shown
 from cluster.services.clients.clients import ROLES
 from cluster.services.core import fields
 from cluster.services.core.paging import decode_page_token, encode_page_token
@@ -17,19 +19,24 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import invalid
 from cluster.services.problems.listing import Listing
+from cluster.services.rules import exemptions, policies, population
 from cluster.services.sessions.session_opening import SessionOpening
 from cluster.services.sign_in.sign_ins import SignIns
-from cluster.services.staff import groups
+from cluster.services.staff import groups, history, user_history
 from cluster.services.staff.console_reads import ConsoleReads
 from cluster.services.staff.scopes import scope_in
 from cluster.services.staff.user_index import fold, wanted
 from cluster.services.staff.user_view import explained
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.state.core import features
+from cluster.state.core.names import client_prefix
 from cluster.state.core.results import Decision, Reason
+from cluster.state.members.commands import RequestBackup
+from cluster.state.members.records import INDEX_BYTES
 from cluster.state.rules.deciding import folded
 from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.sign_in import tallies
+from cluster.state.sign_in.records import ATTEMPTS_KEPT
 from cluster.state.staff.commands import OpenConsoleByCode, OpenConsoleByPasskey, SetScopedRole, SetUserRole
 from cluster.state.staff.records import STAFF
 from cluster.state.users.commands import ForgetUser, ReviewFraudReport, SetMembership
@@ -47,6 +54,7 @@ Context: TypeAlias = aio.ServicerContext[Any, Any]
 NAME_SOUGHT_MS: Final = 3600 * 1000  # how far back to search for other forms of a user name
 NAME_SOUGHT_S: Final = 0.1  # the time limit of that search
 NAMES_SOUGHT: Final = 1_000  # how many sign-ins of unknown users it examines
+HISTORY_S: Final = 0.2  # the time limit of each search for a user's own events
 SAME_MAIL_MAX: Final = 10
 
 
@@ -108,6 +116,14 @@ class ConsoleService(ConsoleReads):
         await self._gateway.change(command, request.request_id, context)
         return messages.ReviewFraudReportResponse()
 
+    async def RequestBackup(
+        self, request: messages.RequestBackupRequest, context: Context
+    ) -> messages.RequestBackupResponse:
+        request_id = fields.request_id(request.request_id)
+        following = (await self._gateway.fresh(context)).position.index + 1
+        await self._gateway.change(RequestBackup(), request_id, context, following.to_bytes(INDEX_BYTES))
+        return messages.RequestBackupResponse()
+
     async def ListGroups(self, request: ListGroupsRequest, _context: Context) -> ListGroupsResponse:
         refuse_newer(self._gateway.state, SetMembership.SINCE)  # older nodes would ignore FindPeople's `group_source`
         for name in ("text", "name", "source"):
@@ -129,11 +145,45 @@ class ConsoleService(ConsoleReads):
     ) -> messages.ExplainPersonResponse:
         has_quorum, user_id = self._source.cluster_status().quorum, fields.user_id(request.user_id)
         answer = explained(self._gateway, user_id, self._wall_ms(), has_quorum=has_quorum)
+        if answer.HasField("user"):
+            await self._add_sign_ins(answer)
+            if request.with_bypass:
+                answer.bypass.CopyFrom(await self._bypass_use(user_id))
+        for each in answer.hindrances:
+            if each.kind == messages.HINDRANCE_KIND_DISABLED:
+                await self._add_author(each, answer.user)
         if [each.kind for each in answer.hindrances] == [messages.HINDRANCE_KIND_NOT_SEEN]:
             answer.hindrances[0].detail = await self._name_in_vain(answer.user)
         if answer.user.person.mail and any(map(_may_be_another, answer.hindrances)):
             answer.hindrances.extend(await self._with_same_mail(answer.user))
         return answer
+
+    async def _events_of(self, user: administration.User, kinds: frozenset[str], limit: int) -> EventPage:
+        """The user's latest events, without those of an earlier user who had the name."""
+        pseudonym = self._gateway.state.pseudonyms.of(user.user_id)
+        search = Wanted(kinds=kinds, pseudonym=pseudonym, since_ms=user.created_ms)
+        return await self._trail.page(search, None, limit, HISTORY_S)
+
+    async def _add_sign_ins(self, answer: messages.ExplainPersonResponse) -> None:
+        state, page = self._gateway.state, await self._events_of(answer.user, history.SIGN_INS, ATTEMPTS_KEPT)
+        events = await in_slices(history.sign_ins_among(state, page.events, ""))
+        rows = await in_slices(history.sign_in_rows(state, events, {}))
+        user_history.complete(answer, rows, client_prefix(state.identity.cluster_id), self._wall_ms())
+
+    async def _add_author(self, problem: messages.Hindrance, user: administration.User) -> None:
+        """Say who has disabled the user, unless a later change may be missing from this node's trail."""
+        page = await self._events_of(user, frozenset({"user_disabled", "user_enabled"}), 1)
+        for event in page.events:
+            is_latest = not event.earlier and all(0 < gap.until_ms <= event.at_ms for gap in page.missing)
+            if event.kind == "user_disabled" and is_latest:
+                by = client_shown(event.client, await self._names(page.events))
+                problem.since_ms, problem.by = event.at_ms, client_prefix(self._gateway.state.identity.cluster_id) + by
+
+    async def _bypass_use(self, user_id: str) -> messages.BypassUse:
+        now_ms = max(self._wall_ms(), self._gateway.state.position.stamp_ms)
+        policy = policies.in_effect(exemptions.with_bypass(self._gateway.state, user_id, now_ms), now_ms)
+        sides = await asyncio.to_thread(population.sides_of, policy, policy)
+        return await in_slices(exemptions.bypass_use(sides, user_id, now_ms))
 
     async def _with_same_mail(self, user: administration.User) -> list[messages.Hindrance]:
         """Find another account with the same email address. The application or the user may be using the wrong one."""

@@ -29,6 +29,7 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.problems.listing import Listing
 from cluster.services.rules import exemptions, policies, population, traits
+from cluster.services.rules.exemption_causes import RISKS
 from cluster.services.staff import exemption_report, history, overview, own_users, reports
 from cluster.services.staff.groups import GROUP_NAME_BYTES_MAX
 from cluster.services.staff.user_index import NO_PIN, STATES, Found, UserIndex, signed_in_ms, wanted
@@ -53,6 +54,7 @@ COUNTED_WITHIN_S: Final = 1.0  # after this, the page is returned without the co
 PAGE_S: Final = 2.0  # the time limit for reading the audit trail; the next page continues from there
 USES_S: Final = 5.0  # the same for counting the uses of exemptions
 SEARCH_S: Final = 0.7  # the same for the lists of sign-ins and changes, whose pages say how far they got
+ROW_TOKEN_CHARACTERS_MAX: Final = 4_096
 FOLLOW_S: Final = 20.0
 FOLLOW_AGAIN_S: Final = 0.5
 
@@ -151,14 +153,14 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
 
     async def GetOverview(self, request: messages.GetOverviewRequest, context: Context) -> messages.GetOverviewResponse:
         """Return the overview. Just after a node starts, it may lack the counts of users, which take seconds."""
-        known = messages.GetOverviewResponse()
+        known, applications = messages.GetOverviewResponse(), history.applications_in(request.applications)
         with suppress(TimeoutError):
             await asyncio.wait_for(self._refresh(), COUNTED_WITHIN_S)
             known = await self._count()
         state = self._gateway.state
         found = for_dashboard((await in_slices(self._problems())).problems)
         now_ms = self._wall_ms()
-        answer = await in_slices(self._hours.figures(state, request.since_ms, now_ms))
+        answer = await in_slices(self._hours.figures(state, request.since_ms, now_ms, applications))
         answer.problems.extend(found)
         is_own = own_users.of(state, current_caller().identity)
         reported, answer.fraud_report_count = await in_slices(overview.fraud_reports(state, now_ms, is_own))
@@ -251,6 +253,29 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             keys, most = iter(found), limit
         return await in_slices(reports.of_users(state, report, keys, limit, now_ms, most))
 
+    async def _ways_in(
+        self, state: State
+    ) -> tuple[population.Sides, dict[str, dict[exemptions.Way, exemptions.Reach]]]:
+        policy = policies.in_effect(state, now_ms := state.position.stamp_ms)
+        sides = await asyncio.to_thread(population.sides_of, policy, policy)
+        samples = await self.samples(await in_slices(traits.apart(state, state, policy.index, now_ms)))
+        return sides, await in_slices(exemptions.by_application(sides, samples, now_ms))
+
+    async def _exempt_users(
+        self, request: messages.GetReportRequest, limit: int, context: Context
+    ) -> messages.GetReportResponse:
+        """The page token is the last row, so that a change between two pages skips nobody."""
+        token, one = decode_page_token(request.page_token, ROW_TOKEN_CHARACTERS_MAX), request.exemption
+        after, columns = tuple(token.split("\0")) if token else (), exemption_report.USER_COLUMNS
+        if after and (len(after) != len(columns) or after[0] not in RISKS):
+            raise invalid("page_token", "must be the next_page_token of the previous response")
+        _, found = await self._ways_in(state := await self._gateway.fresh(context))
+        only = (one.application, one.cause, one.rule) if request.HasField("exemption") else ()
+        rows = await asyncio.to_thread(exemption_report.user_rows, found, only, after, limit + 1)
+        following = encode_page_token("\0".join(rows[limit - 1])) if rows[limit:] else ""
+        named = [(*row, get_details(state, row[-1]).display_name) for row in rows[:limit]]
+        return _report((*columns, "display_name"), named, following)
+
     async def _exemptions(
         self, request: messages.GetReportRequest, limit: int, context: Context
     ) -> messages.GetReportResponse:
@@ -258,17 +283,20 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         if not (first := decode_page_token(request.page_token) or "0").isdecimal():
             raise invalid("page_token", "must be the next_page_token of the previous response")
         state = await self._gateway.fresh(context)
-        policy = policies.in_effect(state, now_ms := state.position.stamp_ms)
-        sides = await asyncio.to_thread(population.sides_of, policy, policy)
-        samples = await self.samples(await in_slices(traits.apart(state, state, policy.index, now_ms)))
-        found = await in_slices(exemptions.by_application(sides, samples, now_ms))
+        sides, found = await self._ways_in(state)
         within_s = min(USES_S, budget_s(context.time_remaining) / 2)
         uses = await exemption_report.uses_in(self._trail, request.since_ms, request.until_ms, within_s)
         rows = await asyncio.to_thread(list, exemption_report.rows_of(sides.before, found, uses))
         rows += await in_slices(exemption_report.credential_rows(state, self._wall_ms()))
         end = int(first) + limit
         following = encode_page_token(str(end)) if rows[end:] else ""
-        return _of_trail(exemption_report.COLUMNS, rows[int(first) : end], following, uses.page, now_ms)
+        page = _of_trail(
+            exemption_report.COLUMNS, rows[int(first) : end], following, uses.page, state.position.stamp_ms
+        )
+        for row in page.rows:
+            exemption, most = tuple(row.cells[:3]), exemption_report.NAMED_MAX
+            row.user_ids.extend(await asyncio.to_thread(exemption_report.users_of, found, exemption, most))
+        return page
 
     async def GetReport(self, request: messages.GetReportRequest, context: Context) -> messages.GetReportResponse:
         limit, state, now_ms = _page_size(request.page_size, 100), self._gateway.state, self._wall_ms()
@@ -281,6 +309,8 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             return _report(reports.STAFF_COLUMNS, rows)
         if request.kind == messages.REPORT_KIND_EXEMPTIONS:
             return await self._exemptions(request, limit, context)
+        if request.kind == messages.REPORT_KIND_EXEMPT_USERS:
+            return await self._exempt_users(request, limit, context)
         if (of_users := reports.OF_USERS.get(request.kind)) is not None:
             page = await self._of_users(of_users, decode_page_token(request.page_token).encode(), limit, now_ms)
             return _report(of_users.columns, page.rows, "" if page.after is None else encode_page_token(page.after))

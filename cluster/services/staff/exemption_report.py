@@ -3,15 +3,16 @@
 from collections import Counter
 from collections.abc import Generator, Iterator, Mapping
 from dataclasses import replace
+from heapq import nsmallest
 from ipaddress import ip_network
-from itertools import islice
+from itertools import chain, islice
 from time import monotonic
 from typing import Final, NamedTuple
 
 from cluster.services.audit.event_source import EventPage, EventRecord, PagedEvents, Wanted
 from cluster.services.rules.applications import Options
-from cluster.services.rules.exemption_causes import ANY_APPLICATION, CAUSES, OFFLINE
-from cluster.services.rules.exemptions import Reach, Way
+from cluster.services.rules.exemption_causes import ANY_APPLICATION, CAUSES, OFFLINE, RISKS
+from cluster.services.rules.exemptions import OTHER_APPLICATIONS, Reach, Way
 from cluster.services.rules.population import Side
 from cluster.services.rules.rule_file import schedule_text
 from cluster.services.site.file_facts import display_name_of, texts_of
@@ -25,8 +26,9 @@ from cluster.state.core.results import BYPASS
 from cluster.state.rules.deciding import folded
 from cluster.state.rules.records import Rule
 
-COLUMNS: Final = ("application", "cause", "rule", "users", "others", "condition", "until_ms", "uses")
-OTHER_APPLICATIONS: Final = "*"
+COLUMNS: Final = ("application", "cause", "rule", "users", "others", "condition", "until_ms", "uses", "risk")
+USER_COLUMNS: Final = ("risk", "application", "cause", "rule", "user")
+NAMED_MAX: Final = 5  # users in a row of the exemptions
 _LISTED_MAX: Final = 10  # entries of one condition
 _EVENTS_AT_ONCE: Final = 5_000
 _BY_EVENT: Final = {each.event: name for name, each in CAUSES.items() if each.event}
@@ -86,7 +88,30 @@ def rows_of(side: Side, found: Mapping[str, Mapping[Way, Reach]], uses: Uses) ->
                 "; ".join(_conditions(way, reach, rule, side.applications.get(name, {}))),
                 str(rule.until_ms if rule else reach.until_ms if reach else 0),
                 str(counted[name][way]) if CAUSES[way.cause].event else "",
+                CAUSES[way.cause].risk,
             )
+
+
+def users_of(found: Mapping[str, Mapping[Way, Reach]], exemption: Cells, limit: int, after: str = "") -> list[str]:
+    """The first users, by name, who have an exemption. That is given as its application, cause and rule."""
+    name, *way = exemption
+    reach, last = found["" if name == OTHER_APPLICATIONS else name].get(Way(*way), Reach()), after.encode()
+    return [each.decode() for each in nsmallest(limit, (key for key in chain(*reach.keys) if key > last))]
+
+
+def user_rows(found: Mapping[str, Mapping[Way, Reach]], only: Cells, after: Cells, limit: int) -> list[Cells]:
+    """The rows of exempt users that follow the row `after`, the most serious first. `only` selects one exemption."""
+    every = ((CAUSES[way.cause].risk, name or OTHER_APPLICATIONS, *way) for name in found for way in found[name])
+    rows: list[Cells] = []
+    for each in sorted(every, key=_place):
+        if only in ((), each[1:]) and (not after or _place(each) >= _place(after[:-1])):
+            last = after[-1] if each == after[:-1] else ""
+            rows += ((*each, user_id) for user_id in users_of(found, each[1:], limit - len(rows), last))
+    return rows
+
+
+def _place(exemption: Cells) -> tuple[int, Cells]:
+    return RISKS.index(exemption[0]), exemption
 
 
 def credential_rows(state: State, now_ms: int) -> Generator[None, None, list[Cells]]:
@@ -101,7 +126,10 @@ def credential_rows(state: State, now_ms: int) -> Generator[None, None, list[Cel
         if (api_key := state.read(API_KEYS, key)) and Role.FRONTEND in api_key.roles and api_key.is_valid(now_ms):
             found.append((f"API key: {key.decode()}", api_key.expires_ms))
         yield
-    return [(OTHER_APPLICATIONS, ANY_APPLICATION, "", "", "no", name, str(until_ms), "") for name, until_ms in found]
+    risk = CAUSES[ANY_APPLICATION].risk
+    return [
+        (OTHER_APPLICATIONS, ANY_APPLICATION, "", "", "no", name, str(until_ms), "", risk) for name, until_ms in found
+    ]
 
 
 def _by_application(side: Side, found: Mapping[str, Mapping[Way, Reach]], uses: Uses) -> dict[str, Counter[Way]]:

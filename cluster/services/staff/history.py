@@ -60,11 +60,15 @@ def changes_wanted(state: State, request: messages.ListChangesRequest) -> Wanted
 def _wanted(state: State, request: messages.ListSignInsRequest | messages.ListChangesRequest) -> Wanted:
     return Wanted(
         pseudonym=state.pseudonyms.of(fields.user_id(request.user_id)) if request.user_id else "",
-        applications=_texts("applications", request.applications, APPLICATIONS_MAX),
+        applications=applications_in(request.applications),
         address=_text("address", request.address),
         since_ms=request.since_ms,
         until_ms=request.until_ms,
     )
+
+
+def applications_in(names: Sequence[str]) -> frozenset[str]:
+    return _texts("applications", names, APPLICATIONS_MAX)
 
 
 def _text(field: str, text: str) -> str:
@@ -151,6 +155,7 @@ def sign_in_rows(
                 revision=event.revision,
                 address=event.address,
                 count=event.count,
+                by_session=(event.kind, event.subject) == (tallies.FINISHED, "session"),
             )
         )
         yield

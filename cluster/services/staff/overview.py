@@ -1,7 +1,7 @@
 """Builds the console's overview: problems of the cluster and its connectors, and the recent sign-ins."""
 
 from collections import Counter, defaultdict
-from collections.abc import Generator, Mapping
+from collections.abc import Collection, Generator, Mapping
 from itertools import islice
 from typing import Final, NamedTuple, TypeAlias
 
@@ -55,6 +55,11 @@ class _Hour(NamedTuple):
     counts: Mapping[_Key, int]
 
 
+def _hour_of(counts: Mapping[_Key, int]) -> _Hour:
+    accepted = sum(number for (reason, _, _), number in counts.items() if reason in ACCEPTANCES)
+    return _Hour(accepted, sum(counts.values()) - accepted, counts)
+
+
 class Hours:
     """Counts the sign-ins of each recent hour. A past hour no longer changes, so it is counted only once."""
 
@@ -75,16 +80,19 @@ class Hours:
 
     def _counted(self, state: State, hour_ms: int) -> _Hour:
         counts = {(each.reason, each.proof, each.application): each.number for each in tallies.of_hour(state, hour_ms)}
-        accepted = sum(number for (reason, _, _), number in counts.items() if reason in ACCEPTANCES)
-        shared = {self._keys.setdefault(key, key): number for key, number in counts.items()}
-        return _Hour(accepted, sum(counts.values()) - accepted, shared)
+        return _hour_of({self._keys.setdefault(key, key): number for key, number in counts.items()})
 
-    def figures(self, state: State, since_ms: int, now_ms: int) -> Generator[None, None, messages.GetOverviewResponse]:
+    def figures(
+        self, state: State, since_ms: int, now_ms: int, applications: Collection[str] = ()
+    ) -> Generator[None, None, messages.GetOverviewResponse]:
         """Return the overview's figures of sign-ins, as GetOverviewRequest describes them."""
-        hours = list((yield from self.refresh(state, now_ms)).items())
+        hours, names = list((yield from self.refresh(state, now_ms)).items()), {*map(str.casefold, applications)}
         answer = messages.GetOverviewResponse(now_ms=now_ms, counted_since_ms=tallies.counted_since_ms(state, now_ms))
         total = Counter[_Key]()
-        for hour_ms, hour in hours if since_ms else hours[-tallies.RECENT_HOURS :]:
+        for hour_ms, whole in hours if since_ms else hours[-tallies.RECENT_HOURS :]:
+            hour = (
+                _hour_of({key: n for key, n in whole.counts.items() if key[2].casefold() in names}) if names else whole
+            )
             if hour.counts and since_ms:
                 answer.hours.add(hour_ms=hour_ms, accepted=hour.accepted, rejected=hour.rejected)
                 total.update(hour.counts if hour_ms >= since_ms else {})

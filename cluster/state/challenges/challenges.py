@@ -321,7 +321,9 @@ def _check_limits(
         raise Rejected(Reason.PAUSED)
     if apart and rate_limits.is_paused_apart(transaction, command.user_id, now_ms, limits):
         raise Rejected(Reason.PAUSED)
-    is_counted = apart or (Role.PORTAL in context.roles and method is not Method.APP)
+    is_exact = context.command_version >= features.PORTAL_CALL_LIMIT
+    at_portal = is_portal(context.roles, command.application) if is_exact else Role.PORTAL in context.roles
+    is_counted = apart or (at_portal and method is not Method.APP)
     if is_counted and not sessions.count_phone(transaction, command.user_id, context):
         raise Rejected(Reason.LIMITED)
 

@@ -89,6 +89,7 @@ EVENT_KINDS: Final[Mapping[str, Kind]] = {
     "keys_rotated": Kind(NO_ALERT),
     "kek_exchanged": Kind(NO_ALERT),
     "backup_created": Kind(NO_ALERT),
+    "backup_requested": Kind(NO_ALERT),
     "user_changed": Kind(NO_ALERT, own=True),
     "user_left": Kind(NO_ALERT),
     "user_renamed": Kind(NO_ALERT),

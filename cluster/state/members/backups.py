@@ -9,15 +9,26 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.members.commands import AnnounceBackup, BackupMade, ConfirmBackup, RecordBackup, RecordTokenExport
+from cluster.state.members.commands import (
+    AnnounceBackup,
+    BackupMade,
+    ConfirmBackup,
+    RecordBackup,
+    RecordTokenExport,
+    RequestBackup,
+)
 from cluster.state.members.membership import own_member
 from cluster.state.members.records import (
     BACKUP_RECIPIENTS_MAX,
+    BACKUP_REQUEST,
+    INDEX_BYTES,
     LAST_BACKUP,
     RECIPIENT_ID_BYTES_MAX,
     STATE_DIGEST_BYTES,
+    BackupRequest,
     LastBackup,
 )
+from cluster.state.site.records import BACKUP_REQUEST_PAUSE_MS
 
 _decode: Final = msgspec.msgpack.Decoder(BackupMade).decode
 
@@ -43,6 +54,17 @@ def announce_backup(_transaction: Transaction, command: AnnounceBackup, context:
 def confirm_backup(transaction: Transaction, command: ConfirmBackup, context: Context) -> Result:
     _note_last(transaction, _checked(BackupMade(command.index, command.digest), "digest"), context)
     return RESULT_OK
+
+
+@handles(RequestBackup)
+def request_backup(transaction: Transaction, _command: RequestBackup, context: Context) -> Result:
+    if len(context.generated) != INDEX_BYTES:
+        raise Refused(Code.INVALID_ARGUMENT, "generated")
+    last = transaction.read(BACKUP_REQUEST, SINGLE)
+    if last is not None and context.now_ms < last.at_ms + BACKUP_REQUEST_PAUSE_MS:
+        raise Refused(Code.FAILED_PRECONDITION, "backup_too_soon")
+    transaction.write(BACKUP_REQUEST, SINGLE, BackupRequest(context.now_ms, int.from_bytes(context.generated)))
+    return context.changed("backup_requested", "")
 
 
 def _made(context: Context) -> BackupMade:

@@ -1,7 +1,7 @@
 """The commands of members, keys and backups, with the roles that may propose them."""
 
 from cluster.state.core import answers
-from cluster.state.core.commands import Command, allow
+from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Record, Role
 from cluster.state.members.records import BackupFolder
 
@@ -141,6 +141,17 @@ class ConfirmBackup(Command, frozen=True):
     ACCESS = allow(Role.OPERATOR)
     index: int
     digest: bytes
+
+
+class RequestBackup(Command, frozen=True):
+    """Makes the scheduled backup due. `generated` is the log index that the backup must reach, in eight bytes.
+
+    It names no folder and no key, so the console may propose it.
+    """
+
+    KIND = 1380
+    SINCE = 11
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.NEVER, effect=Effect.NONE)
 
 
 class ReportBackupFolder(Command, frozen=True):

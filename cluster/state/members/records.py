@@ -25,6 +25,7 @@ LOCATIONS_KEPT: Final = 128  # beyond this number, those of removed machines are
 MEMBER_ID_BYTES: Final = 16
 BACKUP_RECIPIENTS_MAX: Final = 16
 RECIPIENT_ID_BYTES_MAX: Final = 64
+INDEX_BYTES: Final = 8
 STATE_DIGEST_BYTES: Final = 32
 
 
@@ -153,6 +154,13 @@ class KeyRotation(Record, frozen=True):
     asked_ms: int = 0
 
 
+class BackupRequest(Record, frozen=True):
+    """An operator's latest request for a scheduled backup. Any backup of the entry `index` or later fulfills it."""
+
+    at_ms: int
+    index: int
+
+
 class LastBackup(Record, frozen=True):
     """The latest backup. `made_by` is an identity, stored as in Attempt."""
 
@@ -208,6 +216,7 @@ ORIGINS: Final = Table("origins", Origin)
 FAILOVER: Final = Table("failover", Failover)  # at most one, under SINGLE
 TRIAL: Final = Table("trial", Trial)  # at most one, under SINGLE
 LAST_BACKUP: Final = Table("last_backup", LastBackup)  # at most one, under SINGLE
+BACKUP_REQUEST: Final = Table("backup_request", BackupRequest)  # at most one, under SINGLE
 BACKUP_FOLDERS: Final = Table("backup_folders", BackupFolder)  # by member id
 TRANSFERS: Final = Table("transfers", Transfer)  # at most one, under SINGLE
 KEY_ROTATIONS: Final = Table("key_rotations", KeyRotation)  # at most one, under SINGLE

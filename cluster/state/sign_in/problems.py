@@ -363,7 +363,8 @@ def _of_methods(case: _Case, works: tuple[Method, ...]) -> Iterator[Problem]:
             yield Problem(
                 Kind.TOKEN_PENDING, (Remedy.CONFIRM_TOKEN, Remedy.SEND_LINK), token.created_ms, token_id=token_id
             )
-    allowed = methods_of(case.state, case.person)
+    # A user who merely may use calls, and never had a number, doesn't lack one.
+    allowed = methods_of(case.state, case.person).difference(() if case.person.phones else BY_PHONE_NUMBER)
     first = first_method(case.state, case.key, None, AccessContext(password=True), Screen(True), case.now_ms)
     for method in (Method.PHONE_CALL, Method.TEXT_MESSAGE, Method.APP):
         if method is first or (not works and method in {case.person.method, *allowed}):

@@ -22,6 +22,7 @@ STORED_BYTES_MAX: Final = 32 << 20  # of all parts
 PARTS_MAX: Final = 10_000
 UPLOAD_MS: Final = 10 * 60_000  # an uploaded part is kept this long if no command uses it
 FRESH_MS: Final = 3_600_000
+BACKUP_REQUEST_PAUSE_MS: Final = 300_000  # between two requests for a scheduled backup
 REVISIONS_KEPT: Final = 20
 SECRETS_MAX: Final = 2_000
 APPLICATIONS_MAX: Final = 1_000

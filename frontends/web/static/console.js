@@ -37,7 +37,15 @@ for (const field of document.querySelectorAll("input[data-bytes-max]")) {
   });
 }
 
-// A part of the page that refreshes automatically, unless the user is reading or using it.
+// A click in the timeline of backups picks its time. The form below it does the same by keyboard.
+document.addEventListener("click", ({target, clientX}) => {
+  const lane = target.closest(".timeline > svg");
+  if (!lane) return;
+  const {first, last, days} = lane.parentNode.dataset, {left, width} = lane.getBoundingClientRect();
+  location.assign(`?days=${days}&at_ms=${Math.round(+first + (last - first) * (clientX - left) / width)}#period`);
+});
+
+// A part of the page that refreshes automatically, unless the user is using it. Parts with `data-live-too` follow it.
 const live = document.querySelector("[data-live]");
 const pause = document.querySelector("[data-pause]");
 let paused = false;
@@ -49,17 +57,62 @@ if (pause) {
   });
 }
 
-async function renew() {
-  const selected = document.getSelection();
-  const used = live.contains(document.activeElement) || live.querySelector("details[open]")
-    || (!selected.isCollapsed && live.contains(selected.anchorNode));
-  if (paused || used || document.hidden || !live.dataset.live) return;
-  const answer = await fetch(live.dataset.from ?? location, {headers: {"x-unattended": "1"}}).catch(() => null);
-  if (!answer?.ok) return;
-  const page = new DOMParser().parseFromString(await answer.text(), "text/html");
-  const fresh = live.id ? page.getElementById(live.id) : page.querySelector("[data-live]");
-  if (!fresh) return location.reload(); // signed out
-  if (fresh.innerHTML !== live.innerHTML) live.replaceChildren(...fresh.childNodes);
-  if (!fresh.dataset.live) delete live.dataset.live; // it has reached its final state
+const ANSWER_MS = 15_000, RETRY_MS = 3_000;
+const texts = document.currentScript.dataset, warning = document.createElement("p");
+let shownAt = new Date(), answeredAt = shownAt, failures = 0, skipped = 0, timer;
+
+function warn(text, since, isSilent) {
+  const day = since.toDateString() === new Date().toDateString() ? {} : {dateStyle: "medium"};
+  const time = since.toLocaleString(document.documentElement.lang, {...day, timeStyle: "medium", hourCycle: "h23"});
+  const said = text.replace("TIME", time);
+  if (warning.isConnected && warning.textContent === said) return;
+  warning.className = `hindrance outdated${isSilent ? " total" : ""}`;
+  warning.setAttribute("role", isSilent ? "alert" : "status");
+  warning.textContent = said;
+  document.querySelector("main").prepend(warning);
 }
-if (live) setInterval(renew, live.dataset.live * 1000);
+
+function isUsed(part) {
+  const selected = document.getSelection();
+  return part.querySelector(":focus-visible") || (!selected.isCollapsed && part.contains(selected.anchorNode));
+}
+
+function replace(part, fresh) {
+  const folds = part.querySelectorAll("details");
+  fresh.querySelectorAll("details").forEach((each, place) => each.open = folds[place]?.open ?? each.open);
+  if (fresh.innerHTML !== part.innerHTML) part.replaceChildren(...fresh.childNodes);
+}
+
+async function renew() {
+  const options = {headers: {"x-unattended": "1"}, signal: AbortSignal.timeout(ANSWER_MS)};
+  const html = await fetch(live.dataset.from ?? location, options).then(it => it.ok && it.text()).catch(() => null);
+  if (!html) return ++failures >= 2 && warn(texts.silent, answeredAt, true);
+  [failures, answeredAt] = [0, new Date()];
+  const others = [...document.querySelectorAll("[data-live-too]")];
+  if (paused || [live, ...others].some(isUsed)) {
+    return (++skipped >= 2 || warning.isConnected) && warn(texts.paused, shownAt, false);
+  }
+  const page = new DOMParser().parseFromString(html, "text/html");
+  const fresh = live.id ? page.getElementById(live.id) : page.querySelector("[data-live]");
+  // The user was signed out, or the rest of the page no longer fits.
+  if (!fresh || fresh.dataset.shape !== live.dataset.shape) return location.reload();
+  replace(live, fresh);
+  for (const each of others) replace(each, page.getElementById(each.id));
+  [skipped, shownAt] = [0, answeredAt];
+  warning.remove();
+  if (fresh.dataset.live) live.dataset.live = fresh.dataset.live;
+  else delete live.dataset.live; // it has reached its final state
+}
+
+function renewAfter(delayMs) {
+  clearTimeout(timer);
+  timer = setTimeout(async () => {
+    timer = null;
+    if (document.hidden) warn(texts.paused, shownAt, false);
+    else await renew();
+    if (live.dataset.live) renewAfter(failures ? RETRY_MS : live.dataset.live * 1000);
+  }, delayMs);
+}
+
+if (live) renewAfter(live.dataset.live * 1000);
+document.addEventListener("visibilitychange", () => timer && !document.hidden && renewAfter(0));

@@ -186,7 +186,7 @@ class FakeConsoleCluster(FakeCluster):
     async def begin_passkey(self) -> str:
         return json.dumps({"challenge": "AAAA"})
 
-    async def explain_person(self, user: str) -> console.ExplainPersonResponse:
+    async def explain_person(self, user: str, **_: Any) -> console.ExplainPersonResponse:
         self._check()
         unknown = console.Hindrance(kind=console.HINDRANCE_KIND_UNKNOWN, total=True)
         return self.people.get(user) or console.ExplainPersonResponse(hindrances=[unknown])

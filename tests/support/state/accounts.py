@@ -39,10 +39,11 @@ def person(user_id):
 class Accounts(Driver):
     """Calls and texts work. `version` 6 behaves as release 0.2.0, and has none of the later settings."""
 
-    def __init__(self, version=VERSION, **settings):
+    def __init__(self, version=VERSION, *, clients=(), **settings):
         safe = {"self_code_alone": 0} if version > 6 else {}
         chosen = Settings(passkey_domain=DOMAIN, app_address=f"https://app.{DOMAIN}", **safe | settings)
-        super().__init__(new_state(chosen, {name: [role] for role, name in CLIENTS.items()}, command_version=version))
+        roles = {name: [role] for role, name in CLIENTS.items()} | dict(clients)
+        super().__init__(new_state(chosen, roles, command_version=version))
         self.drawn = 0
         self.network = Network(self)
         self.network.open("DE")

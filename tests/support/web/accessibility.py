@@ -13,7 +13,7 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page
 
 Look = tuple[int, Any]  # the window's width, and the color scheme
-LOOKS: Sequence[Look] = ((390, "light"), (390, "dark"), (1200, "light"), (1200, "dark"))
+LOOKS: Sequence[Look] = ((390, "light"), (390, "dark"), (1280, "light"), (1280, "dark"))
 VIOLATIONS = """async () => (await axe.run({resultTypes: ["violations"]})).violations.map(
   (each) => `${each.id}: ${each.nodes.map((node) => `${node.html} ${node.failureSummary}`).join("; ")}`)"""
 # Lists the controls that a mouse can use, and notes those that get a visible focus. Returns their number.
@@ -25,13 +25,17 @@ WATCH_FOCUS = """() => {
     const {outlineStyle, outlineWidth} = getComputedStyle(target), {width, right} = target.getBoundingClientRect();
     if (outlineStyle !== "none" && parseFloat(outlineWidth) && width > 1 && right > 0) keyboard.reached.push(target);
   });
-  return controls.length + 3 * document.querySelectorAll("[type=date], [tabindex], iframe").length;
+  return controls.length + 3 * document.querySelectorAll("[type=date], [tabindex], iframe").length
+    + 7 * document.querySelectorAll("[type=datetime-local]").length;
 }"""
 # Tab stops at one radio button of a group. The arrow keys reach the others.
+# A page that refreshes itself may have replaced a control by an equal one.
 # A chart's bar needs no stop if the table that unfolds below the chart has the same link.
 NOT_REACHED = """() => {
   const {before, controls, reached} = keyboard;
-  const isSame = (one, other) => one === other || (one.type === "radio" && one.name === other.name);
+  const isRefreshed = (one, other) => !one.isConnected && one.cloneNode().isEqualNode(other.cloneNode());
+  const isSame = (one, other) =>
+    one === other || isRefreshed(one, other) || (one.type === "radio" && one.name === other.name);
   before.focus();
   const inTables = [...document.querySelectorAll("details table a:not([tabindex])")].map((a) => a.getAttribute("href"));
   const isRepeated = (one) => one.matches("svg a") && inTables.includes(one.getAttribute("href"));
