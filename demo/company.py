@@ -24,12 +24,14 @@ from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import SITE_BACKUPS
 from cluster.node.signals import handling_signals
 from cluster.state.site.upgrades import BEFORE_0_6, FIRST_WITH_AGENTS
+from demo.calls import has_calls
 from demo.directory import entries, site
 from demo.directory.server import LdapServer
 from demo.files import COMPANY, OTHER_PORTS, DevelopmentDirectory
 from demo.program import WATCHWORD, DevelopmentProgram, is_listening
 from demo.site import store
 from demo.tour.application import SAMPLES
+from demo.tour.program_setup import add_program
 from demo.users import PHONE_USERS, mail_of
 from demo.web import APPS_FILE
 from frontends.site import reading, texts
@@ -37,7 +39,7 @@ from frontends.site.machine_options import MachineOptions
 from tools.output import shown_path
 from tools.site.changes import unfinished_upgrade
 from watchword.client import Client
-from watchword.errors import WatchwordError
+from watchword.errors import FailedPrecondition, WatchwordError
 from watchword.profile import load_profile
 
 BACKUPS: Final = "backups"
@@ -84,11 +86,15 @@ class DevelopmentCompany(DevelopmentProgram):
             logout = f"http://{self.place.layout.demo}{each.logout}"
             own = tables["applications"][each.key]
             own.update({"single_sign_on": True, "backchannel_logout_uri": logout} | own)
+            own.setdefault("post_logout_redirect_uris", [f"http://{self.place.layout.demo}{each.signed_out}"])
         text = texts.with_tables(present.file.decode(errors="replace"), tables)
         await store(client, present, text, {site.SECRET: entries.PASSWORD.encode})
         await site.bind_unsynchronized(client)
+        if self.is_demo and oldest not in BEFORE_0_6:
+            with suppress(FailedPrecondition):  # during an upgrade, the next start adds it
+                await add_program(client, self.place)
         if self.is_demo and not self.had_users:  # users can then choose between a call and a text message
-            await client.set_group_methods(PHONE_USERS, ["PHONE_CALL", "TEXT_MESSAGE"])
+            await client.set_group_methods(PHONE_USERS, ["PHONE_CALL"] * has_calls() + ["TEXT_MESSAGE"])
         node = next(iter(self.place.configurations().values()))
         return {"node": str(node), "backup_folders": [str(self.directory), *MachineOptions().backup_folders]}
 

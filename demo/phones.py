@@ -9,11 +9,10 @@ import asyncio
 import multiprocessing
 import os
 from dataclasses import dataclass, field
-from importlib.util import find_spec
 from multiprocessing.synchronize import Event
 from typing import TYPE_CHECKING, Any, Final
 
-from cluster.node.errors import DirectoryError
+from demo.calls import has_calls
 from demo.files import DevelopmentDirectory
 from demo.program import DevelopmentProgram
 from demo.telephones.behavior import BEHAVIORS, PREFIX, USERS, YES
@@ -41,9 +40,7 @@ class DevelopmentPhones(DevelopmentProgram):
 
     @classmethod
     def make(cls, place: DevelopmentDirectory, app: str) -> DevelopmentPhones:
-        """Create the directory. Raises DirectoryError if a package is missing."""
-        if find_spec("baresip") is None:
-            raise DirectoryError("--phones needs the package baresip, which is not installed; see docs/install.md")
+        """Create the directory."""
         directory = place.path / "phones"
         directory.mkdir(mode=0o700, exist_ok=True)
         return cls(directory, place=place, app=app)
@@ -58,6 +55,8 @@ class DevelopmentPhones(DevelopmentProgram):
             "calls": {"trunk": [{"server": str(self.place.layout.sip_trunk), "caller_id": "+493023125000"}]},
             "texts": {"sender": "Watchword", "smpp": smpp},
         }
+        if not has_calls():
+            del tables["calls"]
         await add_missing(client, tables, {SMPP: lambda: b"any"})  # the simulated SMS center accepts any password
         if not any(country.country == "DE" for country in (await client.get_phones()).countries):
             await client.set_countries([Country(country="DE", calls=True, texts=True, home=True)])
@@ -91,8 +90,8 @@ class DevelopmentPhones(DevelopmentProgram):
 
     def first_steps(self) -> list[str]:
         return [
-            f"user set alice --phone {PREFIX}001 --method call --allow text",
-            "verify alice --by call",
+            f"user set alice --phone {PREFIX}001 --method {'call --allow text' if has_calls() else 'text'}",
+            *(["verify alice --by call"] if has_calls() else []),
             "verify alice --by text",
             *([f"verify {YES} --by app"] if self.app else []),
         ]

@@ -24,6 +24,7 @@ from connectors.voice.running import LEASE as VOICE
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys
+from demo.calls import has_calls
 from demo.files import DevelopmentDirectory
 from demo.program import is_listening, until_serving
 from demo.telephones.app import run_users
@@ -66,7 +67,9 @@ async def run(
         working = asyncio.gather(
             _run_apps(client, place, app, apps.set, tell), _serve_demo(demo, client, telephones.handset)
         )
-        waiting = asyncio.ensure_future(_tell_when_ready(client, {VOICE, TEXTS}, apps, ready))
+        waiting = asyncio.ensure_future(
+            _tell_when_ready(client, {VOICE, TEXTS} if has_calls() else {TEXTS}, apps, ready)
+        )
         try:
             with handling_signals(working.cancel, log):
                 await working

@@ -37,6 +37,7 @@ from cluster.node.signals import STOPS, ignore_sighup, terminal_check
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 from demo.agent import DevelopmentAgent, Preparation
+from demo.calls import WITHOUT_CALLS, has_calls
 from demo.files import COMPANY, DevelopmentDirectory, open_or_make
 from demo.mail import DevelopmentMail
 from demo.phones import DevelopmentPhones
@@ -55,6 +56,7 @@ if TYPE_CHECKING:
 
 POLL_S = 0.1
 READY_S = 120.0
+PROGRESS_S = 10.0
 # Enough for a node to complete its requests, transfer leadership and write its data file.
 END_S = 60.0
 
@@ -122,6 +124,8 @@ def _programs(
     if phones:
         simulators.append(telephones := DevelopmentPhones.make(place, pages.app if web else ""))
         preparations.append(telephones.prepare)
+        if not has_calls():
+            output.note(WITHOUT_CALLS)
     if (web and phones) or (place.path / COMPANY).exists():
         from demo.company import DevelopmentCompany
 
@@ -325,9 +329,13 @@ class DevelopmentCluster:
                 os.kill(process.pid, signal.SIGHUP)
 
     def _wait_until_ready(self, stop: StopRequest) -> None:
-        deadline = time.monotonic() + READY_S
+        began = told = time.monotonic()
+        deadline = began + READY_S
         while self._running and not stop.made:
             self._report_ended_nodes()
+            if self._demo and time.monotonic() >= told + PROGRESS_S:
+                told = time.monotonic()
+                print(f"  still starting ({told - began:.0f} s)", flush=True)
             is_ready = all(each.is_ready() for each in self._programs) and asyncio.run(self._is_ready())
             if is_ready and (self._demo is None or self._demo.web.answers()):
                 self._print_first_steps()

@@ -10,7 +10,15 @@ import pyotp
 from playwright.sync_api import Page
 
 from tests.support.end_to_end.running import Cluster, wait_for
-from tests.support.end_to_end.tour import console_page, demo_page, enrollment_page, go_to, opened
+from tests.support.end_to_end.tour import (
+    console_page,
+    demo_page,
+    enrollment_page,
+    go_to,
+    kill_back_up_and_drill,
+    opened,
+    sign_ins_go_on,
+)
 from tests.support.web.browsing import press, sees
 
 DOCS = Path(__file__).parents[1] / "docs"
@@ -56,14 +64,25 @@ def sign_in(demo: Page, app: pyotp.TOTP) -> None:
     press(page, "Continue")
     sees(page, "You’re signed in")
     sees(opened(demo, "Open the wiki"), "You’re signed in")
+
+
+def operate(demo: Page, console: Page) -> None:
+    press(demo, "Resume")
+    sign_ins_go_on(demo, 80)  # so that the chart is full
+    kill_back_up_and_drill(demo)
+    sign_ins_go_on(demo)
+    demo.evaluate("scrollTo(0, 0)")
     take(demo, "demo", (1280, 950))
-
-
-def use_console(demo: Page) -> None:
-    console = console_page(demo)
+    demo.get_by_role("button", name="Start node-").click()
+    go_to(console, "Backups")
+    console.locator("[data-verdict=OK]").wait_for()
+    take(console, "backups", DESKTOP)
     go_to(console, "Dashboard")
     press(console, "30 days")
-    take(console, "dashboard", DESKTOP)
+    take(console, "dashboard", (1280, 900))
+
+
+def use_console(console: Page) -> None:
     console.goto(urljoin(console.url, "/console/person?user=dora"))
     take(console, "console", DESKTOP)
 
@@ -78,7 +97,9 @@ def use_console(demo: Page) -> None:
     take(console, "review", DESKTOP)
 
     console.goto(urljoin(console.url, "/console/person?user=alex"))
+    press(console, "Disable…")
     press(console, "Disable")
+    sees(console, "Alex Morgan")
     wait_for(lambda: console.reload() and console.get_by_text("Disconnected").count() >= 2, "the receipts")
     take(console, "disconnects", DESKTOP)
 
@@ -89,8 +110,10 @@ def main() -> None:
         closing(Cluster.start(Path(folder, "demo"), "--web", "--phones")) as cluster,
         demo_page(cluster) as demo,
     ):
+        press(demo, "Pause")
         sign_in(demo, enroll(demo))
-        use_console(demo)
+        use_console(console := console_page(demo))
+        operate(demo, console)
 
 
 if __name__ == "__main__":

@@ -21,6 +21,16 @@ fail() {
     exit 1
 }
 
+# Some steps are silent for minutes on a slow machine, so a line every ten seconds shows that the work goes on.
+(
+    seconds=0
+    while sleep 1 && kill -0 $$ 2>/dev/null; do
+        seconds=$((seconds + 1))
+        [ $((seconds % 10)) -ne 0 ] || echo "  still installing ($seconds s)"
+    done
+) &
+trap "kill $! 2>/dev/null || true" EXIT
+
 command -v "$python" >/dev/null 2>&1 ||
     fail "there is no '$python' on this machine: install Python 3.11 or newer (Debian: apt-get install python3 python3-venv), or name one with PYTHON=/path/to/python3"
 "$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' ||

@@ -37,6 +37,10 @@ class Sample(NamedTuple):
         return f"{self.path}/logout"
 
     @property
+    def signed_out(self) -> str:
+        return f"{self.path}/signed-out"
+
+    @property
     def secret_file(self) -> str:
         return f"{self.key}-secret"
 
@@ -65,6 +69,8 @@ class SampleApplication:
         self.sample, self._issuer, self._tls = sample, issuer, tls
         self._redirect_uri, self._secret_file = url + sample.callback, folder / sample.secret_file
         self.sessions: dict[str, dict[str, Any]] = {}
+        self._signed_out_uri = url + sample.signed_out
+        self._id_tokens: dict[str, str] = {}  # by session
         self._waiting: dict[str, _Begun] = {}  # by state
 
     async def begin(self, user: str, *, in_full: bool) -> str:
@@ -92,7 +98,16 @@ class SampleApplication:
         tokens = await self._fetch(provider["token_endpoint"], fields | {"code_verifier": begun.verifier})
         claims, session = await self._verified(tokens["id_token"], nonce=begun.nonce), secrets.token_urlsafe()
         self.sessions = dict([*self.sessions.items(), (session, claims)][-WAITING_MAX:])
+        self._id_tokens = {key: self._id_tokens.get(key, tokens["id_token"]) for key in self.sessions}
         return session
+
+    async def sign_out(self, session: str) -> str:
+        """End a session, and return the URL at which Watchword ends its own. Raises NotSignedIn."""
+        if self.sessions.pop(session, None) is None:
+            return self._signed_out_uri
+        fields = {"id_token_hint": self._id_tokens.pop(session), "post_logout_redirect_uri": self._signed_out_uri}
+        provider = await self._fetch(f"{self._issuer}/.well-known/openid-configuration")
+        return f"{provider['end_session_endpoint']}?{urlencode(fields)}"
 
     async def log_out(self, token: str) -> None:
         """End the sessions that a logout token names. Raises NotSignedIn."""

@@ -1,7 +1,10 @@
 """The demo's pages: the steps for a newcomer, with the inbox, the phone, the nodes and the sample applications."""
 
 import asyncio
+import shlex
 import ssl
+import time
+from collections import deque
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -17,18 +20,24 @@ from starlette.routing import BaseRoute, Mount, Route
 from starlette.staticfiles import StaticFiles
 
 from cluster.node.bootstrap import CA_FILE
+from demo.calls import WITHOUT_CALLS, has_calls
+from demo.company import BACKUPS
 from demo.directory.entries import NEW_EMPLOYEE, PASSWORD
 from demo.directory.site import add_new_employee
+from demo.files import COMPANY
 from demo.mail import BOX
 from demo.telephones.behavior import BY_HAND, PREFIX
 from demo.telephones.handset import Handset
 from demo.telephones.sound import KEYS
-from demo.tour import gateway
+from demo.tour import gateway, program_setup
 from demo.tour.application import FIRST, SAMPLES, NotSignedIn, SampleApplication
 from demo.tour.authenticators import Authenticators
+from demo.tour.chart import Mark, chart_of
+from demo.tour.commands import CommandRun
 from demo.tour.inbox import Email, emails_to
 from demo.tour.nodes import KILL, START, NodeSwitches
 from demo.tour.passkey import OperatorPasskey
+from demo.tour.sample_program import SampleProgram
 from demo.users import LOCKED_YESTERDAY, NEWCOMER, STAFF, VPN_GROUP, VPN_MEMBER, VPN_OUTSIDER, mail_of
 from demo.web import APPS_FILE, DevelopmentWeb
 from frontends.mailbox.service import codes_of
@@ -37,14 +46,16 @@ from frontends.web.pages import TEMPLATES
 from tools.output import shown_path
 from watchword.client import Client
 from watchword.errors import NotFound, WatchwordError
+from watchword.profile import load_profile
 from watchword.v1.authentication_pb2 import REASON_NOT_PERMITTED, REASON_RULE_DENIED
 from watchword.v1.cluster_pb2 import GetStatusResponse
 
 LOOK_S: Final = 0.5
 ANSWER_S: Final = 1.0
+MARKS_KEPT: Final = 20
 COOKIE: Final = "sample-session"
 FOLDER: Final = Path(__file__).parent
-PANELS: Final = ("steps", "inbox", "phone", "nodes", "codes")
+PANELS: Final = ("operations", "program", "pause", "terminal", "steps", "inbox", "phone", "nodes", "codes")
 METHODS: Final = {
     "tel": "a phone call",
     "sms": "a text message",
@@ -82,8 +93,7 @@ class Progress:
     enrolled: bool = False
     signed_in: bool = False
     shared: bool = False  # opened the second application
-    killed: bool = False
-    survived: bool = False  # signed in while a node was down
+    killed: bool = False  # the leader
     disabled: bool = False
     is_disabled: bool = False
 
@@ -99,6 +109,9 @@ class DemoPages:
         self._apps = Authenticators(web.directory / APPS_FILE, client)
         self._passkey = OperatorPasskey(web, client, self._apps, tls)
         self._progress = Progress()
+        self._program, self._marks = SampleProgram(), deque[Mark](maxlen=MARKS_KEPT)
+        self._program_problem = ""
+        self._runs: dict[str, CommandRun] = {}  # the latest comes last
         self._states = dict.fromkeys(demo.endpoints, "Starting")
         self._templates = Environment(
             loader=FileSystemLoader(FOLDER / "pages"), autoescape=True, undefined=StrictUndefined, trim_blocks=True
@@ -108,6 +121,7 @@ class DemoPages:
             password=PASSWORD,
             person=NEW_EMPLOYEE,
             web=web,
+            without_calls="" if has_calls() else WITHOUT_CALLS,
             locked=LOCKED_YESTERDAY,
             number=f"{PREFIX}{BY_HAND}",
         )
@@ -120,6 +134,8 @@ class DemoPages:
             Route("/reset", self._reset, methods=["POST"]),
             Route("/phone", self._phone, methods=["POST"]),
             Route("/nodes/{name}/{action}", self._switch, methods=["POST"]),
+            Route("/run/{name}", self._run, methods=["POST"]),
+            Route("/pause", self._pause, methods=["POST"]),
             Route("/emails/{name}", self._email),
             Route("/disable", self._disable, methods=["POST"]),
             *(route for each in self._applications for route in self._routes_of(each)),
@@ -135,6 +151,8 @@ class DemoPages:
             Route(sample.path, partial(self._sign_in, application), methods=["GET", "POST"]),
             Route(sample.callback, partial(self._returned, application)),
             Route(f"{sample.path}/home", partial(self._home, application)),
+            Route(f"{sample.path}/sign-out", partial(self._sign_out, application), methods=["POST"]),
+            Route(sample.signed_out, partial(self._signed_out, application)),
             Route(sample.logout, partial(self._log_out, application), methods=["POST"]),
         ]
 
@@ -152,6 +170,19 @@ class DemoPages:
                     self._progress.invited |= user.had_token
             await asyncio.sleep(LOOK_S)
 
+    async def run_program(self) -> None:
+        """Run the sample program until canceled. Its certificate may not exist yet when the demo starts."""
+        profile = program_setup.profile_in(self._demo.web.place)
+        while True:
+            await asyncio.sleep(ANSWER_S)
+            try:
+                if self._program.is_wanted:
+                    load_profile(profile)
+                    token, self._program_problem = await program_setup.new_token(self._client), ""
+                    await self._program.run(profile, token)
+            except WatchwordError as error:
+                self._program_problem = str(error)
+
     def _page(self, template: str, status: int = 200, **values: Any) -> HTMLResponse:
         return HTMLResponse(self._templates.get_template(template).render(values), status)
 
@@ -165,6 +196,10 @@ class DemoPages:
             "progress": self._progress,
             "emails": self._emails() if self._progress.invited else [],
             "phone": self._handset,
+            "program": self._program,
+            "program_problem": self._program_problem,
+            "chart": chart_of(self._program.recent, self._marks, time.monotonic()),
+            "runs": self._runs,
             "applications": [(each.sample.name, bool(each.sessions)) for each in self._applications],
             "nodes": [(name, state, self._demo.switches.is_child(name)) for name, state in self._states.items()],
             "codes": {name: codes[name] for name in STAFF if name in codes},
@@ -176,6 +211,7 @@ class DemoPages:
         return self._page("start.html", 503 if problem else 200, **self._values(), **values)
 
     async def _panels(self, _: Request) -> Response:
+        self._program.note_visitor()
         values = self._values()
         return JSONResponse({name: self._templates.get_template(f"{name}.html").render(values) for name in PANELS})
 
@@ -186,7 +222,7 @@ class DemoPages:
         except WatchwordError as error:
             return await self._start(request, f"The email was not sent: {error}")
         self._progress.invited = True
-        return RedirectResponse("/", 303)
+        return RedirectResponse("/#steps-title", 303)
 
     async def _reset(self, request: Request) -> Response:
         try:
@@ -194,7 +230,7 @@ class DemoPages:
                 await self._client.delete_user(NEWCOMER)
         except WatchwordError as error:
             return await self._start(request, f"The user was not deleted: {error}")
-        self._progress = Progress()
+        self._progress = Progress(killed=self._progress.killed)
         return RedirectResponse("/", 303)
 
     async def _disable(self, request: Request) -> Response:
@@ -204,7 +240,7 @@ class DemoPages:
         except WatchwordError as error:
             return await self._start(request, f"The user was not changed: {error}")
         self._progress.disabled, self._progress.is_disabled = True, disables
-        return RedirectResponse("/", 303)
+        return RedirectResponse("/#steps-title", 303)
 
     async def _phone(self, request: Request) -> Response:
         key = (await request.form()).get("key")
@@ -219,7 +255,24 @@ class DemoPages:
         if name not in self._states or action not in (KILL, START):
             return Response(status_code=404)
         self._demo.switches.request(action, name)
-        self._progress.killed |= action == KILL
+        self._progress.killed |= action == KILL and self._states[name] == "Leader"
+        self._marks.append(Mark(f"{action.title()} {name}", now_s := time.monotonic(), now_s))
+        return RedirectResponse("/", 303)
+
+    async def _run(self, request: Request) -> Response:
+        """Start a backup or a drill, unless one is running."""
+        place, name = self._demo.web.place, request.path_params["name"]
+        (folder,) = shlex.split(shown_path(place.path / COMPANY / BACKUPS))
+        if not (words := {"backup": ("backup", "create", folder), "drill": ("drill", "--stored")}.get(name)):
+            return Response(status_code=404)
+        if all(each.exit_code is not None for each in self._runs.values()):
+            self._runs.pop(name, None)
+            self._runs[name] = CommandRun(name.title(), place.profile, *words)
+            self._marks.append(self._runs[name].mark)
+        return RedirectResponse("/", 303)
+
+    async def _pause(self, request: Request) -> Response:
+        self._program.is_paused = "resume" not in await request.form()
         return RedirectResponse("/", 303)
 
     async def _email(self, request: Request) -> Response:
@@ -275,7 +328,6 @@ class DemoPages:
         offline = [name for name, state in self._states.items() if state == "Offline"]
         self._progress.signed_in = True
         self._progress.shared |= sample is not FIRST
-        self._progress.survived |= bool(offline)
         response = RedirectResponse(f"{sample.path}/home?{urlencode({'offline': offline}, doseq=True)}", 303)
         response.set_cookie(COOKIE, session, path=sample.path, httponly=True)
         return response
@@ -288,6 +340,15 @@ class DemoPages:
         offline = [each for each in request.query_params.getlist("offline") if each in self._states]
         method = next((METHODS[each] for each in claims.get("amr", ()) if each in METHODS), "a one-time code")
         return self._sample_page(application, "signed-in.html", claims=claims, method=method, offline=offline)
+
+    async def _sign_out(self, application: SampleApplication, request: Request) -> Response:
+        try:
+            return RedirectResponse(await application.sign_out(request.cookies.get(COOKIE, "")), 303)
+        except NotSignedIn as why:
+            return self._sample_page(application, "application.html", 503, problem=str(why))
+
+    async def _signed_out(self, application: SampleApplication, _: Request) -> Response:
+        return self._sample_page(application, "application.html", problem="", is_signed_out=True)
 
     async def _log_out(self, application: SampleApplication, request: Request) -> Response:
         try:

@@ -23,7 +23,7 @@ async def serve(demo: Demo, client: Client, handset: Handset) -> None:
     pages, address = DemoPages(demo, client, handset), urlsplit(demo.url)
     app = guarded(Starlette(routes=pages.routes()), demo.url, demo.web.url)
     settings = uvicorn.Config(app, str(address.hostname), address.port or 0, log_config=None, lifespan="off", ws="none")
-    await asyncio.gather(Server(settings).serve(), pages.watch())
+    await asyncio.gather(Server(settings).serve(), pages.watch(), pages.run_program())
 
 
 def guarded(app: ASGIApp, url: str, web_url: str) -> ASGIApp:

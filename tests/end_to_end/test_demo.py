@@ -2,7 +2,9 @@
 
 import asyncio
 import re
+from contextlib import closing
 from pathlib import Path
+from urllib.parse import urljoin
 
 import httpx
 import pytest
@@ -10,10 +12,20 @@ from playwright.sync_api import Page, expect
 from starlette.responses import PlainTextResponse
 
 from demo.telephones.handset import Handset
+from demo.tour.chart import Mark, chart_of
+from demo.tour.sample_program import Measurement
 from demo.tour.server import guarded
-from tests.support.end_to_end.running import Cluster, wait_for
-from tests.support.end_to_end.tour import WAIT_MS, demo_page, enrollment_page, opened
-from tests.support.web.accessibility import examine
+from tests.support.end_to_end.running import Cluster
+from tests.support.end_to_end.tour import (
+    WAIT_MS,
+    console_page,
+    demo_page,
+    enrollment_page,
+    kill_back_up_and_drill,
+    opened,
+    sign_ins_go_on,
+)
+from tests.support.web.accessibility import examine, look
 from tests.support.web.browsing import press, sees
 
 URL = "http://127.0.0.1:7417"
@@ -57,6 +69,18 @@ def test_keys_count_only_during_a_call() -> None:
         actions.get_nowait()
 
 
+def test_the_chart_has_the_last_minute() -> None:
+    measured = [
+        Measurement(1, 5, ""),
+        Measurement(70, 0.01, ""),
+        Measurement(71, 1, ""),
+        Measurement(85, 10, "NO_QUORUM"),
+    ]
+    chart = chart_of(measured, [Mark("Kill", 2, 2), Mark("Drill", 70)], 100)
+    assert [(each.label, each.height) for each in chart.bars] == [("", 25), ("", 75), ("NO_QUORUM", 100)]
+    assert (chart.marks, chart.median_ms, chart.slowest_ms) == ([("Drill", 50, 50, 100)], 505, 1000)
+
+
 def answer_call(demo: Page, page: Page, button: str) -> None:
     """Press the button that causes a call, and answer that on the demo's phone."""
     with page.expect_console_message(lambda message: message.text.startswith("calling")) as shown:
@@ -69,8 +93,8 @@ def answer_call(demo: Page, page: Page, button: str) -> None:
     page.bring_to_front()
 
 
-def sign_in(demo: Page) -> Page:
-    page = opened(demo, "Open the application")
+def sign_in(demo: Page, page: Page | None = None) -> Page:
+    page = page or opened(demo, "Open the application")
     password = page.inner_text("#password")
     press(page, "Sign in with Watchword")
     page.get_by_label("Password").fill(password)
@@ -86,48 +110,92 @@ def enroll(demo: Page) -> None:
     press(page, "Get started")
     press(page, "Add phone number")
     page.get_by_label("Phone number").fill(demo.locator("#steps .whole").inner_text())
+    page.get_by_role("button", name="Call me", exact=True).click(no_wait_after=True)
+    press(demo, "Hang up")  # a missed call
+    page.get_by_role("alert").wait_for()
+    page.get_by_label("Phone number").fill(demo.locator("#steps .whole").inner_text())
     answer_call(demo, page, "Call me")
     sees(page, "backup method")
 
 
 @pytest.mark.long
-@pytest.mark.timeout(400)
-def test_a_newcomer_enrolls_opens_two_applications_kills_the_leader_and_is_disabled(tmp_path: Path) -> None:
+@pytest.mark.timeout(900)
+def test_a_newcomer_takes_the_whole_tour(tmp_path: Path) -> None:
     cluster = Cluster.start(tmp_path / "cluster", "--web", "--phones")
     try:
         cluster.up.says("Open the demo")
-        lines = cluster.up.output.splitlines()
+        lines = [each for each in cluster.up.output.splitlines() if "still starting" not in each]
         (url,) = re.findall(r"https?://\S+", cluster.up.output)
         assert (len(lines) <= 5, lines[-1].endswith(url)) == (True, True), lines
         with demo_page(cluster) as demo:
             demo.context.add_init_script(REPORT_CALLS)
-            enroll(demo)
-            examine(sign_in(demo), "demo-signed-in")
-            sees(wiki := opened(demo, "Open the wiki"), "You’re signed in")
-
-            leader = demo.locator("#nodes li").filter(has_text="Leader")
-            name = leader.locator("strong").inner_text()
+            name = demo.locator("#nodes li").filter(has_text="Leader").locator("strong").inner_text()
             process = Path("/proc", (cluster.directory / name / "pid").read_text().strip())
-            press(demo, f"Kill {name}")
-            wait_for(lambda: not process.exists(), "the end of the leader")
-            leader.filter(has_not_text=name).wait_for()
-            application = sign_in(demo)
+            kill_back_up_and_drill(demo)
+            assert (process.exists(), demo.inner_text("#failed")) == (False, "0")
+            assert "the restored data is the same" in demo.inner_text("#terminal")
+
+            enroll(demo)
+            examine(application := sign_in(demo), "demo-signed-in")
             assert f"while {name} was offline" in application.inner_text("main")
-            demo.locator("#steps").get_by_text("You signed in while a server was down").wait_for()
+            sees(wiki := opened(demo, "Open the wiki"), "You’re signed in")
+            press(wiki, "Sign out")
+            wiki.get_by_text("You’re signed out.").wait_for()
+            application.get_by_text("Watchword has ended your session.").wait_for()
+            sign_in(demo, application)  # the fourth call, which the portal's limit must not count
+            press(wiki, "Sign in with Watchword")
+            sees(wiki, "You’re signed in")
+            (console := console_page(demo)).goto(urljoin(console.url, "/console/person?user=alex"))
+            assert all(each in console.inner_text("main") for each in ("application, Sample wiki", "· Single sign-on"))
             press(demo, "Disable Alex")
             for each in (application, wiki):
                 each.get_by_text("Watchword has ended your session.").wait_for()
             expect(demo.locator("#steps .tag").filter(has_text="Signed out")).to_have_count(2, timeout=WAIT_MS)
             examine(demo, "demo-done")
+            assert demo.inner_text("#failed") == "0"
+            console.reload()
+            examine(console, "console-receipts")
 
             for other in {"node-1", "node-2", "node-3"} - {name}:  # the demo outlives all nodes
                 press(demo, f"Kill {other}")
+                demo.locator(".plot .failure").first.wait_for()
+            look(demo, "demo-outage")
             for each in ("node-1", "node-2", "node-3"):
                 press(demo, f"Start {each}")
             expect(demo.locator("#nodes .tag").filter(has_text="Follower")).to_have_count(2, timeout=WAIT_MS)
+            sign_ins_go_on(demo)
             demo.goto(f"{url}application")
             examine(demo, "demo-application")
         started = [Path("/proc", each.read_text().strip()) for each in cluster.directory.glob("node-*/pid")]
         assert (cluster.stop(), any(map(Path.exists, started))) == (0, False)
     finally:
         cluster.close()
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+def test_without_the_sip_library_the_tour_uses_text_messages(tmp_path: Path) -> None:
+    def enter_code(page: Page, earlier: str = "none") -> str:
+        text = demo.locator(".screen").filter(has_text="Text message", has_not_text=earlier).inner_text()
+        page.fill("[name=code]", code := re.findall(r"\d{6}", text)[0])
+        page.press("[name=code]", "Enter")
+        return code
+
+    (tmp_path / "sitecustomize.py").write_text("import sys\nsys.modules['baresip'] = None\n")
+    options, environment = ("--web", "--phones", "--no-samples", "--nodes", "1"), {"PYTHONPATH": str(tmp_path)}
+    with (
+        closing(Cluster.start(tmp_path / "cluster", *options, environment=environment)) as cluster,
+        demo_page(cluster) as demo,
+    ):
+        assert all("Phone calls are off" in each for each in (cluster.up.output, demo.inner_text("main")))
+        press(page := enrollment_page(demo), "Get started")
+        press(page, "Add phone number")
+        page.get_by_label("Phone number").fill(demo.locator("#steps .whole").inner_text())
+        assert "Call me" not in page.inner_text("main")
+        press(page, "Text me a code")
+        first = enter_code(page)
+        press(page := opened(demo, "Open the application"), "Sign in with Watchword")
+        page.get_by_label("Password").fill("demo")
+        press(page, "Sign in")
+        enter_code(page, first)
+        sees(page, "You’re signed in")

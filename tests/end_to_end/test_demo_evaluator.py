@@ -131,6 +131,7 @@ def test_branding_the_pages(demo: Page, console: Page) -> None:
     press(console, "Save")
     console.locator(".note.done").wait_for()
     wait_for(is_branded, "the new name")
+    demo.get_by_text("More to try").click()
     expect(opened(demo, "the sign-in page").locator("header")).to_contain_text("Northwind", timeout=WAIT_MS)
 
 

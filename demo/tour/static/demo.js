@@ -19,10 +19,12 @@ function show(id, html) {
 
 async function refresh() {
   try {
-    const panels = await (await fetch("/panels")).json();
+    const panels = await (await fetch("/panels", { signal: AbortSignal.timeout(10_000) })).json();
     for (const [id, html] of Object.entries(panels)) show(id, html);
     document.title = document.querySelector(".ringing") ? "☎ Incoming call" : title;
+    document.getElementById("stopped").hidden = true;
   } catch {
+    document.getElementById("stopped").hidden = false;
     document.title = "The demo has stopped";
   }
 }
@@ -34,7 +36,7 @@ function probe() {
 }
 
 document.addEventListener("submit", (event) => {
-  if (!event.target.closest("#phone, #nodes")) return;
+  if (!event.target.closest("#phone, #nodes, #operations, #pause")) return;
   event.preventDefault();
   const { action } = event.target;
   const body = new URLSearchParams(new FormData(event.target, event.submitter));

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from playwright.sync_api import Page
 
 from tests.support.chromium import chromium
-from tests.support.end_to_end.running import Cluster
+from tests.support.end_to_end.running import Cluster, wait_for
 from tests.support.web.browsing import press, sees
 
 WAIT_MS = 60_000
@@ -47,3 +47,16 @@ def console_page(demo: Page) -> Page:
 def go_to(console: Page, name: str) -> None:
     console.get_by_role("navigation", name="Main navigation").get_by_role("link", name=name, exact=True).click()
     sees(console, name)
+
+
+def sign_ins_go_on(demo: Page, count: int = 4) -> None:
+    """Wait until the sample program has signed in so many more times."""
+    wanted = int(demo.inner_text("#succeeded")) + count
+    wait_for(lambda: int(demo.inner_text("#succeeded")) >= wanted, "the sample program's sign-ins")
+
+
+def kill_back_up_and_drill(demo: Page) -> None:
+    for step in ("Kill the leader", "Take a backup", "Run a drill"):
+        sign_ins_go_on(demo)
+        press(demo, step)
+    demo.locator("#operations").get_by_text("The drill has passed").wait_for(timeout=3 * WAIT_MS)

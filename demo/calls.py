@@ -1,0 +1,11 @@
+"""Whether the demo can place phone calls."""
+
+from importlib.util import find_spec
+from typing import Final
+
+WITHOUT_CALLS: Final = "Phone calls are off, because baresip-python is not installed. Text messages and the app work."
+
+
+def has_calls() -> bool:
+    """The SIP library has no build for some versions of Python."""
+    return find_spec("baresip") is not None

@@ -1,0 +1,33 @@
+"""Runs the real `watchword` command for a step of the tour, and keeps its output for the page."""
+
+import asyncio
+import shlex
+import time
+from asyncio.subprocess import DEVNULL, PIPE, STDOUT
+from contextlib import suppress
+from pathlib import Path
+
+from demo.program import WATCHWORD
+from demo.tour.chart import Mark
+
+
+class CommandRun:
+    """It starts at once. `exit_code` is None while it runs."""
+
+    def __init__(self, label: str, profile: Path, *words: str) -> None:
+        self.command, self.lines = shlex.join(("watchword", *words)), list[str]()
+        self.mark = Mark(label, time.monotonic())
+        self.exit_code: int | None = None
+        self._task = asyncio.create_task(self._run("--profile", str(profile), *words))
+
+    async def _run(self, *words: str) -> None:
+        process = await asyncio.create_subprocess_exec(*WATCHWORD, *words, stdin=DEVNULL, stdout=PIPE, stderr=STDOUT)
+        assert process.stdout is not None, "it is a pipe"
+        try:
+            async for line in process.stdout:
+                self.lines.append(line.decode(errors="replace").rstrip())
+            await process.wait()
+        finally:
+            with suppress(ProcessLookupError):
+                process.terminate()
+            self.exit_code, self.mark.until_s = await process.wait(), time.monotonic()
