@@ -16,6 +16,7 @@ from tests.support.radius.openldap import PASSWORD, PEOPLE, SERVICE_PASSWORD, Op
 from tests.support.rules.front_ends import asked, radius
 from watchword.errors import FailedPrecondition
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP
+from watchword.v1.people_pb2 import Person, PersonChange
 
 __all__ = ["desk"]  # fixtures
 SECRET = b"the secret of a phone"
@@ -42,6 +43,14 @@ async def test_a_name_of_two_accounts_is_called_ambiguous(desk: Desk, tmp_path: 
                 await asyncio.sleep(0.05)  # refusals are recorded in the background
             assert "Several directory accounts match this name." in page, "the cause is lost"
             assert (await asked(port, "berg@example.org", PASSWORD)).code == CHALLENGE, "the advice doesn't help"
+
+
+async def test_after_a_break_in_the_console_says_why_no_link_is_sent(desk: Desk) -> None:
+    await desk.operator.put_people([PersonChange(user_id="anna", person=Person(mail="anna@example.org"))])
+    await desk.operator.change_break_in("record")
+    await desk.operator.list_problems()
+    assert "No link or PIN is sent to this user’s email address." in text_of(await desk.get("/person?user=anna"))
+    assert "Still to do: replace the key-encryption key" in " ".join(text_of(await desk.get("")).split())
 
 
 async def test_a_clock_that_was_ahead_is_named_with_the_time_at_which_codes_work_again(desk: Desk) -> None:

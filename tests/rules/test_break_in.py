@@ -1,5 +1,6 @@
 """`watchword break-in`, against the real services: the list of remaining work, its guards, and the replacement."""
 
+import asyncio
 import json
 import secrets
 
@@ -19,6 +20,7 @@ from cluster.state.members.commands import FinishKeyExchange, ReportMember, Rota
 from cluster.state.members.key_rotation import rotation
 from cluster.state.members.records import MEMBERS
 from cluster.state.rules.commands import ReportGroups
+from cluster.state.rules.records import REVIEWED_GROUPS
 from cluster.state.sign_in.commands import IssueBypass
 from cluster.state.sign_in.one_time_codes import BYPASS_GENERATED_BYTES
 from cluster.state.staff.commands import BeginCallerCheck, OpenConsoleByCode, ProveCallerByCode
@@ -38,6 +40,7 @@ from watchword.v1 import console_pb2 as console
 from watchword.v1 import people_pb2 as people
 from watchword.v1 import self_service_pb2 as self_service
 from watchword.v1.break_in_pb2 import BreakInItem
+from watchword.v1.rules_pb2 import RuleGroup
 from watchword.v1.settings_pb2 import Settings
 
 PLANTED = "intruder@example.net"
@@ -323,6 +326,22 @@ async def test_only_users_who_lose_an_application_get_a_link(case, org):
     link = (await case.deliver())["vpn@example.org"]
     assert await case.works("vpn", (await case.add_app(await case.open(link)))())
     assert (await case.run("user enroll vpn", 1))["error"] == "HAS_FACTOR"
+
+
+async def test_a_directory_group_that_nothing_uses_is_read_first(case, org):
+    connector = org.role("connector")
+    epoch = (await connector.acquire_lease("directory", 3600)).epoch
+    await connector.report_groups("directory", epoch, [])
+    await case.add("anna", "ben")
+    await case.stolen()
+    replacing = asyncio.create_task(case.replace("--group Sales"))
+    while not (org.node.state.count(REVIEWED_GROUPS) or replacing.done()):  # noqa: ASYNC110 - nothing announces it
+        await asyncio.sleep(0.01)
+    await connector.put_memberships("directory", epoch, {"anna": ["sales"]})
+    await connector.report_groups("directory", epoch, [RuleGroup(name="sales", known=True, exists=True, members=1)])
+    assert await replacing == {"anna": "link"}
+    await case.add("local", group="sales")
+    assert "is ambiguous" in await case.text("break-in replace --group Sales --yes", 2)
 
 
 async def test_staff_hardware_pins_and_unreachable_users_are_left_alone_unless_asked(case, org):

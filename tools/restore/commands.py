@@ -268,8 +268,8 @@ def restore(
     With --kit, it stops if the old site is still running. If the source has several histories, it lists them, and you
     choose one with --from-incarnation. If it was interrupted, the same command continues it.
 
-    With --after-break-in, the former machines, certificates, API keys and backup recipients lose their access, and the
-    command lists what remains to be done. docs/ransomware.md has the steps.
+    With --after-break-in, the former machines, certificates, API keys and backup recipients lose their access.
+    `watchword break-in status` then lists what remains to be done. docs/ransomware.md has the steps.
 
     With --trial, it rehearses this on a spare machine, and prints a record for an auditor. The live site is not
     affected. `watchword leave` ends the rehearsal. docs/rehearsal.md has the steps.
