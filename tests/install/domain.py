@@ -121,6 +121,11 @@ def member(lab: Lab, name: str, number: int, on: bases.Base | None = None) -> Ma
 
 def emails(dc: Machine, user: str) -> list[str]:
     """The text of the emails that a user has received, oldest first."""
+    return [text for recipients, text in all_emails(dc) if f"{user}@{DOMAIN}" in recipients]
+
+
+def all_emails(dc: Machine) -> list[tuple[str, str]]:
+    """The recipients and the text of every email, oldest first."""
     files = sorted(dc.path("/var/mail/sink/new").glob("*"), key=lambda file: file.stat().st_mtime)
     messages = [email.message_from_bytes(file.read_bytes(), policy=email.policy.default) for file in files]
-    return [each.get_body(("plain",)).get_content() for each in messages if f"{user}@{DOMAIN}" in each["X-RcptTo"]]
+    return [(str(each["X-RcptTo"]), each.get_body(("plain",)).get_content()) for each in messages]

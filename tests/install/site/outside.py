@@ -15,7 +15,7 @@ HEARTBEATS = "/srv/heartbeats"
 
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
-        if self.path == "/heartbeat":
+        if self.path.endswith("/heartbeat"):
             with Path(HEARTBEATS).open("a") as file:
                 file.write(f"{time.time()}\n")
         self._answer(b"")
