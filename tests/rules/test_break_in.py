@@ -319,13 +319,24 @@ async def test_only_users_who_lose_an_application_get_a_link(case, org):
     site = '[applications.vpn]\nkind = "radius"\npermitted_groups = ["local:vpn"]\n[applications.m365]\nkind = "entra"'
     await org.manage(site, radius=["vpn"], entra=["m365"], mail=[], portal=[])
     await org.apply(rule('groups = ["away"]', 'networks = ["192.0.2.0/24"]', 'methods = ["code"]'))
-    await case.stolen("staff site emails passkeys")
+    await case.stolen()
+    assert (await case.replace("--dry-run"))["web"] == "link", "only the intruder's passkey may remain"
+    await case.run("break-in confirm passkeys --yes")
     assert "including its mailboxes: away\n" in await case.text("break-in replace --dry-run")
     assert await case.replace("--group VPN") == {"vpn": "link"}
     assert await case.replace() == {"web": "retired", "vpn": "waiting", "away": "link"}
     link = (await case.deliver())["vpn@example.org"]
     assert await case.works("vpn", (await case.add_app(await case.open(link)))())
     assert (await case.run("user enroll vpn", 1))["error"] == "HAS_FACTOR"
+
+
+async def test_a_phone_remains_as_a_method_only_once_it_is_reviewed(case, org):
+    await org.open_phones()
+    await case.add("anna", phone=PHONE, method=people.METHOD_PHONE_CALL)
+    await case.stolen()
+    assert await case.replace("--dry-run") == {"anna": "link"}
+    await case.run("break-in confirm phones --yes")
+    assert await case.replace() == {"anna": "retired"}
 
 
 async def test_a_directory_group_that_nothing_uses_is_read_first(case, org):

@@ -6,7 +6,9 @@ from typing import Final
 
 from cluster.services.rules.applications import Application, Options, application_of
 from cluster.state.apply import State
+from cluster.state.break_in import exposure
 from cluster.state.break_in.exposure import Item
+from cluster.state.break_in.records import Kind
 from cluster.state.challenges.records import PROOF_OF
 from cluster.state.core.records import AccessContext
 from cluster.state.rules import enforcement, permitted, requirements
@@ -33,13 +35,19 @@ def without_method(
 ) -> list[str]:
     """The applications at which the user has a method now, and has none afterward, from some network or at some time.
 
-    Recovery codes and bypasses run out, so they don't count as a method that remains.
+    Recovery codes and bypasses run out, so they don't count as a method that remains. Neither do passkeys and phones
+    that await their review, since they may be the intruder's.
     """
+    if all(each.kind is Kind.PINS for each in retired):
+        return []
     key, now_ms, draft = user_id.encode(), state.position.stamp_ms, state.draft()
-    for each in retired:
+    left = exposure.of_user(state, key, now_ms)
+    for each in (*retired, *(each for each in left if each.kind is Kind.PASSKEYS)):
         draft.delete(TOKENS, each.name.encode())
     working = working_factors.methods(draft, key, now_ms, slack_ms=working_factors.SET_UP_MS)
     lasting = {Proof.PASSKEY, *(PROOF_OF[each] for each in working)}
+    if any(each.kind is Kind.PHONES for each in left):
+        lasting -= {Proof.PHONE_CALL, Proof.TEXT_MESSAGE}
 
     @cache
     def is_lost(rule: Rule | None, offered: frozenset[Proof]) -> bool:
