@@ -39,6 +39,7 @@ from tools.output import SERVICE_PREFIX
 
 LOOT, NODE = "/share/loot", "/var/lib/watchword/node"
 WRONG_KEY = 3
+AFTER_RESTORE = {"break_in", "destination_unconfirmed:syslog", "staff_unmatched"}  # the last is for the planted role
 SYSLOG_PORT, SYSLOG_LOG = 6514, "/srv/syslog-connections"
 LISTENER = f"""import socket
 server = socket.create_server(("", {SYSLOG_PORT}))
@@ -173,8 +174,8 @@ def test_the_restore_locks_the_intruder_out(company: Company, loot: Loot) -> Non
     wait_for(lambda: backups(company) - earlier, "the first backup")
     site.passphrase = re.search(r"Passphrase: +(\S+)", screen)[1]
     site.verify_kit()
-    first.run("watchword acknowledge destination_unconfirmed:syslog")  # the machines join a healthy site
-    first.run("watchword acknowledge break_in")
+    for each in AFTER_RESTORE:  # the machines join a healthy site
+        first.run(f"watchword acknowledge {each}")
     site.join(re.sub(r"\\\n +", "", screen))  # the command is continued on a second line
 
     first.run("watchword acknowledge break_in --days 0")
@@ -202,7 +203,7 @@ def test_users_sign_in_and_only_the_unfinished_recovery_is_a_problem(company: Co
     site.machines[0].run("systemctl start watchword-drill")
     problems = json.loads(site.machines[0].attempt("watchword status --json").stdout)["problems"]
     warnings = {each["id"] for each in problems if each["severity"] != "notice"}
-    assert warnings == {"break_in", "destination_unconfirmed:syslog"}
+    assert warnings == AFTER_RESTORE
 
 
 def test_a_revert_brings_nothing_back_and_syslog_starts_when_it_is_confirmed(company: Company, loot: Loot) -> None:
