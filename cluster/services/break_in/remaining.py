@@ -143,7 +143,8 @@ def _secrets(state: State, break_in: BreakIn, kind: Kind) -> Iterator[BreakInIte
         elif name.startswith(GENERATED) or (use == "application" and name in used):
             command = f"secret rotate {name}"
         else:
-            command = f"secret {'remove' if use == 'unused' else 'set'} {name}" + " --file PATH" * (use == "file")
+            is_file = use == "file" or any(each.partition(" ")[0].endswith(".key") for each in secret.uses)
+            command = f"secret {'remove' if use == 'unused' else 'set'} {name}" + " --file PATH" * is_file
         yield BreakInItem(kind=kind, name=name, detail=f"watchword {command}", added_ms=secret.set_ms)
 
 
