@@ -274,6 +274,20 @@ CONSOLE = (
         "the lost phone got the code",
         "state/test_helpdesk",
     ),
+    *(
+        _row(
+            f"verify_by_unreviewed_{name}",
+            CALLERS,
+            patch,
+            "after_a_break_in_an_unreviewed_phone_or_app_verifies_no_caller",
+            "the intruder is verified",
+            "state/test_helpdesk",
+        )
+        for name, patch in {
+            "phone": editing(challenges.verify_caller, "wanted.phones[0].number", '""'),
+            "app": editing(challenges._check_approval, "in unreviewed", "in ()"),
+        }.items()
+    ),
     _row(
         "replace_a_sign_in",
         CALLERS,

@@ -1,6 +1,9 @@
 """The helpdesk verifies callers, and reviews reports of fraud."""
 
+import pytest
+
 from cluster.state.app.records import Answer, Answered
+from cluster.state.break_in.commands import ChangeBreakIn, Step
 from cluster.state.challenges.commands import VerifyCaller
 from cluster.state.challenges.records import CHALLENGES
 from cluster.state.core.records import Role
@@ -36,6 +39,17 @@ def test_a_lost_phone_and_staff_are_not_verified() -> None:
     cluster.ok(ReportLost("anna"))
     assert verify_caller(cluster, "anna", Method.TEXT_MESSAGE).reason is Reason.NO_PHONE, "the lost phone got the code"
     assert verify_caller(cluster, "olga", Method.TEXT_MESSAGE).code is Code.PERMISSION_DENIED
+
+
+@pytest.mark.parametrize("method", [Method.TEXT_MESSAGE, Method.APP])
+def test_after_a_break_in_an_unreviewed_phone_or_app_verifies_no_caller(method) -> None:
+    cluster = Accounts()
+    cluster.user("anna", phone=PHONE)
+    cluster.activate(cluster.activation("anna"))
+    cluster.ok(ChangeBreakIn(Step.RECORD))
+    assert verify_caller(cluster, "anna", method).reason is Reason.METHOD_NOT_ALLOWED, "the intruder is verified"
+    cluster.ok(ChangeBreakIn(Step.ACCEPT))
+    assert verify_caller(cluster, "anna", method).token_id
 
 
 def test_an_approval_needs_the_number_and_yields_to_sign_ins() -> None:

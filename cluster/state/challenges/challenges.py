@@ -17,6 +17,8 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from cluster.state.app.records import APP_DEVICES
+from cluster.state.break_in import exposure
 from cluster.state.challenges import rate_limits
 from cluster.state.challenges.challenge_ends import (
     CALLS,
@@ -186,6 +188,8 @@ def verify_caller(transaction: Transaction, command: VerifyCaller, context: Cont
     try:
         if command.method is Method.TEXT_MESSAGE:
             wanted = wanted._replace(phones=_phones(details.phones_at(context.now_ms), command.method, facts))
+            if exposure.awaits_review(transaction, key, wanted.phones[0].number):
+                return Result(Code.OK, Reason.METHOD_NOT_ALLOWED)
         elif command.method is Method.APP:
             _check_approval(transaction, key, context)
             wanted = wanted._replace(user_id=command.user_id, expected=Expected.NUMBER)
@@ -204,6 +208,9 @@ def _check_approval(transaction: Transaction, key: bytes, context: Context) -> N
         raise Rejected(reason)
     if not working_factors.has_app(transaction, key):
         raise Rejected(Reason.NO_PHONE)
+    unreviewed = exposure.of_user(transaction, key, context.now_ms)
+    if any(transaction.packed(APP_DEVICES, each.name.encode()) for each in unreviewed):
+        raise Rejected(Reason.METHOD_NOT_ALLOWED)  # any of the user's apps can answer, including an intruder's
     own = transaction.read(USER_CHALLENGES, key) or UserChallenges()
     latest = transaction.read(CHALLENGES, own.latest)
     is_open = latest is not None and end_of(transaction, latest, context.now_ms) is Reason.NONE
