@@ -24,14 +24,17 @@ from cluster.state.rules.records import REVIEWED_GROUPS
 from cluster.state.sign_in.commands import IssueBypass
 from cluster.state.sign_in.one_time_codes import BYPASS_GENERATED_BYTES
 from cluster.state.staff.commands import BeginCallerCheck, OpenConsoleByCode, ProveCallerByCode
+from cluster.state.staff.records import PROOF_MS
 from cluster.state.tokens.commands import PutToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import PutUser
 from connectors.directory import cluster as directory
 from connectors.directory.users import UserDetails
+from tests.support.rules.consoles import console_of, operator_with_passkey
 from tests.support.rules.examples import rule
 from tests.support.rules.organization import PHONE
 from tests.support.services.certificates import client_uri
+from tests.support.services.site import reason
 from tests.support.state.site import needs_of
 from tools.cluster import break_in, break_in_view
 from watchword.errors import FailedPrecondition, InvalidArgument, NotAllowed
@@ -286,6 +289,24 @@ async def test_nothing_that_the_intruder_has_adds_a_device(case, org):
     assert issued.field == "proof_exposed", "the intruder gets in"
     await case.must(PutUser("new", values=(("mail", PLANTED),)), "person/desk")
     assert await case.left("emails") == ["new"]
+
+
+async def test_an_unreviewed_passkey_changes_no_access_after_the_site_is_confirmed(case, org):
+    async def changes():
+        staff, skipping = await console_of(org, browser), rule('action = "skip"', 'applications = ["vpn"]')
+        return [
+            await reason(staff.replace_rules(skipping.encode(), (await org.operator.get_rules()).revision)),
+            await reason(staff.set_membership("anna", "admins", member=True)),
+        ]
+
+    browser = await operator_with_passkey(org)
+    await org.operator.set_settings(Settings(access_without_passkey=False))
+    await case.add("anna")
+    await case.stolen("staff site")
+    assert await changes() == ["PROOF_EXPOSED"] * 2, "the intruder gets in"
+    await case.run("break-in confirm passkeys --yes")
+    org.node.now_ms += PROOF_MS
+    assert await changes() == ["accepted"] * 2
 
 
 async def test_an_api_key_supplies_no_method_until_the_staff_are_confirmed(case):

@@ -10,6 +10,7 @@ the state can't know, and a rule that names the group may come later.
 
 from typing import Final
 
+from cluster.state.break_in import exposure
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused
@@ -27,7 +28,7 @@ _GROUP_FIELDS: Final = ("group", "further_groups")
 
 
 def check(before: Reads, after: Transaction, command: Command, context: Context) -> None:
-    """Refuse what the command has done. FAILED_PRECONDITION: `passkey_needed`.
+    """Refuse what the command has done. FAILED_PRECONDITION: `passkey_needed`, `proof_exposed`.
 
     The setting is on in every cluster below command version 9.
     """
@@ -42,12 +43,15 @@ def check(before: Reads, after: Transaction, command: Command, context: Context)
         or any(table == GROUP_METHODS.name for table, _ in after.writes)
         or any(_ties(before, lists, each) != _ties(after, lists, each) for each in users)
     ):
+        console.check_passkey_reviewed(before, context)
         raise Refused(Code.FAILED_PRECONDITION, "passkey_needed")
 
 
 def _has_passkey(reads: Reads, context: Context) -> bool:
     """Only the command's own session counts: a stolen one must not profit from the operator's other session."""
     session = reads.read(SESSIONS, context.session)
+    if session and exposure.is_exposed(reads, session):
+        return False
     return session is not None and console.has_recent_passkey(session, context.now_ms)
 
 

@@ -15,6 +15,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.state.break_in import exposure
 from cluster.state.browsers import forgetting
 from cluster.state.core import features
 from cluster.state.core.commands import Command, Passkey
@@ -223,6 +224,14 @@ def _check_passkey(reads: Reads, context: Context) -> None:
     open_ones = () if context.person is None else confirmed_sessions(reads, context.person, context.now_ms)
     if not any(has_recent_passkey(each, context.now_ms) for each in open_ones):
         raise Refused(Code.FAILED_PRECONDITION, "passkey_needed")
+    check_passkey_reviewed(reads, context)
+
+
+def check_passkey_reviewed(reads: Reads, context: Context) -> None:
+    """After a break-in, a planted passkey must not undo the site's review. FAILED_PRECONDITION: `proof_exposed`."""
+    own = () if context.person is None else confirmed_sessions(reads, context.person, context.now_ms)
+    if any(has_recent_passkey(each, context.now_ms) and exposure.is_exposed(reads, each) for each in own):
+        raise Refused(Code.FAILED_PRECONDITION, "proof_exposed")
 
 
 def check_others(transaction: Transaction, command: Command, context: Context) -> None:
