@@ -10,7 +10,7 @@ from tests.mutants.directory import _of
 _TESTS, _CODE, _SHOWN = "console/test_access_changes.py::test_", "a code was enough", "another user's sign-in is shown"
 _check, _ties, _has = access_changes.check, access_changes._ties, access_changes._has_passkey
 _ANY_SESSION = (
-    "any(console.has_recent_passkey(e, context.now_ms) for e in console._confirmed(reads, context.person, 0))"
+    "any(console.has_recent_passkey(e, context.now_ms) for e in console.confirmed_sessions(reads, context.person, 0))"
 )
 
 # fmt: off
