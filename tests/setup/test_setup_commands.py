@@ -1,5 +1,6 @@
 """`setup`, `join`, `restart`, `leave`, `kit` and `restore --kit`, with real nodes and agents."""
 
+import asyncio
 import json
 import re
 import shutil
@@ -11,6 +12,9 @@ from agent.machine.host import AGENT, NODE
 from tests.support.end_to_end.running import wait_for
 from tests.support.setup.gateway import CODES, add_bob, is_accepted, with_gateway
 from tools.install import draft
+from watchword.client import Client
+from watchword.profile import load_profile
+from watchword.v1.console_pb2 import ListSignInsRequest
 
 
 @pytest.mark.timeout(300)
@@ -192,3 +196,34 @@ def test_a_machine_fails_over_with_its_services_and_the_other_rejoins(new_host, 
     assert (done.code, "no other revocations" in done.stdout) == (0, True), done.stdout + done.stderr
     assert [each["voter"] for each in old.run("node", "list", "--json").document["nodes"]] == [True, True]
     wait_for(lambda: "may be missing from" in new.run("events", "search").stderr, "the end of the missing period")
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+def test_leave_warns_of_the_last_audit_trail_until_its_printed_step_is_done(new_host, tmp_path):
+    old, new = new_host(), new_host("vpn-2")
+    made = old.set_up(with_gateway(tmp_path)).document
+    with old.config.open("a") as file:  # with a short journal, the new node gets a snapshot
+        file.write("\n[snapshots]\njournal_bytes = 65536\ntail_bytes = 65536\ngenerations = 1\n")
+    assert old.run("restart").code == 0
+    add_bob(old)
+    assert is_accepted(old, made["gateway"]["secret"], CODES[0])
+    (users := tmp_path / "users.csv").write_text("user\n" + "".join(f"user{number}\n" for number in range(2000)))
+    assert old.run("user", "import", users, "--yes").code == 0
+    assert new.run(*made["join"].split()[1:]).code == 0
+
+    for host, words in ((old, ["leave"]), (new, ["machine", "remove", "vpn-1", "--with-node"])):
+        refused = host.run(*words, typed=["n"])
+        assert (refused.code, "  watchword events import vpn-1\n" in refused.stderr) == (1, True), refused.stderr
+    assert new.run("events", "import", "vpn-1").code == 0
+    left = old.run("leave", typed=["y"])
+    assert (left.code, "warning" in left.stderr) == (0, False), left.stderr
+
+    async def as_in_the_console():
+        async with Client(load_profile(new.profile)) as client:
+            return await client.list_sign_ins(ListSignInsRequest(user_id="bob"))
+
+    page = asyncio.run(as_in_the_console())
+    assert (len(page.sign_ins), [*page.coverage.gaps]) == (1, [])
+    replayed = new.run("events", "search", "--kind", "verify", "--backups", tmp_path / "share", "--json")
+    assert [each["at_ms"] for each in replayed.document["events"]] == [page.sign_ins[0].at_ms]
