@@ -26,6 +26,8 @@ async def test_the_users_page_has_a_refusal_by_a_rate_limit(desk):
 
 async def test_a_useless_bypass_is_called_so_before_it_is_issued(desk):
     org = desk.cluster
+    await org.add("max", token=False)
+    assert "Create code" in text_of(await desk.get("/person/bypass?user=max")), "it needs no other method"
     for methods, works in (('["code", "bypass"]', True), ('["code"]', False)):
         await org.apply(rule(f"methods = {methods}"))
         page = text_of(await desk.get("/person/bypass?user=anna"))

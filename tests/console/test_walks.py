@@ -157,7 +157,7 @@ def looks_at_the_answers_to_forms(office: Office, page: Page) -> None:
     page.get_by_role("navigation", name="Main navigation").wait_for()
     page.goto(f"{office.url}/console/person/bypass?user=max")
     page.get_by_label("Reason").fill("ticket 4711")
-    press(page, "Create code")
+    press(page, "Create it anyway")  # the rule "No calls" allows no bypass
     page.locator(".number").wait_for()
     seen(page, "bypass-given")
     page.goto(f"{office.url}/console/settings")

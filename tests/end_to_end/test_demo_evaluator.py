@@ -78,7 +78,9 @@ def test_protecting_a_vpn(cluster: Cluster, demo: Page, console: Page) -> None:
     wait_for(lambda: "only once" not in connect("Karla"), "Karla's next code")
     assert "she isn’t in a permitted group" in gateway.inner_text(".note")
     go_to(console, "Audit trail")
-    expect(console.get_by_role("row").filter(has_text="Permitted groups").last).to_contain_text("operator")
+    expect(
+        console.get_by_role("row").filter(has_text="Permitted groups").filter(has_text="Office VPN").last
+    ).to_contain_text("operator")
 
 
 def adds_a_stricter_rule_and_a_denial(console: Page) -> None:
