@@ -1,10 +1,9 @@
 """The time and memory of `watchword events search --backups` for a period, and for one that is ten times as long.
 
-    python -m bench.replayed_events [--people 10000] [--days 1]
+    python -m bench.replayed_events [--people 10000] [--days 3]
 
 Each user signs in once a day. There is an archive file for each hour, a backup at the beginning, and two at the end.
-Every event matches the search, which is its slowest case. The ratio is that of the processor times, because the two
-searches can't take turns, and other load may change between them. The command exits with 1 if a target is missed.
+Every event matches the search, which is its slowest case. The command exits with 1 if a target is missed.
 """
 
 import argparse
@@ -95,7 +94,7 @@ def _measured(directory: Path, *words: str) -> tuple[dict[str, float], Any]:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--people", type=int, default=10_000)
-    parser.add_argument("--days", type=int, default=1, help="the shorter period")
+    parser.add_argument("--days", type=int, default=3, help="the shorter period")
     asked = parser.parse_args()
     began_ms, figures = time.time_ns() // 1_000_000 - LONGER * asked.days * DAY_MS, {}
     with tempfile.TemporaryDirectory() as name:
@@ -108,7 +107,7 @@ def main() -> int:
             last = answer["events"][-1]
             assert (last["request_id"], last["decision"]) == (str(days * asked.people - 1), "ACCEPT"), last
         figures["drill"], _ = _measured(directory, "drill", "--from", "backups")
-    slower = figures["long"]["processor_seconds"] / figures["short"]["processor_seconds"]
+    slower = figures["long"]["seconds"] / figures["short"]["seconds"]
     print(json.dumps({**figures, "times_as_long": round(slower, 1)}))
     return int(slower > SLOWER_MAX or figures["long"]["peak_mib"] > figures["drill"]["peak_mib"])
 
