@@ -166,7 +166,8 @@ class AgingSite:
 
     @property
     def period(self):
-        statuses = [GetStatusResponse(node=NodeStatus(archive=view._archive(each, None))) for each in self.nodes]
+        archives = (view._archive(each, None, self.state) for each in self.nodes)
+        statuses = [GetStatusResponse(node=NodeStatus(archive=each)) for each in archives]
         return recovery_of(statuses, ListMachinesResponse()).period
 
     def files(self, suffix=""):
