@@ -121,7 +121,7 @@ class Node(DirectNode):
 
     def cluster_status(self):
         status = super().cluster_status()
-        status.node.archive.CopyFrom(view._archive(self.backups, None))
+        status.node.archive.CopyFrom(view._archive(self.backups, None, self.state))
         for each in self.problems.all():
             status.node.problems.add(name=each.name, text=each.text)
         return status
