@@ -571,7 +571,9 @@ class ErrorKind(Enum):
         "kek_id",
     )
     BACKUP_TOO_SOON = _precondition(
-        "a backup was already requested in the last five minutes", "wait, or run `watchword backup create`", "backup"
+        "a backup was already requested in the last five minutes",
+        "wait, or run `watchword backup create FOLDER`",
+        "backup",
     )
     ROTATION_PENDING = _precondition(
         "another rotation is in progress: it is waiting for {nodes}",
