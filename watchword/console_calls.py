@@ -19,6 +19,7 @@ from watchword.verification import describe_client, text
 
 EXEMPTIONS_S: Final = 20.0  # that report examines every user
 OTHER_NODE_S: Final = 1.0
+OTHER_REPORT_S: Final = 5.0  # a node may read for two seconds, and a command has yet to connect to it
 PAGE_ROWS: Final = 100  # unless the request has a size
 _Search = console.ListSignInsRequest | console.ListChangesRequest | console.GetReportRequest
 _AnyPage = console.ListSignInsResponse | console.ListChangesResponse | console.GetReportResponse
@@ -141,10 +142,11 @@ class ConsoleCalls(ScopeCalls):
         """
         if not page.coverage.gaps:
             return page
+        timeout_s = OTHER_REPORT_S if isinstance(request, console.GetReportRequest) else OTHER_NODE_S
 
         async def ask(endpoint: str, stubs: Stubs) -> _Page:
             with suppress(grpc.aio.AioRpcError, errors.OlderIncarnation):
-                call = method(stubs)(request, timeout=OTHER_NODE_S, metadata=self._metadata)
+                call = method(stubs)(request, timeout=timeout_s, metadata=self._metadata)
                 other: _Page = await call
                 self._incarnations.check(await call.trailing_metadata(), endpoint)
                 if other.HasField("coverage") and other.coverage.newest_index >= page.coverage.needed_index:
