@@ -24,6 +24,7 @@ def answering(page: EventPage) -> Any:
 
 async def test_another_node_fills_a_gap_unless_it_is_behind(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("watchword.console_calls.OTHER_NODE_S", 60)
+    monkeypatch.setattr("watchword.console_calls.OTHER_REPORT_S", 60)
     (tmp_path / "other").mkdir()
     async with organization(tmp_path) as first, organization(tmp_path / "other") as second:
         profile = replace(
