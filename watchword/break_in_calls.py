@@ -11,7 +11,7 @@ class BreakInCalls(Calls):
     """A part of `watchword.client.Client`."""
 
     async def get_break_in(self) -> messages.GetBreakInResponse:
-        """Internal: all that is left to do, with the items of all pages."""
+        """Internal: return the remaining recovery work. This reads all pages of the list."""
         request, whole = messages.GetBreakInRequest(), messages.GetBreakInResponse()
         while True:
             with newer_call():

@@ -82,7 +82,7 @@ class Importer:
 
 
 def _latest_beginning(directory: Path) -> Line:
-    """The first line of the node's newest file, which names its cluster, its incarnation and itself."""
+    """Read the first line of the newest audit file. It identifies the cluster, the incarnation and the node."""
     with suppress(OSError):
         for name in sorted(filter(number_of, os.listdir(directory / DIRECTORY)), reverse=True):
             with (directory / DIRECTORY / name).open("rb") as file:

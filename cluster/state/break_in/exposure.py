@@ -64,7 +64,7 @@ def addresses_in(details: UserDetails, now_ms: int) -> list[Item]:
 
 
 def kind_of(break_in: BreakIn, token: Token) -> Kind | None:
-    """The list on which a device belongs, if any. As in the portal, a counter-based token counts as hardware."""
+    """Return the kind of recovery work that a device needs, or None. Counter-based tokens count as hardware."""
     if not is_old(break_in, token.created_ms):
         return None
     if not token.type.has_codes:

@@ -59,7 +59,7 @@ TABLES_BY_FATE: Final[Mapping[Fate | tuple[Kind, ...], str]] = {
 
 
 def tables_of(kind: Kind) -> list[str]:
-    """The names of the tables in which this kind of work is found."""
+    """Return the names of the tables whose records need this kind of review or replacement."""
     rows = (names for fate, names in TABLES_BY_FATE.items() if isinstance(fate, tuple) and kind in fate)
     return " ".join(rows).split()
 

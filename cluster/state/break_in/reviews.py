@@ -43,7 +43,7 @@ def change_break_in(transaction: Transaction, command: ChangeBreakIn, context: C
 
 
 def next_stamp(reads: Reads, now_ms: int) -> int:
-    """The present time, unless that would repeat a stamp."""
+    """Return a stamp that is later than the previous one. It is normally the current time."""
     return max(now_ms, exposure.stamp_of(reads) + 1)
 
 

@@ -160,7 +160,7 @@ def test_the_kit_and_the_folder_show_what_the_intruder_did(company: Company, int
     search = f"{from_manual('events.md', 'backups')} --client {STOLEN} --trace"
     intrusion.check(first.run(f"{search} --json", site.passphrase))
     screen = typed(first, f"stty columns 80; {search}", {"passphrase": site.passphrase})
-    print(screen)  # noqa: T201
+    print(screen)  # noqa: T201 - for review
     assert "replaying: " in screen
     assert {word for each in intrusion.events for word in each[:2] if word} <= {*screen.split()}, "a word is split"
     assert "what root did" in " ".join(screen.split())
@@ -170,7 +170,7 @@ def test_the_restore_locks_the_intruder_out(company: Company, loot: Loot) -> Non
     site, first, earlier = company.site, company.site.machines[0], backups(company)
 
     screen = typed(first, f"stty columns 80; {from_manual('ransomware.md', 'restore')}", {"": site.passphrase})
-    print(screen)  # noqa: T201
+    print(screen)  # noqa: T201 - for review
     wait_for(lambda: backups(company) - earlier, "the first backup")
     site.passphrase = re.search(r"Passphrase: +(\S+)", screen)[1]
     site.verify_kit()
@@ -234,7 +234,7 @@ def follow(company: Company, block: str) -> str:
                 company.site.machines[0], f"stty columns 80; {line}", {line.split()[2].title(): "y"} if asks else None
             )
         )
-        print(f"# {line}", *screens[-1].splitlines()[-30:], sep="\n")  # noqa: T201
+        print(f"# {line}", *screens[-1].splitlines()[-30:], sep="\n")  # noqa: T201 - for review
     return "".join(screens)
 
 
@@ -245,7 +245,7 @@ def stolen_codes_accepted(company: Company) -> int:
 
 def test_the_staff_and_the_site_file_come_first(company: Company) -> None:
     site, first = company.site, company.site.machines[0]
-    print(typed(first, "stty columns 80; watchword break-in status; watchword status"))  # noqa: T201
+    print(typed(first, "stty columns 80; watchword break-in status; watchword status"))  # noqa: T201 - for review
     assert f"{USERS + 1:,} authenticator apps" in site.status()
     assert first.attempt("watchword status --check").returncode == 1
     assert "must be reviewed first" in first.attempt("watchword break-in replace --yes").stderr
@@ -278,7 +278,7 @@ def test_the_listed_commands_replace_the_keys_and_secrets(company: Company) -> N
         for item in (each for each in left(company) if each["list"] in ("signing-keys", "secrets")):
             line = item["detail"].removesuffix(" --file PATH")
             done = first.attempt(f"{line} --json", values[item["name"]] if " set " in line else "")
-            print(line, done.returncode, done.stderr)  # noqa: T201
+            print(line, done.returncode, done.stderr)  # noqa: T201 - for review
             assert done.returncode == 0 or item["name"] == "web-certificate", "only that one must wait for its key"
             if secret := done.stdout and json.loads(done.stdout).get("secret"):
                 site.gateway = replace(stolen, secret=secret)
@@ -301,7 +301,7 @@ def test_no_stolen_code_works_in_the_end_and_only_then_the_problem_ends(company:
     began_s = time.monotonic()
     assert f"Queued {USERS + 1:,} setup links" in follow(company, "replace")
     wait_for(lambda: {each["list"] for each in left(company)} == {"hardware"}, "the links", 900, pause_s=10)
-    print(f"The apps were replaced in {time.monotonic() - began_s:.0f} s.")  # noqa: T201
+    print(f"The apps were replaced in {time.monotonic() - began_s:.0f} s.")  # noqa: T201 - for review
     old_token, site.anna = site.anna, Token(first, "anna")
     follow(company, "rest")
     wait_for(lambda: "break-in" not in site.status(), "the problem to end", pause_s=2)

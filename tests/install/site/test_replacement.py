@@ -35,13 +35,13 @@ def test_the_console_finds_the_first_sign_in_after_all_machines_were_replaced(la
     for place, old in enumerate([*site.machines]):
         staying, leave = site.machines[place - 1], from_manual("machines.md", "leave")
         screen = typed(old, f"stty columns 80; ! {leave}", {"Remove": "n"})
-        print(screen)  # noqa: T201
+        print(screen)  # noqa: T201 - for review
         steps = re.findall(r"watchword events import .*", screen)
         if place == 2:
             assert WARNING in " ".join(screen.split())
             assert steps == [from_manual("machines.md", "import")]
         for step in steps:
-            print(typed(staying, step))  # noqa: T201
+            print(typed(staying, step))  # noqa: T201 - for review
         assert WARNING not in typed(old, leave, {"Remove": "y"})
         old.remove()
         new = site.machines[place] = site.install_on(domain.member(lab, old.name, place + 1), packages.built(12))
