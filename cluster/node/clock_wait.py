@@ -83,9 +83,11 @@ def wait_for_clock(
         slow = for_slow_clock(system_wall_ms(), valid_from_ms, stamp_ms)  # last, as asking the others takes time
         return slow or waiting
 
-    handlers = {number: signal.signal(number, lambda *_: sys.exit(EXIT_STOPPED)) for number in STOPS}
+    # The handler only takes a note, because Python ignores an exception that interrupts a finalizer.
+    stops: list[int] = []
+    handlers = {number: signal.signal(number, lambda received, _: stops.append(received)) for number in STOPS}
     logged = ""
-    while wait := reason():
+    while not stops and (wait := reason()):
         if wait.cause != logged:
             log.warning("waiting_for_clock", reason=wait.text)
             say(wait.text)
@@ -94,3 +96,5 @@ def wait_for_clock(
         time.sleep(CHECK_S)
     for number, handler in handlers.items():
         signal.signal(number, handler)
+    if stops:
+        sys.exit(EXIT_STOPPED)

@@ -23,7 +23,6 @@ from cluster.node.fence_rules import Fence
 from cluster.node.metrics.exposition import CONTENT_TYPE
 from cluster.node.metrics.port import JSON
 from cluster.node.metrics.responder import HttpResponder, Page
-from cluster.node.signals import handling_signals
 from cluster.node.startup import Prepared
 from cluster.raft.fence_notice import Notice, encode_notice
 from cluster.raft.framing import encode_frame
@@ -61,8 +60,8 @@ async def _send(frame: bytes, address: str, tls: ssl.SSLContext) -> None:
                 writer.transport.abort()
 
 
-async def stand_by(prepared: Prepared, fence: Fence, log: FilteringBoundLogger) -> None:
-    """Run as a fenced node until SIGTERM."""
+async def stand_by(prepared: Prepared, fence: Fence, log: FilteringBoundLogger, until: asyncio.Future[None]) -> None:
+    """Run as a fenced node until `until` is done."""
     configuration, reason = prepared.configuration, why(fence.notice)
     log.error("fenced", reason=reason, way_out="let it join the new cluster with `watchword rejoin`")
 
@@ -78,8 +77,8 @@ async def stand_by(prepared: Prepared, fence: Fence, log: FilteringBoundLogger) 
     )
     tls = peer_contexts(*configuration.tls_files, prepared.opened.keys.keks)[1]
     passing_on = asyncio.ensure_future(announce(lambda: (fence.notice, fence.peers), lambda: tls))
-    with handling_signals(passing_on.cancel, log):
-        if "metrics_address" in configuration.ports:
-            await responder.start(listen(configuration.ports["metrics_address"], "metrics_address"))
-        await asyncio.wait({passing_on})
+    until.add_done_callback(lambda _: passing_on.cancel())
+    if "metrics_address" in configuration.ports:
+        await responder.start(listen(configuration.ports["metrics_address"], "metrics_address"))
+    await asyncio.wait({passing_on})
     await responder.close()

@@ -130,27 +130,29 @@ def run(prepared: Prepared, manager: ServiceManager, log: FilteringBoundLogger, 
 async def _run(prepared: Prepared, manager: ServiceManager, log: FilteringBoundLogger, threshold: Threshold) -> Ended:
     loop = asyncio.get_running_loop()
     loop.set_exception_handler(lambda _, context: _unhandled(log, context))
-    if not await _names_resolve(prepared, manager, log):
-        prepared.lock.release()
-        return Ended(EXIT_STOPPED)
-    ended, fence = Ended(EXIT_STOPPED), read_fence(prepared.configuration.directory)
-    if fence is None:
-        node = Node(prepared, log, threshold)
-        with handling_signals(node.stop, log):
-            ended = await _serve(node, manager)
-        fence = None if node.is_terminated else node.fence
-    if fence is not None and ended.code == EXIT_STOPPED:
-        manager.ready()
-        feeding = asyncio.create_task(manager.feed())
-        await fencing.stand_by(prepared, fence, log)
-        feeding.cancel()
+    # One handler serves all steps. With one for each, a signal that arrives between two steps would be lost.
+    terminated: asyncio.Future[None] = loop.create_future()
+    with handling_signals(lambda: terminated.done() or terminated.set_result(None), log):
+        await _wait_for_names(prepared, manager, log, terminated)
+        ended, fence = Ended(EXIT_STOPPED), read_fence(prepared.configuration.directory)
+        if fence is None and not terminated.done():
+            node = Node(prepared, log, threshold)
+            terminated.add_done_callback(lambda _: node.stop())
+            ended, fence = await _serve(node, manager), node.fence
+        if fence is not None and ended.code == EXIT_STOPPED and not terminated.done():
+            manager.ready()
+            feeding = asyncio.create_task(manager.feed())
+            await fencing.stand_by(prepared, fence, log, terminated)
+            feeding.cancel()
     if ended.code == EXIT_STOPPED:
         prepared.lock.release()
     return ended
 
 
-async def _names_resolve(prepared: Prepared, manager: ServiceManager, log: FilteringBoundLogger) -> bool:
-    """Wait until the host names that the node listens on resolve. Returns False if the node was stopped first."""
+async def _wait_for_names(
+    prepared: Prepared, manager: ServiceManager, log: FilteringBoundLogger, terminated: asyncio.Future[None]
+) -> None:
+    """Wait until the host names that the node listens on resolve, or until it is told to stop."""
     hosts = [address.host for address in prepared.configuration.ports.values()]
     why = ""
 
@@ -160,11 +162,10 @@ async def _names_resolve(prepared: Prepared, manager: ServiceManager, log: Filte
         log.warning("waiting_for_name", host=host, reason=reason)
 
     waiting = asyncio.ensure_future(wait_for_names(hosts, on_wait))
-    with handling_signals(waiting.cancel, log):
-        while not (await asyncio.wait({waiting}, timeout=NAME_RETRY_S))[0]:
-            if why:
-                manager.wait(why)
-    return not waiting.cancelled()
+    terminated.add_done_callback(lambda _: waiting.cancel())
+    while not (await asyncio.wait({waiting}, timeout=NAME_RETRY_S))[0]:
+        if why:
+            manager.wait(why)
 
 
 async def _serve(node: Node, manager: ServiceManager) -> Ended:
@@ -214,7 +215,7 @@ class Node:
         self.reason, self.errno = "", 0  # why the node failed
         self.fence: Fence | None = None
         self._rivals: deque[Notice] = deque(maxlen=RIVALS_KEPT)
-        self.is_terminated = self._wide_intake = False
+        self._wide_intake = False
         measures, limits = Measures(), trail_limits(self._options.events)
         self._events = event_writer(
             RealFiles(),
@@ -564,7 +565,6 @@ class Node:
 
     def stop(self) -> None:
         """Begin a graceful shutdown, as SIGTERM does."""
-        self.is_terminated = True
         if not self._stopped.done():
             self._stopped.set_result(EXIT_STOPPED)
 

@@ -7,11 +7,12 @@ import os
 import signal
 import socket
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
-from tests.support.end_to_end.running import Cluster, Process, free_ports, wait_for
+from tests.support.end_to_end.running import COMMAND, Cluster, Process, free_ports, wait_for
 
 Start = Callable[..., Cluster]
 pytestmark = pytest.mark.timeout(240)
@@ -67,11 +68,19 @@ def test_up_in_a_place_that_is_not_its_own(tmp_path: Path) -> None:
 
 def test_a_signal_before_anything_is_ready_stops_it(tmp_path: Path) -> None:
     process = Process("up", "--dir", str(tmp_path / "cluster"), "--port", str(free_ports()))
-    process.says("profile")
-    assert process.end() == 0
+    with closing(process):
+        process.says("profile")
+        assert process.end() == 0, process.output
     pids = [path.read_text().strip() for path in (tmp_path / "cluster").glob("node-*/pid")]
     assert not [pid for pid in pids if pid and Path(f"/proc/{pid}").exists()]
-    process.close()
+
+
+def test_a_signal_between_two_steps_of_a_start_stops_the_node(start: Start) -> None:
+    cluster = start("--nodes", "1")
+    assert cluster.stop() == 0
+    program = [*COMMAND, str(Path(__file__).with_name("early_signal.py"))]
+    with closing(Process("serve", "--config", str(cluster.node(1) / "watchword.toml"), program=program)) as node:
+        assert node.wait() == 0, node.output
 
 
 def test_up_with_another_key_says_where_the_reason_stands_and_offers_no_restart(start: Start, tmp_path: Path) -> None:
