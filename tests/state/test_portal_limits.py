@@ -95,6 +95,17 @@ def test_the_portals_limit_spares_applications_in_the_same_process(version, appl
     assert begun == calls
 
 
+@pytest.mark.parametrize(
+    ("version", "application", "is_locked"), [(10, "wiki", False), (11, "wiki", True), (11, "portal", False)]
+)
+def test_a_lockout_at_the_vpn_holds_at_applications_in_the_portals_process(version, application, is_locked):
+    cluster = with_carla(version, clients={PORTAL: [Role.PORTAL, Role.FRONTEND]})
+    for wrong in range(10):
+        cluster.verify("carla", f"{wrong:06}")
+    assert cluster.begin("carla", FRONTEND).reason is Reason.LOCKED
+    assert (cluster.begin("carla", application=application).reason is Reason.LOCKED) is is_locked
+
+
 def exhausted():
     """A cluster whose portal has had its three failures, each for another name."""
     cluster = with_carla(failure_budget_hour=3)

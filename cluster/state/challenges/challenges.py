@@ -66,7 +66,7 @@ from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import is_user_id
 from cluster.state.core.records import NO_ACCESS, AccessContext, PageAccess, Role, without_page
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
-from cluster.state.core.store import Transaction
+from cluster.state.core.store import Table, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.mail.lockouts import locked_out
 from cluster.state.rules import devices, enforcement
@@ -75,7 +75,16 @@ from cluster.state.sessions import links, sessions
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import PhoneRules, Rules
 from cluster.state.sign_in import attempts, failure_budget, working_factors
-from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX, FAILED_CONFIRMATIONS, PINS, Attempt
+from cluster.state.sign_in.records import (
+    ADDRESS_BYTES_MAX,
+    APPLICATION_BYTES_MAX,
+    FAILED_CONFIRMATIONS,
+    FAILURES,
+    FAILURES_APART,
+    PINS,
+    Attempt,
+    Failures,
+)
 from cluster.state.site.programs import lacks_password
 from cluster.state.users import blocks
 from cluster.state.users.fields import LANGUAGE_CHARACTERS_MAX, PHONE_CHARACTERS_MAX
@@ -150,6 +159,17 @@ def is_portal(roles: frozenset[Role], application: str) -> bool:
     return Role.PORTAL in roles and (Role.FRONTEND not in roles or application == PORTAL_APPLICATION)
 
 
+def _has_portal_limits(application: str, context: Context) -> bool:
+    """Whether the portal's own limit of calls and its own lockout apply to this client at this application."""
+    is_exact = context.command_version >= features.PORTAL_CALL_LIMIT
+    return is_portal(context.roles, application) if is_exact else Role.PORTAL in context.roles
+
+
+def _counted_for(application: str, context: Context) -> Table[Failures]:
+    """Return the table for this client's failures. A portal's are separate, because anyone can cause them."""
+    return FAILURES_APART if _has_portal_limits(application, context) else FAILURES
+
+
 def _is_of_portal(command: BeginChallenge, context: Context) -> bool:
     if context.command_version < features.SECOND_PROOFS:
         return False
@@ -204,7 +224,7 @@ def verify_caller(transaction: Transaction, command: VerifyCaller, context: Cont
 
 def _check_approval(transaction: Transaction, key: bytes, context: Context) -> None:
     """Raise Rejected unless the helpdesk may send this user an approval request now. It replaces an earlier one."""
-    if (reason := barred(transaction, key, context)) is not Reason.NONE:
+    if (reason := barred(transaction, key, HELPDESK_APPLICATION, context)) is not Reason.NONE:
         raise Rejected(reason)
     if not working_factors.has_app(transaction, key):
         raise Rejected(Reason.NO_PHONE)
@@ -228,7 +248,7 @@ def _begun(
     key = command.user_id.encode()
     if lacks_password(context):
         raise Rejected(Reason.METHOD_NOT_POSSIBLE)
-    if reason := barred(transaction, key, context) or enforcement.refusal(verdict.rule):
+    if reason := barred(transaction, key, command.application, context) or enforcement.refusal(verdict.rule):
         raise Rejected(reason)
     details = transaction.read(USER_DETAILS, key) or NOBODY
     screen = Screen(command.shows_number)
@@ -288,7 +308,8 @@ def _place_of(command: BeginChallenge, context: Context) -> AccessContext:
 def objection(reads: Reads, challenge: Challenge, context: Context) -> Reason:
     """Why a confirmation no longer signs the user in, since the account or the access rules have changed; or NONE."""
     key, rule = challenge.user_id.encode(), verdict_of(reads, challenge, context).rule
-    if reason := barred(reads, key, context) or enforcement.refusal(rule, PROOF_OF[challenge.method]):
+    reason = barred(reads, key, challenge.application, context)
+    if reason := reason or enforcement.refusal(rule, PROOF_OF[challenge.method]):
         return reason
     return Reason.NONE if devices.counts(reads, rule, key, challenge.token_id) else Reason.RULE_METHOD
 
@@ -328,14 +349,12 @@ def _check_limits(
         raise Rejected(Reason.PAUSED)
     if apart and rate_limits.is_paused_apart(transaction, command.user_id, now_ms, limits):
         raise Rejected(Reason.PAUSED)
-    is_exact = context.command_version >= features.PORTAL_CALL_LIMIT
-    at_portal = is_portal(context.roles, command.application) if is_exact else Role.PORTAL in context.roles
-    is_counted = apart or (at_portal and method is not Method.APP)
+    is_counted = apart or (_has_portal_limits(command.application, context) and method is not Method.APP)
     if is_counted and not sessions.count_phone(transaction, command.user_id, context):
         raise Rejected(Reason.LIMITED)
 
 
-def barred(reads: Reads, key: bytes, context: Context) -> Reason:
+def barred(reads: Reads, key: bytes, application: str, context: Context) -> Reason:
     """Return why the user currently cannot sign in by any method, or NONE."""
     user = reads.read(USERS, key)
     if user is None:
@@ -346,7 +365,7 @@ def barred(reads: Reads, key: bytes, context: Context) -> Reason:
         return Reason.BLOCKED
     return (
         Reason.LOCKED
-        if is_locked(attempts.lockout_of(reads, key, attempts.counted_for(context)), context.now_ms)
+        if is_locked(attempts.lockout_of(reads, key, _counted_for(application, context)), context.now_ms)
         else Reason.NONE
     )
 
@@ -395,7 +414,7 @@ def _check_pin(
     if not facts.pin_right:
         if at_portal:  # a sign-in with a code does not clear these: see `sessions.second_proof`
             attempts.count_failure(transaction, key, context, FAILED_CONFIRMATIONS)
-        locked = attempts.count_failure(transaction, key, context, attempts.counted_for(context))
+        locked = attempts.count_failure(transaction, key, context, _counted_for(command.application, context))
         latest = Attempt(context.now_ms, Reason.WRONG, "", context.client_short, command.application, command.address)
         attempts.remember(transaction, key, latest)
         if not locked:

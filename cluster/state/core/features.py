@@ -103,7 +103,7 @@ SITE_OPTIONS_AFTER_0_5: Final = 10  # the site file may have options that releas
 # Version 11, release 0.7.0
 SITE_OPTIONS_AFTER_0_6: Final = 11  # the site file may have options that release 0.6.0 doesn't know
 APPLICATION_FIGURES: Final = 11  # every node can count the sign-ins of one application
-PORTAL_CALL_LIMIT: Final = 11  # the portal's limit of calls spares the applications that share its certificate
+PORTAL_CALL_LIMIT: Final = 11  # the portal's limit of calls and its lockout spare applications with its certificate
 OWN_FACTORS: Final = 11  # a client finishes only its own sign-ins, and only the sign-in pages have sessions
 OWN_SIGNED_IN: Final = 11  # a client displaces only its own records of the names that have signed in
 EXACT_DISCONNECTS: Final = 11  # shared names are not sent, and a sign-in spares only its own gateway or session

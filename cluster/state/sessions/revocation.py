@@ -104,5 +104,5 @@ def _end_challenge(transaction: Transaction, user_id: str, context: Context) -> 
     latest = transaction.read(CHALLENGES, own.latest)
     if latest is None or not latest.state.is_open:
         return ()
-    reason = challenges.barred(transaction, user_id.encode(), context) or Reason.CANCELLED
+    reason = challenges.barred(transaction, user_id.encode(), latest.application, context) or Reason.CANCELLED
     return (challenge_ends.end(transaction, own.latest, latest, reason, context),)

@@ -7,7 +7,6 @@ from msgspec.structs import astuple
 
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
-from cluster.state.core.records import Role
 from cluster.state.core.results import ACCEPTANCES
 from cluster.state.core.store import Table, Transaction
 from cluster.state.sign_in import spraying
@@ -42,11 +41,6 @@ def note_page(transaction: Transaction, key: bytes, latest: Attempt, application
     if latest.reason in ACCEPTANCES and context.command_version >= features.OWN_FACTORS:
         factors = (*(transaction.read(PAGE_FACTORS, key) or ()), (latest.at_ms, latest.token_id, application))
         transaction.write(PAGE_FACTORS, key, factors[-PAGE_FACTORS_KEPT:])
-
-
-def counted_for(context: Context) -> Table[Failures]:
-    """Return the table for this client's failures. A portal's are separate, because anyone can cause them."""
-    return FAILURES_APART if Role.PORTAL in context.roles else FAILURES
 
 
 def lockout_of(reads: Reads, key: bytes, counted: Table[Failures] = FAILURES) -> Lockout:
