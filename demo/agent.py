@@ -26,7 +26,7 @@ from tools.agent import run_agent
 from tools.cluster.services_view import is_pending, problems_of
 from tools.nodes.development_layout import LOOPBACK
 from tools.output import Output, shown_path
-from watchword.client import Client
+from watchword.client import TIMEOUT_S_MAX, Client
 from watchword.errors import FailedPrecondition, Unavailable, WatchwordError
 from watchword.profile import load_profile
 
@@ -79,7 +79,7 @@ class DevelopmentAgent(DevelopmentProgram):
 
         operator = load_profile(self.place.profile)
         options: dict[str, Any] = {}
-        async with Client(operator) as client:
+        async with Client(operator, timeout_s=TIMEOUT_S_MAX) as client:  # all programs start at once
             await until_serving(client)
             deadline = time.monotonic() + UPGRADE_S
             while not await self._is_enrolled():
