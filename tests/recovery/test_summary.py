@@ -1,8 +1,11 @@
 """The one summary of health and recovery, and how `status` words it."""
 
+import re
+
+from frontends.console.problems import PROBLEMS
 from tools.cluster.recovery_view import lines_of
 from tools.cluster.status import problem_lines
-from watchword.health import recovery_of
+from watchword.health import Health, Verdict, recovery_of
 from watchword.problems import warning
 from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.site_pb2 import Drill, ListMachinesResponse
@@ -31,3 +34,11 @@ def test_it_has_the_shared_folder_and_prints_only_times_that_can_be_restored():
 def test_a_problem_of_all_nodes_is_one_line():
     full = [warning("archive_failing", f"{each}: it is full", machine=each, of_node=True) for each in "abc"]
     assert problem_lines(full, is_brief=True) == ["warning [archive_failing@a] a: it is full (also on b, c)"]
+
+
+def test_the_problems_that_speak_of_backups_are_those_that_concern_recovery():
+    """Otherwise a new problem could leave the page Backups green, because its name lacks a word."""
+    subject = re.compile("backup|archive|drill|recovery kit|off-site", re.IGNORECASE)
+    health = Health(Verdict.WARNING, [warning(name, "") for name in PROBLEMS], None, ())
+    expected = [name for name, each in PROBLEMS.items() if subject.search(each.title + each.text)]
+    assert [each.name for each in health.recovery_problems] == expected
