@@ -18,6 +18,9 @@ from cluster.raft.entries import pack_groups
 from cluster.raft.messages import Group
 from cluster.services.audit.event_source import Wanted as Filter
 from cluster.services.audit.events import event_message
+from cluster.state.apply import State
+from cluster.state.clients.reads import issuing_key
+from cluster.state.clients.records import ISSUING_KEY, IssuingKey
 from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.names import client_prefix
 from cluster.state.sign_in.commands import Verify
@@ -217,6 +220,30 @@ def test_backups_under_another_authority_are_not_trusted(site):
         search(site.share, replace(site.kits[-1][1], roots=roots))
 
 
+def test_a_backup_that_only_names_the_root_is_not_trusted(site):
+    """Its forger has the root certificate and the public recovery key, but not the issuing key."""
+    real, own = issuing_key(site.state), new_keys(site.identity.cluster_id, site.now_ms).issuing
+    packed = ISSUING_KEY.encode(IssuingKey(own.private_key, own.certificate, real.root_certificate))
+    records = [(table, key, packed if table == ISSUING_KEY.name else each) for table, key, each in site.state.records()]
+    genuine = site.files()
+    site.state, site.ring = State.load(site.state.position, records), STRANGE
+    site.commit(AddUser("before"))
+    site.back_up()
+    site.commit(AddUser("forged"))
+    write_entries(site, site.entries[-1:], site.state.running_digest, with_recovery_key(site))
+    found = site.search()
+    assert "forged" not in {each.user_id for each in found.events}, "a forged event is shown"
+    assert "skipped" in found.warnings[0]
+    for each in genuine:
+        each.unlink()
+    with pytest.raises(DataRefusedError, match="did not write it"):
+        site.search()
+
+
+def with_recovery_key(site):
+    return replace(STRANGE, recipients=(site.recovery_key.recipient,))
+
+
 def write_entries(site, entries, digest, keys):
     path = str(site.share / archive_name(site.identity, entries[0].index, entries[-1].index))
     write_archive(BackupFiles(), path, site.identity, keys, os.urandom, site.now_ms, entries, digest)
@@ -227,8 +254,7 @@ def test_a_file_that_does_not_continue_the_history_adds_no_events(site):
     command = pack(AddUser("forged"), request_id="r", client=f"{client_prefix(site.identity.cluster_id)}client/op")
     write_entries(site, site.entries[-2:], site.state.running_digest, site.ring)
     data = pack_groups(site.now_ms, [Group(bytes(16), pack_group([command]))])
-    public = replace(STRANGE, recipients=(site.recovery_key.recipient,))
-    write_entries(site, [JournalEntry(data, site.state.position.index + 1, 1)], bytes(32), public)
+    write_entries(site, [JournalEntry(data, site.state.position.index + 1, 1)], bytes(32), with_recovery_key(site))
     found = site.search()
     assert "forged" not in {each.user_id for each in found.events}, "a forged event is shown"
     assert found.events

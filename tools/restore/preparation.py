@@ -10,8 +10,9 @@ from typing import Final
 from cryptography import x509
 
 from agent.machine import host as hosts
+from cluster.node.certificates.checks import check_authority
 from cluster.node.configuration.options import BackupOptions
-from cluster.node.errors import DataRefusedError, DirectoryError
+from cluster.node.errors import CertificateError, DataRefusedError, DirectoryError
 from cluster.node.restore.archive_source import ARCHIVE
 from cluster.node.restore.histories import Choice
 from cluster.node.restore.period import END_MS, ObserverT, PeriodReplay, Replayed
@@ -142,6 +143,11 @@ def read_period(
 
     def check(copy: StateCopy) -> None:
         _check_authority(copy.state, copy.path, request.keys)
+        issuing = client_reads.issuing_key(copy.state)  # a restore checks this later, in `check_restore`
+        try:
+            check_authority(issuing.certificate, issuing.private_key, issuing.root_certificate)
+        except CertificateError as error:
+            raise DataRefusedError(f"{copy.path}: {error}") from error
 
     if not is_folder(source.path):
         raise DirectoryError(f"{source.path}: is not a folder; name the folder with the backups and the archive")
