@@ -14,6 +14,7 @@ from cluster.node.events.lines import methods_of
 from cluster.node.events.pages import Search
 from cluster.node.events.writer import EventWriter
 from cluster.node.restore.source import recover_source
+from cluster.node.storage.replay import Until
 from cluster.raft.entries import pack_groups
 from cluster.raft.messages import Group
 from cluster.services.audit.event_source import Wanted as Filter
@@ -28,6 +29,7 @@ from cluster.state.tokens.commands import AddToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import AddUser, DeleteUser, ForgetUser, PutUser
 from cluster.state.users.records import FORMER_USERS, USERS
+from datastore import archive
 from datastore.archive import archive_name, write_archive
 from datastore.backup_files import BackupFiles
 from datastore.files import RealFiles
@@ -259,6 +261,42 @@ def test_a_file_that_does_not_continue_the_history_adds_no_events(site):
     assert "forged" not in {each.user_id for each in found.events}, "a forged event is shown"
     assert found.events
     assert "does not continue" in found.warnings[0]
+
+
+def append_forged(site, *, is_whole):
+    """Append two entries that the public recovery key has sealed. Their forger doesn't know the running digest."""
+    site.run(4)
+    write_entries(site, site.entries[-2:], site.state.running_digest, site.ring)
+    client, entries = f"{client_prefix(site.identity.cluster_id)}client/op", []
+    for number, name in enumerate(("forged", "later"), 1):
+        group = Group(bytes(16), pack_group([pack(AddUser(name), request_id=name, client=client)]))
+        entries.append(JournalEntry(pack_groups(site.now_ms + number, [group]), site.state.position.index + number, 1))
+    write = archive._write_entries
+    with pytest.MonkeyPatch.context() as patch:
+        if not is_whole:
+            patch.setattr(archive, "_write_entries", lambda *arguments: write(*arguments)[::-1])
+            patch.setattr(archive, "verify_archive", lambda *_: None)
+            patch.setattr(archive, "check_read_back", lambda *_: None)
+        write_entries(site, entries, bytes(32), with_recovery_key(site))
+
+
+@pytest.mark.parametrize(("is_whole", "has_target"), [(False, False), (False, True), (True, True)])
+def test_forged_entries_count_nowhere_although_damage_or_a_target_comes_before_the_digest(site, is_whole, has_target):
+    append_forged(site, is_whole=is_whole)
+    until = Until(stamp_ms=site.now_ms + 1) if has_target else Until()
+    with pytest.raises(DataRefusedError, match=f"may be forged.*--index {site.state.position.index}$"):
+        recover_source(BackupFiles(), site.share, site.kits[-1][1].opening, until)
+    found = site.search(until_ms=site.now_ms + 2 if has_target else 0)
+    assert "forged" not in {each.user_id for each in found.events}, "a forged event is shown"
+    assert "does not continue" in found.warnings[0]
+
+
+def test_the_recovery_key_alone_reaches_every_entry(site):
+    site.employ()
+    site.work()
+    keys = OpeningKeys((site.recovery_key,))
+    for index in range(site.state.position.index - 8, site.state.position.index - 1):
+        assert recover_source(BackupFiles(), site.share, keys, Until(index=index)).state.position.index == index
 
 
 def test_many_files_are_read_although_the_cluster_merges_some_meanwhile(site, monkeypatch):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 
 from cluster.node.errors import DataRefusedError, DirectoryError, NodeError
@@ -22,8 +22,9 @@ from cluster.node.restore.state_copy import (
 from cluster.node.restore.survey import survey
 from cluster.node.storage.replay import EVERYTHING, OnEntry, Until, replay
 from cluster.node.storage.state_file import OnRecords
+from cluster.state.apply import State
 from cluster.state.codes_used_later import LaterUse
-from datastore.archive import ArchiveReader
+from datastore.archive import ArchiveReader, read_archive
 from datastore.archive_directory import ArchiveFile, BackupFile, Holding, Listing, list_directory, reach, read_entries
 from datastore.errors import (
     ArchiveGap,
@@ -36,6 +37,7 @@ from datastore.errors import (
     WrongKey,
 )
 from datastore.files import Files
+from datastore.recipients import OpeningKeys
 from datastore.retention import parse_backup_name
 from datastore.wrapping import Opens
 
@@ -276,22 +278,22 @@ def apply_archives(
     directory: str,
     until: Until,
     on_entry: OnEntry | None = None,
-    on_mismatch: Callable[[ArchiveReader], None] = lambda _reader: None,
+    on_mismatch: Callable[[str], None] = lambda _path: None,
 ) -> list[str]:
     """Applies the archived entries after the backup. At the end of each file the running digest must match.
 
     A damaged file is skipped if others have its entries, as they do once a node has noticed it. Returns their problems.
-    `on_mismatch` is told which file has another digest, before that is refused.
+    `on_mismatch` is told which file has another digest or may be forged, before that is refused.
     """
-    proven = copy.state.position
+    proven, has_mismatch = copy.state.position, False
 
     def check(reader: ArchiveReader) -> None:
-        nonlocal proven
+        nonlocal proven, has_mismatch
         summary, at = reader.summary, copy.state.position
         if at.index != summary.last_index:
             return
-        if at.running_digest != summary.running_digest:
-            on_mismatch(reader)
+        if has_mismatch := at.running_digest != summary.running_digest:
+            on_mismatch(reader.path)
             raise DataRefusedError(
                 f"{reader.path}, written {moment(summary.created_ms)}, does not continue"
                 f" {os.path.basename(copy.path)}, whose history ends at {moment(proven.stamp_ms)}: they have different"
@@ -299,6 +301,59 @@ def apply_archives(
             )
         proven = at
 
+    def check_rest() -> None:
+        if not has_mismatch and (path := _possibly_forged(files, holding, copy, keys, proven.index)):
+            on_mismatch(path)
+            raise DataRefusedError(
+                f"{path} can't be verified to its end, and no key-encryption key opens it, so it may be forged; replace"
+                f" it with a good copy, or restore only the entries before it with --index {proven.index}"
+            )
+
+    try:
+        problems = _apply_readable(files, holding, copy, keys, directory, until, on_entry, check)
+    except (DatastoreError, NodeError):
+        check_rest()
+        raise
+    check_rest()
+    return problems
+
+
+def _possibly_forged(files: Files, holding: Holding, copy: StateCopy, keys: Opens, proven_index: int) -> str:
+    """Return a file that may have supplied forged entries after the last digest that has matched, or an empty string.
+
+    Anyone with the public recovery key can seal a file, but can't know the running digest at its end. A target or
+    damage stops the replay before that digest.
+    """
+    reached = copy.state.position.index
+    if reached == proven_index or not isinstance(keys, OpeningKeys) or keys.keks == keys.keys:
+        return ""
+    used = [each for each in holding.archives if each.first_index <= reached and each.last_index > proven_index]
+    path = next((each.path for each in used if not _opens(files, each, OpeningKeys(keys.keks), copy)), "")
+    for each in used if path else ():
+        with suppress(DatastoreError, NodeError), read_archive(files, each.path, keys, copy.identity) as reader:
+            snapshot = copy.state.snapshot()
+            replay(state := State.load(snapshot.position, snapshot.records()), reader.entries(), each.path)
+            if state.running_digest == reader.summary.running_digest:
+                return ""
+    return path
+
+
+def _opens(files: Files, archive: ArchiveFile, keys: Opens, copy: StateCopy) -> bool:
+    with suppress(DatastoreError), read_archive(files, archive.path, keys, copy.identity):
+        return True
+    return False
+
+
+def _apply_readable(
+    files: Files,
+    holding: Holding,
+    copy: StateCopy,
+    keys: Opens,
+    directory: str,
+    until: Until,
+    on_entry: OnEntry | None,
+    check: Callable[[ArchiveReader], None],
+) -> list[str]:
     archives, skipped = holding.archives, dict[ArchiveFile, DatastoreError]()
     while True:
         entries = read_entries(files, archives, keys, copy.identity, copy.state.position.index, check)

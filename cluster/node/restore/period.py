@@ -16,7 +16,6 @@ from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.apply import State
 from cluster.state.core.results import Result
 from cluster.state.genesis import GENESIS_INDEX
-from datastore.archive import ArchiveReader
 from datastore.archive_directory import BackupFile, Holding, list_archives, list_directory
 from datastore.backup_files import retry_if_removed
 from datastore.errors import DatastoreError, NotFound
@@ -158,8 +157,8 @@ class PeriodReplay(Generic[ObserverT]):
                 return False
             return holding.reach(copy.state.position.index) > copy.state.position.index
 
-    def _leave_out(self, reader: ArchiveReader) -> None:
-        self._foreign.add(reader.path)
+    def _leave_out(self, path: str) -> None:
+        self._foreign.add(path)
         raise _StartOver
 
 
