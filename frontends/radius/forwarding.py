@@ -134,5 +134,5 @@ class Forwarding:
                 checked = await self._forwarded(attempt, account.name, "forwarded as") if is_other else granted
                 if checked is None:
                     return Rejected("forwarded_as_other_user")
-                attributes, groups = attribute_bytes(account.attributes), groups_of(granted.result)
+                attributes, groups = attribute_bytes(account.attributes), groups_of(checked.result)
                 return accept(attempt, Progress(Stage.CODE, attributes, checked.user_id, groups), "forwarded")

@@ -298,7 +298,7 @@ RULES = (
         EXEMPTS,
         both(
             editing(Forwarding.answer, '"forward")', '"forward") or (progress and ForwardedUser("", None))'),
-            editing(Forwarding._relay, "groups_of(granted.result)", '""'),
+            editing(Forwarding._relay, "groups_of(checked.result)", '""'),
         ),
         "a_user_signs_in_at_the_previous_server_until_enrolled",
     ),

@@ -3,11 +3,14 @@
 import re
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
 from cluster.services.core.ports import Cause, Unavailable
 from frontends.plugins.transactions import REFUSED
+from frontends.radius.first_factor import Authenticated
+from frontends.radius.relay import Relay
 from tests.support.radius import freeradius, manual
 from tests.support.radius.asking import ACCEPT, CHALLENGE, REJECT
 from tests.support.radius.in_process import client
@@ -144,6 +147,21 @@ async def test_a_user_signs_in_at_the_previous_server_until_enrolled(
         question = await asked(port, "questioned", old_code)
         await org.operator.disable_user("questioned")
         assert (await asked(port, "questioned", freeradius.ANSWER, after=question)).code == REJECT
+
+
+async def test_a_forwarded_user_gets_no_attributes_of_the_name_that_was_claimed(
+    org: Organization, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """In a tunnel such as PEAP, the request may have any name, and only the answer says whose password it was."""
+    monkeypatch.setattr(Relay, "check", AsyncMock(return_value=Authenticated("guest")))
+    for name in ("admin", "guest"):
+        await org.add(name, token=False, group=f"{name}s")
+    await org.apply(rule('unenrolled = "forward"'))
+    options = client('groups = { admins = { Reply-Message = "admins" }, guests = { Reply-Message = "guests" } }')
+    options += '[forward]\nservers = ["127.0.0.1:1"]\nsecret = "file:secret"\n'
+    async with radius(org.frontend, tmp_path, options) as port:
+        answer = await asked(port, "admin", "x")
+    assert (answer.code, message_of(answer)) == (ACCEPT, "guests")
 
 
 async def test_unknown_names_are_forwarded_by_an_option_but_not_deleted_users_or_during_an_outage(
