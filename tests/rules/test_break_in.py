@@ -16,6 +16,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code
 from cluster.state.core.store import SINGLE
 from cluster.state.invariants import violations
+from cluster.state.mail import outbox
 from cluster.state.members.commands import FinishKeyExchange, ReportMember, RotateKeys
 from cluster.state.members.key_rotation import rotation
 from cluster.state.members.records import MEMBERS
@@ -230,6 +231,18 @@ async def test_no_link_goes_to_an_address_that_awaits_its_review(case, org):
     assert ([*await case.deliver()], await case.left("emails")) == (["anna@example.org"], ["ben"])
     assert (await case.run("break-in accept --yes"))["left"] == {"emails": 1}
     assert ((await case.run("user enroll ben"))["mailed"], await case.problem()) == (True, None)
+
+
+async def test_emails_that_await_a_review_hold_up_no_later_one(case, monkeypatch):
+    monkeypatch.setattr(outbox, "LOOKED_AT_MAX", 2)
+    await case.add("anna")
+    for name in ("ben", "cleo", "dora"):
+        await case.add(name, token=False)
+        await case.run(f"user enroll {name}")
+    await case.stolen("staff site")
+    await case.run("break-in confirm emails --user anna --yes")
+    assert await case.replace() == {"anna": "link"}
+    assert [*await case.deliver()] == ["anna@example.org"]
 
 
 async def test_a_confirmation_covers_only_what_was_shown(case, org):

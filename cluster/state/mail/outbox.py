@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from cluster.state.break_in import exposure
 from cluster.state.clients.leases import check_lease
 from cluster.state.core import features
-from cluster.state.core.context import Context
+from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import Table, Transaction
 from cluster.state.core.vocabulary import handles
@@ -80,10 +80,18 @@ def put(
             transaction.write(NOTICE_MAILS, key, True)
 
 
-def next_in_line(keys_of: Callable[[Table[Any]], Sequence[bytes]], *, only_urgent: bool = False) -> list[bytes]:
-    """Return the ids of the emails that one command looks at: the urgent ones, and then the oldest."""
+def next_in_line(
+    reads: Reads, keys_of: Callable[[Table[Any]], Sequence[bytes]], *, only_urgent: bool = False
+) -> list[bytes]:
+    """Return the ids of the emails that one command looks at: the urgent ones, and then the oldest.
+
+    After a break-in, the oldest may all await the review of their addresses, so the newest follow.
+    """
     tables = _URGENT if only_urgent else (*_URGENT, MAILS)
-    return [*dict.fromkeys(key for table in tables for key in keys_of(table)[:LOOKED_AT_MAX])]
+    found = [key for table in tables for key in keys_of(table)[:LOOKED_AT_MAX]]
+    if exposure.stamp_of(reads):
+        found += (key for table in tables for key in reversed(keys_of(table)[-LOOKED_AT_MAX:]))
+    return [*dict.fromkeys(found)]
 
 
 def _dequeue(transaction: Transaction, mail_id: bytes) -> None:
@@ -226,7 +234,7 @@ def take_mail(transaction: Transaction, command: TakeMail, context: Context) -> 
     if not 0 < command.most <= MAILS_TAKEN_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "most")
     taken, events = 0, []
-    for key in next_in_line(transaction.before, only_urgent=isinstance(command, TakeUrgentMail)):
+    for key in next_in_line(transaction, transaction.before, only_urgent=isinstance(command, TakeUrgentMail)):
         mail = transaction.read(MAILS, key)
         assert mail is not None, "every key of the table has a record"
         if mail.begun_epoch == command.epoch or context.now_ms < mail.next_ms:

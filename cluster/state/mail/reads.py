@@ -10,7 +10,7 @@ from cluster.state.mail.records import MAILS, MAILS_FAILED, Mail
 def begun_by(state: State, request_id: str, epoch: int) -> list[tuple[bytes, Mail]]:
     """Return the emails that one TakeMail has taken and that are not finished yet."""
     found = []
-    for key in next_in_line(state.keys):
+    for key in next_in_line(state, state.keys):
         mail = state.read(MAILS, key)
         if mail is not None and (mail.begun_by, mail.begun_epoch) == (request_id, epoch):
             found.append((key, mail))
