@@ -415,6 +415,21 @@ async def test_staff_hardware_pins_and_unreachable_users_are_left_alone_unless_a
     assert await case.left("apps") == ["off"], "the intruder gets in"
 
 
+async def test_a_token_that_was_deleted_between_two_break_ins_is_exposed_by_the_second(case, org):
+    async def delete_token():
+        await org.operator.delete_token((await org.operator.get_user("anna")).tokens[0].token_id)
+
+    await case.stolen()
+    await case.add("anna")
+    await delete_token()
+    await case.add("anna")  # with the same secret
+    assert await case.left("apps") == []
+    await delete_token()
+    await case.stolen()
+    await case.add("anna")
+    assert await case.left("apps") == ["anna"], "the intruder gets in"
+
+
 async def test_a_pin_is_new_only_if_the_intruder_cannot_have_chosen_it(case, org):
     await case.add("anna", "ben")
     await org.operator.set_settings(Settings(oath_pin="OATH_PIN_REQUIRED"))

@@ -1,7 +1,7 @@
 """Remembers deleted OATH tokens, so that an import can warn before it adds one of them again.
 
-Only a hash of the secret is kept, which names neither a user nor a serial number. Its record is False if the
-token was added after the new keys of a break-in.
+Only a hash of the secret is kept, which names neither a user nor a serial number. Its record is True, or the stamp
+of the open break-in if the token was added after its new keys. For any later break-in, that secret is exposed too.
 """
 
 from hashlib import sha256
@@ -27,8 +27,8 @@ def remember(transaction: Transaction, token: Token, context: Context) -> None:
         return
     if transaction.count(DELETED_TOKENS) < REMEMBERED_MAX:
         break_in = exposure.open_break_in(transaction)
-        is_old = break_in is None or exposure.is_old(break_in, token.created_ms)
-        transaction.write(DELETED_TOKENS, _key(token.secret), is_old)
+        record = True if break_in is None or exposure.is_old(break_in, token.created_ms) else break_in.stamp
+        transaction.write(DELETED_TOKENS, _key(token.secret), record)
 
 
 def was_deleted(reads: Reads, secret: bytes) -> bool:
@@ -38,8 +38,8 @@ def was_deleted(reads: Reads, secret: bytes) -> bool:
 
 def date_for(reads: Reads, secret: bytes, now_ms: int) -> int:
     """The creation time for a new token. A secret from before a break-in stays exposed when it is imported again."""
-    break_in = exposure.open_break_in(reads)
-    return min(now_ms, break_in.stamp) if break_in and reads.read(DELETED_TOKENS, _key(secret)) else now_ms
+    break_in, record = exposure.open_break_in(reads), reads.read(DELETED_TOKENS, _key(secret))
+    return min(now_ms, break_in.stamp) if break_in and record not in {None, break_in.stamp} else now_ms
 
 
 def _key(secret: bytes) -> bytes:

@@ -1,7 +1,7 @@
 """The records and tables of tokens. The rules in `core.records` apply."""
 
 from enum import IntEnum
-from typing import Final
+from typing import Final, cast
 
 from cluster.state.core.records import Record
 from cluster.state.core.store import KEPT, RESTORED, Table
@@ -91,7 +91,8 @@ class Token(Record, frozen=True):
 
 TOKENS: Final = Table("tokens", Token, later_fields=13)  # by token id
 SERIAL_NUMBERS: Final = Table("serial_numbers", str, in_order=True)  # token ids, by `names.serial_key`
-DELETED_TOKENS: Final = Table("deleted_tokens", bool)  # by a hash of the secret: see `deleted_tokens`
+# By a hash of the secret: see `deleted_tokens`.
+DELETED_TOKENS: Final[Table[bool | int]] = Table("deleted_tokens", cast("type[bool | int]", bool | int))
 PASSKEYS: Final = Table("passkeys", bool)  # the token ids of all passkeys
 # See `provenance.listed`.
 ADDED_WITH: Final = Table("added_with", tuple[tuple[str, Proofs], ...], of_user=RESTORED, revoked=KEPT)
