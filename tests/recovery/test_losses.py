@@ -44,6 +44,27 @@ def test_a_loss_outlasts_restarts_and_a_failover_until_the_files_return(site, tm
     assert (site.loss, site.period.from_ms) == (None, began_ms)
 
 
+def test_the_archive_outlasts_vanished_backups_until_they_return_or_are_given_up(site, tmp_path):
+    began_ms, first = site.period.from_ms, site.files(".archive")[1]
+
+    def take_backups_away():
+        moved = {each: each.rename(tmp_path / each.name) for each in site.files(".backup")}
+        site.look()
+        site.wait(2 * HOUR)
+        assert (bool(site.loss), bool(site.files(".backup"))) == (True, True)
+        return moved
+
+    for place, moved in take_backups_away().items():
+        moved.rename(place)
+    site.look()
+    assert (site.loss, site.period.from_ms) == (None, began_ms), "the archive was pruned"
+    take_backups_away()
+    site.acknowledge()
+    site.look()
+    site.wait(2 * HOUR)
+    assert not first.exists()
+
+
 def test_an_acknowledgment_is_final_and_covers_no_later_loss(site):
     offline = site.nodes.pop()
     empty(site)

@@ -22,6 +22,7 @@ from cluster.node.backup.problems import WorkProblems, defect, describe, not_res
 from cluster.node.offload import SingleTaskWorker
 from cluster.state.apply import Snapshot, State
 from cluster.state.core.store import SINGLE
+from cluster.state.members.backup_folders import first_index_of
 from cluster.state.members.records import BACKUP_REQUEST
 from datastore.errors import DatastoreError
 from datastore.retention import DatedBackup, KeepNumbers
@@ -170,13 +171,15 @@ class BackupSchedule:
     def _begin(self) -> None:
         snapshot, self._due_at = self._source.freeze(), None
         self._log.info("backup_begun", index=snapshot.position.index)
-        self._work.begin(lambda: self._write(snapshot), self._finished, self._failed)
+        state = self._source.state
+        first_index = first_index_of(state, self._directory.member_id, state.identity.incarnation_counter)
+        self._work.begin(lambda: self._write(snapshot, first_index), self._finished, self._failed)
 
-    def _write(self, snapshot: Snapshot) -> Finished:
+    def _write(self, snapshot: Snapshot, first_index: int | None) -> Finished:
         """Runs in the worker thread. Older files are removed only after the new backup was read back."""
         backup = self._directory.write_backup(snapshot)
         try:
-            pruned = self._directory.prune(self._keep, backup)
+            pruned = self._directory.prune(self._keep, backup, first_index)
             return Finished(backup, pruned, self._directory.merge(), pruned.held_up)
         except DatastoreError as error:
             return Finished(backup, Pruned(0, 0), Merged(0), error)
