@@ -49,6 +49,18 @@ def test_a_machine_is_restored_with_its_own_key_and_only_the_same_restore_contin
     assert "anna" in host.run("user", "list").stdout
 
 
+def test_a_drill_of_something_else_neither_raises_nor_ends_the_sites_alarm(new_host, tmp_path):
+    host = new_host()
+    share, kit, passphrase = set_up(host, tmp_path)
+    copy = shutil.copytree(share, tmp_path / "copy", ignore=shutil.ignore_patterns("*.tmp"))
+    assert host.run("user", "add", "anna").code == 0
+    assert host.run("backup", "create", share).code == 0
+    assert host.run("drill", "--kit", kit, stdin=passphrase).code == 1, "there are no off-site copies"
+    assert host.run("drill", "--stored", "--from", tmp_path / "typo", "--kek", host.etc / "kek.key").code == 1
+    assert host.run("drill", "--kit", kit, "--from", copy, stdin=passphrase).code == 0
+    assert host.run("status", "--json").document["recovery"]["last_drill"] is None
+
+
 def test_the_own_key_does_not_restore_beside_a_running_site(new_host, tmp_path):
     first, second = new_host(), new_host("vpn-2")
     assert second.run(*first.set_up().document["join"].split()[1:]).code == 0

@@ -47,8 +47,9 @@ def drill(
     on that node, and cleans up. With --from alone, it does not contact the cluster.
 
     With --stored or --kit, it restores the newest stored backup and the archive after it, as you would after a
-    disaster, and `watchword status` reports a failure. If the site file has no [backups], --stored works like --live.
-    It fails if a restore would refuse the data or skip a damaged copy, or if renamed files hide later changes.
+    disaster, and `watchword status` reports a failure of the site's own copies. If the site file has no [backups],
+    --stored works like --live. It fails if a restore would refuse the data or skip a damaged copy, or if renamed files
+    hide later changes.
 
     If the backup has a site file, the step "site" checks that it is valid and that all its secrets are there.
 

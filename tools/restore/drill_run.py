@@ -137,11 +137,16 @@ async def _record(session: Session, asked: Asked, document: dict[str, Any]) -> N
     result = DrillResult(failed_step=failed, recovery_ms=round(1000 * (document["recovery_time_seconds"] or 0)))
     if _lacked_memory(document):
         result.failed_step, failed = DRILL_LACKS_MEMORY, ""  # it has found nothing wrong with a backup
-    if asked.offsite_kit is not None and (reader := kit_offsite.reader_in(asked.offsite_kit)):
+    if asked.offsite_kit is not None:
+        if not (reader := kit_offsite.reader_in(asked.offsite_kit)):
+            return  # there was nothing to test
         result.offsite_url = reader.access.options.url
     try:
         async with session.client(timeout_s=RECORD_S) as client:
-            if failed or asked.is_stored or "backups" not in (await client.list_machines()).services:
+            # With --stored, another path may be the same share, so only its failure says nothing about the site.
+            if (failed or asked.keys.kit) and await drill_stored.is_elsewhere(client, asked.source):
+                session.output.note("This is not the site's backup folder, so `watchword status` ignores the result.")
+            elif failed or asked.is_stored or "backups" not in (await client.list_machines()).services:
                 await client.record_drill(result)
             elif (
                 not result.failed_step
@@ -213,14 +218,16 @@ class Drill:
         """None if the site has no folder for backups."""
         asked, output = self._asked, self._session.output
 
-        async def ask() -> tuple[Path | None, list[GetStatusResponse]]:
+        async def ask() -> tuple[Path | None, bool, list[GetStatusResponse]]:
             async with self._session.client(endpoint=asked.endpoint) as client:
                 await drill_stored.check_own_history(client)
-                return asked.source or await drill_stored.site_folder(client), await drill_stored.statuses_of(client)
+                folder = asked.source or await drill_stored.site_folder(client)
+                is_copy = asked.keys.kit is not None and await drill_stored.is_elsewhere(client, asked.source)
+                return folder, is_copy, await drill_stored.statuses_of(client)
 
-        folder, statuses = awaited(ask())
-        if asked.offsite_kit is not None:
-            return drill_stored.Stored(None, statuses[0].incarnation)
+        folder, is_copy, statuses = awaited(ask())
+        if is_copy or asked.offsite_kit is not None:  # such copies need not have the latest entries
+            return drill_stored.Stored(asked.source, statuses[0].incarnation)
         if folder is None:
             return None
         stored = drill_stored.stored_in(folder, statuses)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -43,6 +44,16 @@ async def site_folder(client: Client) -> Path | None:
     """The site file's folder for backups; None if it names none."""
     named = reading.parsed((await client.get_site()).file).get("backups", {}).get("directory")
     return Path(named) if named else None
+
+
+async def is_elsewhere(client: Client, source: Path | None) -> bool:
+    """Whether a folder was named that is not the site file's, such as a copy of it."""
+    own = source and await site_folder(client)
+    return source is not None and own is not None and await asyncio.to_thread(_differ, source, own)
+
+
+def _differ(one: Path, other: Path) -> bool:
+    return os.path.realpath(one) != os.path.realpath(other)
 
 
 async def check_own_history(client: Client) -> None:
