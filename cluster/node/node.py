@@ -132,7 +132,7 @@ async def _run(prepared: Prepared, manager: ServiceManager, log: FilteringBoundL
     loop.set_exception_handler(lambda _, context: _unhandled(log, context))
     # One handler serves all steps. With one for each, a signal that arrives between two steps would be lost.
     terminated: asyncio.Future[None] = loop.create_future()
-    with handling_signals(lambda: terminated.done() or terminated.set_result(None), log):
+    with handling_signals(lambda: None if terminated.done() else terminated.set_result(None), log):
         await _wait_for_names(prepared, manager, log, terminated)
         ended, fence = Ended(EXIT_STOPPED), read_fence(prepared.configuration.directory)
         if fence is None and not terminated.done():
