@@ -132,10 +132,10 @@ async def test_a_sign_in_fails_if_no_node_answers(example, fake_cluster: FakeClu
 async def test_the_answers_of_an_older_incarnation_are_ignored(example, fake_cluster, seen: str, older: str) -> None:
     one, two = nodes_of(fake_cluster, 2)
     one.incarnation = two.incarnation = seen
-    one.answers["Assess"], two.answers["Assess"] = [EXEMPT], [Requirement()]
+    one.answers["Assess"], two.answers["Assess"] = [EXEMPT], [HANG]  # a slow first connection asks both
     async with started(example, fake_cluster) as terminal:
         assert await terminal.begin("anna") == ACCEPTED
-        one.incarnation = older
+        one.incarnation, two.answers["Assess"] = older, [Requirement()]
         assert await terminal.begin("anna") == REJECTED
     assert len(one.requests) == 2
 

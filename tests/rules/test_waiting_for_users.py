@@ -32,6 +32,7 @@ from watchword.version import __version__
 
 GUIDE = manual.MOVING.with_name("nps-extension.md")
 USERS = ("anna", "ben", "cleo", "dora")
+PATIENT = "127.0.0.2"  # a gateway that always waits long enough for a busy machine
 RANG_AGAIN = "the phone has rung again"
 SITE = """
 [radius.forward]
@@ -64,13 +65,19 @@ async def forwarding(org: Organization, folder: Path, timeout_s: float, *ports: 
     """Two of Watchword's servers. They would give up on a server that is not known to call users after 0.2 s."""
     for user in USERS:
         await org.add(user, token=False)
-    await org.apply(manual.blocks()["forwarding"])
+    await org.apply(manual.blocks()["forwarding"].replace('"vpn"', '"vpn", "patient"'))
     options = client(f"timeout_s = {timeout_s}", 'password = "ignored"')
+    options += client("timeout_s = 15", 'password = "ignored"').replace("vpn", "patient").replace("127.0.0.1", PATIENT)
     options += f'[forward]\nservers = {[f"127.0.0.1:{port}" for port in ports]}\nsecret = "file:secret"\n'
     options += "timeout_s = 0.2\nwait_for_user = true\n"
     async with AsyncExitStack() as stack:
         cluster: Any = WatchwordCluster(org.frontend, await stack.enter_async_context(org.frontend.stream()))
         yield [await stack.enter_async_context(serving(folder, options, cluster)) for _ in range(2)]
+
+
+async def is_accepted(server: Running, user: str) -> bool:
+    with Gateway(PATIENT) as gateway:
+        return (await gateway.ask(access_request(user, PASSWORD), server.port)).code == ACCEPT
 
 
 def problem_of(server: CallingServer | int) -> str:
@@ -136,7 +143,7 @@ async def test_silence_is_a_rejection_in_time_and_the_next_sign_in_goes_to_anoth
         # A packet that is sent when the time is up may not have arrived yet, but the log names each server's failure.
         assert [f":{each.port}: " in one.log.getvalue() for each in (first, second)] == [True, False], RANG_AGAIN
         assert (problem_of(first), problem_of(second)) == ("", ""), "one silence is a problem"
-        assert (await asked(one.port, "anna", PASSWORD)).code == ACCEPT, "the silent server was asked again"
+        assert await is_accepted(one, "anna"), "the silent server was asked again"
         assert "forwarded_without_answer" in one.log.getvalue()
 
 
@@ -152,7 +159,7 @@ async def test_a_server_has_failed_if_it_is_silent_for_three_users_in_a_row(
     async with forwarding(org, tmp_path, 2, first.port) as (one, _):
         assert await ignored("anna", "Anna", "anna", "ben") == "", "one silence is a problem"
         assert await ignored("cleo") == "no answer for 3 users in a row", "a dead server is not reported"
-        assert (await asked(one.port, "dora", PASSWORD)).code == ACCEPT
+        assert await is_accepted(one, "dora")
         assert await ignored("anna") == "", "an answer is forgotten"
 
 

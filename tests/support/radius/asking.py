@@ -68,9 +68,9 @@ class Gateway:
     The kernel hands out ports again, and programs of other tests may still be sending to the last owner.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, address: str = "127.0.0.1") -> None:
         self._socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        self._socket.bind(("127.0.0.1", 0))
+        self._socket.bind((address, 0))
         self._socket.setblocking(False)
         self._asked: set[int] = set()
 
