@@ -19,7 +19,7 @@ from typing import Final
 
 from structlog.typing import FilteringBoundLogger
 
-from agent import certificates, problems
+from agent import certificates, haproxy_watchdog, problems
 from agent.authority import AuthorityFollower
 from agent.backups import NodeBackups
 from agent.checks import Checks
@@ -95,7 +95,7 @@ class Agent:
         following, renewing = asyncio.create_task(self._follow()), asyncio.create_task(self._renewal.run())
         reporting, floating = asyncio.create_task(self._report_problems()), asyncio.create_task(self._floating.run())
         guarding = asyncio.create_task(self._maintenance.run(self._client))
-        watching = asyncio.create_task(self._watch_node())
+        watching, watchdog = asyncio.create_task(self._watch_node()), asyncio.create_task(self._watch_haproxy())
         try:
             with suppress(SiteError):  # such as an option that this release doesn't have; the cluster's file decides
                 await self._switch(await self._plans(self._good, None))
@@ -110,7 +110,7 @@ class Agent:
                     await asyncio.sleep(FOLLOW_S)
                 await asyncio.sleep(FOLLOW_S / 10)
         finally:
-            for task in (following, reporting, renewing, floating, guarding, watching):
+            for task in (following, reporting, renewing, floating, guarding, watching, watchdog):
                 task.cancel()
             await asyncio.wait({renewing, floating, guarding})  # so the floating address leaves before the pages stop
             await stop_all([*self._running.values()])
@@ -138,6 +138,10 @@ class Agent:
     async def _watch_node(self) -> None:
         if self._launcher.has_units and self._options.node:
             await self._node_units.run(self._client)
+
+    async def _watch_haproxy(self) -> None:
+        if self._launcher.has_units:  # systemd then also ends its worker
+            await haproxy_watchdog.watch(lambda: self._running.get(HAPROXY))
 
     async def _report_problems(self) -> None:
         reports = problems.ProblemReports(self._directory)

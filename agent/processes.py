@@ -95,6 +95,7 @@ class Supervised:
         self._task: asyncio.Task[None] | None = None
         self._tried = asyncio.Event()
         self._pid = 0
+        self._why_killed = ""
 
     @property
     def has_failed(self) -> bool:
@@ -168,12 +169,20 @@ class Supervised:
         except OSError as error:
             self._log.error("service_ended", service=self.plan.name, why=f"it can't be stopped ({error.strerror})")
 
+    def kill(self, why: str) -> None:
+        """End a program that hangs. It is started again, as after a crash."""
+        if self._pid and not self.problem:
+            self._why_killed = why
+            with suppress(OSError):
+                os.kill(self._pid, signal.SIGKILL)
+
     async def _supervise(self) -> None:
         pause_s = 1.0
         while True:
             began_s = time.monotonic()
             try:
-                self.problem = await self._launch.run(self._on_ready)
+                cause = await self._launch.run(self._on_ready)
+                self.problem, self._why_killed = self._why_killed or cause, ""
             except OSError as error:
                 self.problem = _not_started(error)
             self._log.error("service_ended", service=self.plan.name, why=self.problem)

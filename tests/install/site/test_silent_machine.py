@@ -83,6 +83,14 @@ def test_the_address_leaves_a_frozen_service_and_takes_a_waiting_request_along(c
     wait_for(lambda: company.site.dc.run(health) == "serving\n", "the service to answer")
 
 
+def test_a_frozen_haproxy_is_restarted(company: Company) -> None:
+    first = company.site.machines[0]
+    first.run("systemctl kill --signal STOP watchword-haproxy")
+    wait_for(company.site.has_pages_everywhere, "the restart", seconds=300, pause_s=5)
+    assert "it has not answered for three minutes" in first.run("journalctl -u watchword-agent")
+    company.site.settle(3)
+
+
 def test_a_killed_keepalived_leaves_no_second_holder(company: Company) -> None:
     (holder,) = company.holders()
     holder.run("systemctl kill --signal KILL watchword-keepalived")
