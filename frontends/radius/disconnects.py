@@ -80,7 +80,8 @@ async def _disconnect(client: RadiusClient, disconnect: Disconnect) -> Outcome:
         return REFUSED, "no gateway can be asked without ending a later sign-in with this name"
     outcomes = await asyncio.gather(*(_ask(each, client.secret, disconnect.name) for each in servers))
     worst = min(outcomes, key=lambda each: _WORST_FIRST.index(each[0]))
-    is_confirmed = all(result == ENDED for result, _ in outcomes) and len(servers) >= len(places)
+    # An unknown address may be a proxy in front of the listed gateways, or a gateway that nobody has listed.
+    is_confirmed = all(result == ENDED for result, _ in outcomes) and places <= listed & asked
     return (PARTLY_ENDED, "") if worst[0] == ENDED and not is_confirmed else worst
 
 

@@ -9,7 +9,7 @@ from collections import Counter
 from dataclasses import dataclass
 from random import Random
 from types import SimpleNamespace
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -21,6 +21,7 @@ from frontends.radius import disconnects, packets
 from frontends.radius.packets import Code, Hop, Type
 from tests.rules.gateways import KICKED, STAYED, Gateways
 from tests.support.long import long_except
+from watchword.v1.disconnects_pb2 import Disconnect
 from watchword.v1.people_pb2 import PersonChange
 
 SECRET = b"the secret of the gateways"
@@ -199,3 +200,11 @@ async def test_one_gateways_confirmation_does_not_speak_for_another(org, monkeyp
     await history.revoke(account)
     await history.finish()
     assert history.seen["PARTLY_ENDED"]
+
+
+@pytest.mark.parametrize(("used", "result"), [(1, delivery.ENDED), (20, delivery.PARTLY_ENDED)])
+async def test_only_the_gateway_of_the_sign_in_can_confirm_its_end(monkeypatch, used, result):
+    monkeypatch.setattr(disconnects, "_ask", AsyncMock(return_value=(delivery.ENDED, "")))
+    client = SimpleNamespace(secret=SECRET, disconnect_servers=(parse_address("192.0.2.1:3799", "gateway"),))
+    outcome = await disconnects._disconnect(client, Disconnect(name=b"anna", places=[bytes((192, 0, 2, used))]))
+    assert outcome == (result, ""), FALSE
