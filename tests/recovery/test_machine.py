@@ -59,6 +59,8 @@ def test_a_drill_of_something_else_neither_raises_nor_ends_the_sites_alarm(new_h
     assert host.run("drill", "--stored", "--from", tmp_path / "typo", "--kek", host.etc / "kek.key").code == 1
     assert host.run("drill", "--kit", kit, "--from", copy, stdin=passphrase).code == 0
     assert host.run("status", "--json").document["recovery"]["last_drill"] is None
+    assert host.run("drill", "--stored").code == 0, "the console shows this command"
+    assert "last drill: passed" in host.run("status").stdout
 
 
 def test_the_own_key_does_not_restore_beside_a_running_site(new_host, tmp_path):

@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 
 import pytest
 
@@ -82,6 +83,17 @@ def test_a_single_file_is_compared_with_the_sites_folder(site, monkeypatch):
     assert (found.recovered.highest_incarnation, found.recovered.later.state.identity.incarnation_counter) == (2, 2)
     site.share.rename(site.folder / "away")
     assert "can't be read" in prepared(site, Purpose.RESTORE, file).warnings[0]
+
+
+def test_a_former_folder_is_compared_with_the_sites_folder(site, monkeypatch):
+    monkeypatch.setattr(site_folder, "backups_table", lambda _: {"directory": str(site.share)})
+    former = shutil.copytree(site.share, site.folder / "former")
+    assert not prepared(site, Purpose.DRY_RUN, former).warnings
+    site.work()
+    for purpose in (Purpose.DRY_RUN, Purpose.REHEARSAL, Purpose.RESTORE):
+        assert f"{site.share} has later data" in prepared(site, purpose, former).warnings[0]
+    site.share.rename(site.folder / "away")
+    assert not prepared(site, Purpose.DRY_RUN, former).warnings
 
 
 def test_only_a_named_link_is_followed(site):

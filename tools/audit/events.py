@@ -1,6 +1,5 @@
 """`watchword events …`: the commands that read, import and verify the audit trail, and their output."""
 
-import os
 import re
 import shlex
 import sys
@@ -13,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 
 import typer
 
-from tools.kek_source import KEK_VARIABLE, KekOption, required_keys
+from tools.kek_source import KekOption
 from tools.output import ExitCode, is_terminal, json_text, terminal_width
 from tools.restore.commands import RecoveryKeyFilesOption, StoredBeforeOption
 from tools.session import Command, EndpointOption, Session, command, group
@@ -226,15 +225,10 @@ class _Copies(NamedTuple):
         return None
 
     def keys(self, session: Session) -> "Keys":
-        from agent.machine.host import this_host
         from tools.install import kits
         from tools.restore import keys
 
-        if self.kit:
-            return keys.of_kit(kits.read(self.kit, session.output))
-        if not self.keks and KEK_VARIABLE not in os.environ and os.path.exists(this_host().config):
-            return keys.of_machine(this_host())
-        return keys.Keys(required_keys(session, self.keks))
+        return keys.of_kit(kits.read(self.kit, session.output)) if self.kit else keys.of_command(session, self.keks)
 
 
 def _in_backups(session: Session, request: "events_pb2.ReadEventsRequest", copies: _Copies, trace: bool) -> ExitCode:

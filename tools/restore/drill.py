@@ -51,6 +51,8 @@ def drill(
     --stored works like --live. It fails if a restore would refuse the data or skip a damaged copy, or if renamed files
     hide later changes.
 
+    On an installed machine, root needs no --kek.
+
     If the backup has a site file, the step "site" checks that it is valid and that all its secrets are there.
 
     A drill that would not fit into the available memory stops before it loads the backup, with NOT_ENOUGH_MEMORY.
@@ -65,9 +67,8 @@ def drill(
     """
     from datastore.folder_owner import is_folder
     from tools.install import kits
-    from tools.kek_source import required_keys
     from tools.restore.drill_run import Asked, drill_command
-    from tools.restore.keys import Keys, of_kit
+    from tools.restore.keys import of_command, of_kit
 
     if source is not None and (live or endpoint):
         raise InvalidArgument(
@@ -78,4 +79,4 @@ def drill(
     if kit is not None:
         is_stored = source is None or is_folder(source)
         return drill_command(session, Asked(source, of_kit(kits.read(kit, session.output)), endpoint, is_stored))
-    return drill_command(session, Asked(source, Keys(required_keys(session, kek)), endpoint, stored))
+    return drill_command(session, Asked(source, of_command(session, kek), endpoint, stored))

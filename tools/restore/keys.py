@@ -1,9 +1,12 @@
 """The keys of a restore: from a recovery kit, from this machine, or from files that the operator names."""
 
+import os
+from collections.abc import Sequence
 from dataclasses import dataclass
+from pathlib import Path
 
 from agent.machine import sealing
-from agent.machine.host import Host
+from agent.machine.host import Host, this_host
 from cluster.node.bootstrap import CA_FILE, CERTIFICATE_FILE
 from cluster.node.certificates.x509 import identity_of
 from datastore.backup_files import BackupFiles
@@ -13,6 +16,8 @@ from datastore.keys import parse_kek
 from datastore.recipients import OpeningKeys, parse_recovery_key
 from tools.install import kits
 from tools.install.kit_file import BYTES_MAX, CA, KEK, RECOVERY_KEY, Kit
+from tools.kek_source import required_keys, sources
+from tools.session import Session
 from watchword.errors import FailedPrecondition
 
 
@@ -33,6 +38,13 @@ class Keys:
 def of_kit(kit: Kit) -> Keys:
     keys = parse_kek(KEK, kit.files[KEK]), parse_recovery_key(RECOVERY_KEY, kit.files[RECOVERY_KEY])
     return Keys(OpeningKeys(keys), kit.files[CA], kits.cluster_of(kit), kit)
+
+
+def of_command(session: Session, given: Sequence[Path] | None) -> Keys:
+    """The keys that --kek, the environment or the profile names, or else those of an installed machine."""
+    if not sources(given, os.environ, session) and os.path.exists((host := this_host()).config):
+        return of_machine(host)
+    return Keys(required_keys(session, given))
 
 
 def of_machine(host: Host) -> Keys:

@@ -96,7 +96,12 @@ def prepare(request: Request, purpose: Purpose, output: Output, now_ms: int) -> 
         recovered = read(source, request)
     warnings: list[str] = []
     is_test = purpose in {Purpose.DRILL, Purpose.REHEARSAL}
-    if not is_test and recovered.kind != ARCHIVE and (folder := site_folder.folder_of(recovered.state)):
+    folder = site_folder.folder_of(recovered.state)
+    if folder and recovered.kind == ARCHIVE:
+        wants_latest = purpose is not Purpose.DRILL and until == EVERYTHING
+        if wants_latest and request.source and site_folder.is_ahead_of(folder, request.source, recovered.identity):
+            warnings.append(f"the site's backup folder {folder} has later data; to keep it, restore from that folder")
+    elif folder and not is_test:
         output.note(f"Looking for later data in {folder}.")
         recovered, warnings = site_folder.compared_with(folder, recovered, request.keys.opening)
     if until.stamp_ms is not None and until.stamp_ms > now_ms:

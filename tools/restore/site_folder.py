@@ -1,4 +1,4 @@
-"""What the site's backup folder adds to the restore of a single file or of a stopped node.
+"""What the site's backup folder adds to the restore of a single file, a stopped node or another folder.
 
 It gives no reason to refuse that restore, since the operator may have chosen the file because the folder is damaged.
 """
@@ -66,6 +66,13 @@ def compared_with(folder: Path, recovered: Recovered, keys: Opens) -> tuple[Reco
         return recovered, [f"{has_later}; a dry run with that folder as the source shows how much of it is usable"]
     warning = f"{has_later}, up to {moment(latest.state.position.stamp_ms)}; to keep it, restore from that folder"
     return replace(recovered, later=replace(recovered.later, state=latest.state)), [warning]
+
+
+def is_ahead_of(folder: Path, source: Path, identity: Identity) -> bool:
+    """Whether the site's folder has later data than another folder. It is listed first, as both may be one share."""
+    if os.path.abspath(folder) == os.path.abspath(source) or not (ends := _ends_in_time(folder, identity)):
+        return False
+    return max(ends) > max(_ends_in_time(source, identity), default=max(ends))
 
 
 def _ends_in_time(folder: Path, identity: Identity) -> list[tuple[int, int]]:
