@@ -27,11 +27,13 @@ def released_package(version: str) -> Path:
     return next(bases.kept(f"package-{version}", build).glob(f"watchword_{version}_*.deb"))
 
 
-def released_site(lab: Lab, version: str, other_answers: dict[str, str], in_domain: str = "true") -> Site:
+def released_site(
+    lab: Lab, version: str, other_answers: dict[str, str], in_domain: str = "true", base: bases.Base | None = None
+) -> Site:
     """Like `new_site`, but with a file of answers, since the wording of the questions changes between releases."""
     site = Site(lab, domain.start(lab))
     site.dc.run(in_domain)
-    site.install_new_machines(12, released_package(version))
+    site.install_new_machines(12, released_package(version), base=base)
     first = site.machines[0]
     answers = ANSWERS | {"mail.welcome": True, "directory.change_passwords": ""} | other_answers
     first.write("answers.toml", "".join(f"{key} = {json.dumps(each)}\n" for key, each in answers.items() if each))
@@ -47,22 +49,20 @@ def released_site(lab: Lab, version: str, other_answers: dict[str, str], in_doma
 class Backup:
     """A backup that holds a token of bob's, and a code that it has used."""
 
-    FILE = "/share/released.backup"
-
-    def __init__(self, site: Site) -> None:
-        self._site, self.token = site, Token(site.machines[0], "bob")
+    def __init__(self, site: Site, file: str = "/share/released.backup") -> None:
+        self._site, self._file, self.token = site, file, Token(site.machines[0], "bob")
         self._used = self.token.code()
         assert site.gateway.sign_in("bob", lambda: self._used) == ACCEPTED
-        site.machines[0].run(f"watchword backup create {self.FILE}")
+        site.machines[0].run(f"watchword backup create {file}")
 
-    def check_restore(self) -> None:
-        """Replaces all machines by a new one with this checkout's package."""
+    def check_restore(self, source: str | None = None, base: bases.Base | None = None) -> None:
+        """Replaces all machines by a new one with this checkout's package. `source` has arguments of `restore`."""
         site = self._site
         for machine in site.machines:
             machine.remove()
-        site.install_new_machines(12, count=1)
+        site.install_new_machines(12, count=1, base=base)
         (first,) = site.machines
-        typed(first, f"watchword restore {self.FILE} --kit /share/{KIT}", {"": site.passphrase})
+        typed(first, f"watchword restore {source or self._file} --kit /share/{KIT}", {"": site.passphrase})
         assert site.gateway.sign_in("bob", lambda: self._used, [first.address]) == REJECTED
         for _ in range(20):  # a restore skips the codes that the lost machines may have accepted
             self.token.code()
