@@ -32,13 +32,19 @@ async def is_silent(listen: str) -> bool:
 
 
 async def watch(running: Callable[[], Supervised | None]) -> None:
-    """Run until cancelled. It counts checks and not time, so a machine that was paused loses nothing."""
-    missed = 0
+    """Run until cancelled. It counts checks and not time, so a machine that was paused loses nothing.
+
+    Silence counts only after an answer, since a firewall may drop the check.
+    """
+    left = 0
     while True:
         program = running()
-        if program is None or program.problem or not await is_silent(program.plan.listen[0]):
-            missed = 0
-            await asyncio.sleep(CHECK_S)
-        elif (missed := missed + 1) == CHECKS_MAX:
-            missed = 0
-            program.kill("it has not answered for three minutes")
+        if program is None or program.problem:
+            left = 0
+        elif not await is_silent(program.plan.listen[0]):
+            left = CHECKS_MAX
+        elif left:
+            if not (left := left - 1):
+                program.kill("it has not answered for three minutes")
+            continue
+        await asyncio.sleep(CHECK_S)

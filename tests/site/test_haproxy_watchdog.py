@@ -17,9 +17,9 @@ async def test_only_a_listener_that_neither_answers_nor_closes_is_silent(monkeyp
         assert await haproxy_watchdog.is_silent(f"127.0.0.1:{frozen.getsockname()[1]}")
 
 
-async def test_one_answer_begins_the_count_again(monkeypatch):
+async def test_silence_counts_from_the_last_answer(monkeypatch):
     almost = [True] * (haproxy_watchdog.CHECKS_MAX - 1)
-    silences, left_at_kills = [*almost, False, *almost, True, *almost], []
+    silences, left_at_kills = [*almost * 2, False, *almost, False, *almost, True, *almost * 2], []
 
     async def is_silent(_listen):
         return silences.pop(0)
@@ -30,4 +30,4 @@ async def test_one_answer_begins_the_count_again(monkeypatch):
     program = SimpleNamespace(plan=plan, problem="", kill=lambda _: left_at_kills.append(len(silences)))
     with pytest.raises(IndexError):
         await haproxy_watchdog.watch(lambda: program)
-    assert left_at_kills == [len(almost)]
+    assert left_at_kills == [2 * len(almost)]

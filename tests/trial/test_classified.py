@@ -21,6 +21,7 @@ LIVE_ONLY = "only its service, which a trial doesn't run, or a command uses it"
 CONNECTIONS = {
     "agent/acme.py": LIVE_ONLY,
     "agent/floating.py": "loopback, and only with a floating address",
+    "agent/haproxy_watchdog.py": "only this machine's own address",
     "agent/machine/host.py": "sends nothing",
     "agent/machine/network.py": "only with a floating address",
     "agent/probes.py": "confined",
