@@ -73,7 +73,7 @@ class Stubs:
     def __init__(self, endpoint: str, credentials: grpc.ChannelCredentials) -> None:
         target, named = target_of(endpoint)
         options = (*CHANNEL_OPTIONS, ("grpc.default_authority", named)) if named else CHANNEL_OPTIONS
-        runtime.channels.add(opened := grpc.aio.secure_channel(target, credentials, options=options))
+        runtime.use.add(opened := grpc.aio.secure_channel(target, credentials, options=options))
         self.endpoint, self.channel = endpoint, SharingChannel(opened)
         channel = cast("grpc.aio.Channel", self.channel)
         self.authentication = AuthenticationStub(channel)

@@ -3,29 +3,70 @@
 import gc
 import os
 import sys
-from weakref import WeakSet
+import time
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+from weakref import WeakSet, finalize
 
 import grpc.aio
 
 from watchword import errors
 
-# gRPC runs a thread for as long as any channel is in memory, even a closed one.
-channels: WeakSet[grpc.aio.Channel] = WeakSet()
-_inherited: list[grpc.aio.Channel] = []  # they are kept, since gRPC would wait for that thread when the last one goes
+THREAD_NAMES: Final = ("grpc", "event_engine", "lifeguard")  # how the names of gRPC's own threads begin
+ENDING_S: Final = 5.0  # if they run longer, the program has channels of its own
 
 
-def _before_fork() -> None:
-    if channels:
-        gc.collect()
+class _Use:
+    """What this process has started of gRPC, and whether it was forked from one in which that was running."""
+
+    def __init__(self) -> None:
+        # gRPC runs a thread for as long as any channel is in memory, even a closed one.
+        self._channels: WeakSet[grpc.aio.Channel] = WeakSet()
+        self._inherited: list[grpc.aio.Channel] = []  # kept, since gRPC would wait for that thread after the last one
+        self._may_run = self.is_broken = False
+        self._wait_until_s = 0.0
+
+    def add(self, channel: grpc.aio.Channel) -> None:
+        self._channels.add(channel)
+        self._may_run = True
+        finalize(channel, self._note_end)
+
+    def _note_end(self) -> None:
+        self._wait_until_s = time.monotonic() + ENDING_S
+
+    def before_fork(self) -> None:
+        """Let gRPC end if no channel is left. Its other threads do that a moment later, and hold locks until then."""
+        if self._channels:
+            gc.collect()
+        if self._may_run and not self._channels:
+            while (is_running := _has_threads()) and time.monotonic() < self._wait_until_s:
+                time.sleep(0.001)
+            self._may_run = is_running
+
+    def in_child(self) -> None:
+        self._inherited += self._channels
+        self.is_broken |= self._may_run
 
 
+def _has_threads() -> bool:
+    """Whether a thread of gRPC runs. Only Linux tells."""
+    with suppress(OSError):
+        for thread in Path("/proc/self/task").iterdir():
+            with suppress(OSError):  # it has ended
+                if (thread / "comm").read_text(errors="replace").startswith(THREAD_NAMES):
+                    return True
+    return False
+
+
+use: Final = _Use()
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(before=_before_fork, after_in_child=lambda: _inherited.extend(channels))
+    os.register_at_fork(before=use.before_fork, after_in_child=use.in_child)
 
 
 def check_process() -> None:
     """Raise an error that names the way out, unless gRPC can work in this process."""
-    if _inherited:
+    if use.is_broken:
         raise forked()
     gevent = sys.modules.get("gevent.monkey")
     if gevent is not None and gevent.is_module_patched("threading"):

@@ -38,11 +38,13 @@ asyncio.run(client.close())
 """
 OLD, NEW = "blocking.verify('alice')", "BlockingClient(profile).verify('alice')"
 IN_LOOP, FORKED = "asyncio.run(client.verify('alice'))", "CLOSED make the first call after the fork"
+OWN_CHANNEL = "import grpc, watchword.runtime as r; r.ENDING_S = 0.1; own = grpc.insecure_channel('127.0.0.1:1')"
 CASES = {
     "created before a fork": ("fork()", OLD, "True"),
     "used before a fork": (f"{OLD}; fork()", OLD, FORKED),
     "another one was used before a fork": (f"{OLD}; fork()", NEW, FORKED),
     "another one was closed before a fork": (f"{OLD}; blocking.close(); fork()", NEW, "True"),
+    "gRPC outlasts the closed one": (f"{OLD}; {OWN_CHANNEL}; blocking.close(); fork()", NEW, FORKED),
     "a second loop": (IN_LOOP, IN_LOOP, "UNSUPPORTED_RUNTIME use watchword.blocking.BlockingClient"),
     "closed in each loop": ("asyncio.run(once())", "asyncio.run(once())", "True"),
 }
