@@ -3,6 +3,8 @@
 Most of these guards are one condition in a handler, so a mutant replaces that text in the function's source.
 """
 
+import builtins
+import dis
 import inspect
 import re
 import textwrap
@@ -32,6 +34,11 @@ BUDGET = "guesses without a password are limited across users"
 INTRUDER = "intruder.py::test_an_intruder_gains_nothing_beyond_one_proof"
 
 
+def _globals_in(code):
+    own = {each.argval for each in dis.get_instructions(code) if each.opname == "LOAD_GLOBAL"}
+    return own.union(*(_globals_in(each) for each in code.co_consts if inspect.iscode(each)))
+
+
 def editing(function, old, new):
     """A patch that replaces `old` in the source of a function, wherever the function is referred to."""
 
@@ -40,7 +47,10 @@ def editing(function, old, new):
         assert old in source, f"{function.__name__} no longer has {old!r}"
         source = source[re.search("(async )?def ", source).start() :]  # a decorator would register the handler again
         exec(source.replace(old, new), function.__globals__, made)
-        patch.setattr(function, "__code__", made[function.__name__].__code__)
+        code = made[function.__name__].__code__
+        unknown = _globals_in(code) - function.__globals__.keys() - vars(builtins).keys()
+        assert not unknown, f"the module of {function.__name__} no longer has {unknown}"
+        patch.setattr(function, "__code__", code)
 
     return take_out
 
