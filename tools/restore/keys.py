@@ -5,8 +5,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from agent.machine import host as hosts
 from agent.machine import sealing
-from agent.machine.host import Host, this_host
+from agent.machine.host import Host
 from cluster.node.bootstrap import CA_FILE, CERTIFICATE_FILE
 from cluster.node.certificates.x509 import identity_of
 from datastore.backup_files import BackupFiles
@@ -42,7 +43,7 @@ def of_kit(kit: Kit) -> Keys:
 
 def of_command(session: Session, given: Sequence[Path] | None) -> Keys:
     """The keys that --kek, the environment or the profile names, or else those of an installed machine."""
-    if not sources(given, os.environ, session) and os.path.exists((host := this_host()).config):
+    if not sources(given, os.environ, session) and os.path.exists((host := hosts.this_host()).config):
         return of_machine(host)
     return Keys(required_keys(session, given))
 
