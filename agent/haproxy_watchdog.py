@@ -32,7 +32,7 @@ async def is_silent(listen: str) -> bool:
 
 
 async def watch(running: Callable[[], Supervised | None]) -> None:
-    """Run until cancelled. It counts checks and not time, so a machine that was paused loses nothing.
+    """Run until cancelled. It counts checks instead of time, so that pausing the machine causes no restart.
 
     Silence counts only after an answer, since a firewall may drop the check.
     """

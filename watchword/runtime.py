@@ -50,7 +50,7 @@ class _Use:
 
 
 def _has_threads() -> bool:
-    """Whether a thread of gRPC runs. Only Linux tells."""
+    """Whether one of gRPC's threads is running. Always false on systems other than Linux."""
     with suppress(OSError):
         for thread in Path("/proc/self/task").iterdir():
             with suppress(OSError):  # it has ended

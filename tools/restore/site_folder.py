@@ -69,7 +69,10 @@ def compared_with(folder: Path, recovered: Recovered, keys: Opens) -> tuple[Reco
 
 
 def is_ahead_of(folder: Path, source: Path, identity: Identity) -> bool:
-    """Whether the site's folder has later data than another folder. It is listed first, as both may be one share."""
+    """Whether the site's folder has later data than the source.
+
+    The site's folder is listed first, because both paths may lead to the same share, which keeps growing.
+    """
     if os.path.abspath(folder) == os.path.abspath(source) or not (ends := _ends_in_time(folder, identity)):
         return False
     return max(ends) > max(_ends_in_time(source, identity), default=max(ends))

@@ -41,7 +41,7 @@ def upgrade(company: Company, release: str, after_each_step: Callable[[], None] 
         first.run("watchword settings set version_rise_held off")
         site.settle(3)
         more_sign_ins()
-        print(site.status(), first.run("watchword tighten --dry-run"))  # noqa: T201
+        print(site.status(), first.run("watchword tighten --dry-run"))  # noqa: T201 - for review
         first.run("watchword tighten --yes")
         site.settle(3)
         more_sign_ins()
