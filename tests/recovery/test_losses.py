@@ -65,6 +65,20 @@ def test_the_archive_outlasts_vanished_backups_until_they_return_or_are_given_up
     assert not first.exists()
 
 
+def test_damaged_backups_are_kept_until_their_loss_is_acknowledged(site):
+    damaged = site.files(".backup")
+    for each in damaged:
+        each.write_bytes(each.read_bytes()[:-100])
+    site.look()
+    site.wait(2 * HOUR)
+    assert site.loss
+    assert set(damaged) < set(site.files(".backup")), "a damaged backup was pruned, or no new one was written"
+    site.acknowledge()
+    site.look()
+    site.wait(2 * HOUR)
+    assert set(damaged).isdisjoint(site.files(".backup"))
+
+
 def test_an_acknowledgment_is_final_and_covers_no_later_loss(site):
     offline = site.nodes.pop()
     empty(site)

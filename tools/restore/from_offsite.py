@@ -21,7 +21,8 @@ from watchword.errors import InvalidArgument
 def fetched(host: Host, kit: Kit, keys: OpeningKeys, wanted: Wanted, output: Output) -> Iterator[tuple[Path, Fetched]]:
     """A temporary folder of authentic backups and archive files. Raises NodeError, DatastoreError, WatchwordError."""
     if (reader := kit_offsite.reader_in(kit)) is None:
-        raise InvalidArgument("this kit has no account for off-site copies", advice="name the backups as SOURCE")
+        advice = "name the backups, as in `watchword restore FOLDER` or `watchword drill --from FOLDER`"
+        raise InvalidArgument("this kit has no account for off-site copies", advice=advice)
     url = reader.access.options.url
     output.note(f"Fetching the copies from {url}.")
     with tempfile.TemporaryDirectory(prefix="watchword-restore-") as target:
