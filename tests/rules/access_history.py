@@ -382,7 +382,8 @@ class AccessHistory:
     async def import_user(self, name: str) -> None:
         await self.org.add(name, token=False)
         self._books.grant([self._person(name), name])
-        self._in_directory(self._account_of(name))
+        if account := self._account_of(name):  # otherwise, the name still belongs to the user of a deleted account
+            self._in_directory(account)
         await self._judge()
         await self.enroll(name)
 

@@ -9,10 +9,11 @@ __all__ = ["it", "seed"]  # the fixtures
 DENY_CONTRACTORS = [{"name": "No", "applications": ["vpn"], "groups": ["local:Contractors"], "action": "deny"}]
 SKIP_WIKI = [{"name": "Skip", "applications": ["wiki"], "groups": ["directory:Wiki"], "action": "skip"}]
 ONLY_PASSKEYS = [{"name": "Passkeys", "applications": ["shop"], "methods": ["passkey"]}]
+SEEDS = (*range(1, 8), 9)  # each of these histories has all the cases that its test requires
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize(("seed", "steps"), long_except([(0, 25), *((each, 200) for each in range(1, 9))], (0, 25)))
+@pytest.mark.parametrize(("seed", "steps"), long_except([(0, 25), *((each, 200) for each in SEEDS)], (0, 25)))
 async def test_a_random_history(it, steps):
     await it.do(it.enroll, name := it.directory.accounts[0].name)
     await it.do(it.sign_in, name, "wiki")
