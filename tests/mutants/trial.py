@@ -63,7 +63,7 @@ _ROWS = (
         ("is_restored", checks.check_restore, "check_not_trial(recovered.state)", "return"),
         ("mark", "a_trials_data_begins_no_other_cluster", _RAISES),
     ),
-    (("is_continued_as_live", Host.check_not_trial, "if self.is_trial", "if False"), (*_ERASED, "runs a trial")),
+    (("is_continued_as_live", Host.check_not_trial, "if self.is_trial", "if False"), (*_ERASED, "runs a rehearsal")),
     (("leaves_keys", machine.erase, "_overwrite(key)", "pass"), (*_ERASED, "a key stays on the disk")),
 )
 

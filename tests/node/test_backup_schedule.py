@@ -269,10 +269,11 @@ async def test_merging_pauses_while_it_reads_writes_and_verifies(stage: Stage) -
         wall_ms=stage.clock.wall_ms,
         pause=lambda: pauses.append(None),
     )
-    directory.merge()
+    files = directory.merge().files
     merged = max(each.last_index + 1 - each.first_index for each in list_archives(stage.files, PATH, IDENTITY))
     assert merged > 100
-    assert len(pauses) >= 3 * merged / 100, "too few pauses"
+    # Each small file is checked first, with one pause in it and one after it.
+    assert len(pauses) >= 2 * files + 3 * merged / 100, "too few pauses"
 
 
 async def test_files_are_merged_up_to_a_size_and_never_over_a_gap(

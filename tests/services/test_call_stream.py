@@ -94,7 +94,9 @@ def client_of(authority, tmp_path):
     def client(*nodes, name="frontend", attempt_s=20.0):
         addresses = [each.server.address for each in nodes]
         profile = load_profile(write_profile(tmp_path, authority, addresses, authority.leaf(client_uri(name))))
-        return Client(profile, timeout_s=30, policy=FailoverPolicy(attempt_s_max=attempt_s), random=lambda: 0.0)
+        # A hedged attempt would open a second stream, and hide what happens on the first.
+        policy = FailoverPolicy(attempt_s_max=attempt_s, hedge_s=60.0)
+        return Client(profile, timeout_s=30, policy=policy, random=lambda: 0.0)
 
     return client
 
@@ -182,7 +184,7 @@ async def test_a_silent_node_loses_its_stream_and_the_next_one_gets_the_call(nod
         served._answer = lambda _result: None
         other.go_on.set()  # the first node stays silent on a new stream, too, if the other is slow to connect
         await client.verify("slow", "1", request_id="r")
-        assert stream.is_retired, "calls would pile up"
+        assert (await asyncio.wait({stream.reader}, timeout=10))[0], "calls would pile up"
         await until(lambda: served not in node.streams._streams)
     assert other.seen[0][0] == "r"
 
