@@ -18,6 +18,7 @@ from datastore.backup_files import BackupFiles
 from datastore.files import RealFiles
 from datastore.keys import load_kek_file
 from datastore.recipients import OpeningKeys
+from tests.support.end_to_end.json_output import watchword
 from tests.support.end_to_end.running import Cluster
 
 Start = Callable[..., Cluster]
@@ -83,11 +84,11 @@ def test_create_and_prune(start: Start, backups: Path, tmp_path: Path) -> None:
     assert index_of(cluster, target) > first
     assert len(found) > 1, "no run was killed after the new backup had its name"
 
-    # Several backups, of which one must remain; restored after each kill.
-    kept = shutil.copytree(backups, tmp_path / "kept", ignore=shutil.ignore_patterns(".*", "*.verified"))
-    for number in range(3):
-        shutil.copy(cluster.node(1) / "mfa.data", kept / f"older-{number}.backup")
-    newest = index_of(cluster, kept / "the.backup")
+    # Several backups with automatic names, of which one must remain; restored after each kill.
+    (kept := tmp_path / "kept").mkdir(mode=0o700)
+    for _ in range(4):
+        watchword(cluster, "backup", "create", str(kept))
+    newest = max(index_of(cluster, each) for each in kept.glob("*.backup"))
     made_anew(kept, backups)
     lefts = set()
     for _ in each_kill(
@@ -97,7 +98,7 @@ def test_create_and_prune(start: Start, backups: Path, tmp_path: Path) -> None:
         lefts.add(len(left))
         assert max(index_of(cluster, each) for each in left) == newest
         made_anew(kept, backups)
-    assert [path.name for path in backups.glob("*.backup")] == ["the.backup"]
+    assert [index_of(cluster, each) for each in backups.glob("*.backup")] == [newest]
     assert lefts >= {2, 3, 4}
 
 
