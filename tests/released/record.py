@@ -92,6 +92,8 @@ def fill(directory: Path) -> None:
     run("rules apply rules.toml --yes")
     run("application add limited --radius 192.0.2.10 --permitted-group local:vpn")
     run("api-key add script --role auditor")
+    run("client add pages --role frontend --role sessions")
+    run("settings set disconnects_max 7")
     for user in ("anna", "dora"):
         run(f"pin set {user}", f"{PIN}\n")
     run("settings set oath_pin required")
