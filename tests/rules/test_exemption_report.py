@@ -51,22 +51,23 @@ async def with_site(org: Organization, *, forwards: bool = True, **applications:
 
 async def report(org: Organization, *applications: str) -> list[dict[str, str]]:
     page = await org.operator.get_report(console.GetReportRequest(kind=console.REPORT_KIND_EXEMPTIONS))
-    rows = (dict(zip(page.columns, each.cells, strict=True)) for each in page.rows)
+    rows = (dict(zip(page.columns, e.cells, strict=True), named=" ".join(e.user_ids)) for e in page.rows)
     return [each for each in rows if each["application"] in applications and each["cause"] != "any_application"]
 
 
 async def counts(org: Organization, application: str) -> dict[str, int]:
-    """It also checks that the report of exempt users, read in small pages, names as many users in each row."""
+    """It also checks that the report of exempt users, read in small pages, agrees with each row's count and names."""
     request, named = console.GetReportRequest(kind=console.REPORT_KIND_EXEMPT_USERS, page_size=3), []
     while True:
         page = await org.operator.get_report(request)
-        named += [tuple(each.cells[1:4]) for each in page.rows]
+        named += [tuple(each.cells[1:5]) for each in page.rows]
         request.page_token = page.next_page_token
         if not request.page_token:
             break
     rows = await report(org, application)
     for each in (each for each in rows if each["cause"] != "service_accounts"):
-        assert named.count((application, each["cause"], each["rule"])) == int(each["users"])
+        users = [user for *exemption, user in named if exemption == [application, each["cause"], each["rule"]]]
+        assert (len(users), " ".join(users[: exemption_report.NAMED_MAX])) == (int(each["users"]), each["named"])
     return {each["cause"]: int(each["users"]) for each in rows}
 
 
@@ -164,8 +165,8 @@ async def test_a_row_has_the_rule_with_its_condition_and_its_end(org: Organizati
     until_ms = org.node.state.access_rules.rules[2].until_ms
     condition = "groups: sales; hours: daily 03:00-03:01 UTC; networks: 192.0.2.0/24"
     assert [[*each.values()][1:] for each in await report(org, "vpn", "entra")] == [
-        ["skip", "Office", "3", "no", condition, str(until_ms), "0", "one_factor"],
-        ["allow", "Rollout", "1", "no", "", "0", "0", "one_factor"],
+        ["skip", "Office", "3", "no", condition, str(until_ms), "0", "one_factor", "anna ben dora"],
+        ["allow", "Rollout", "1", "no", "", "0", "0", "one_factor", "dora"],
     ]
     await org.add("dora")
     assert await counts(org, "vpn") == await counts(org, "*") == {"skip": 3, "allow": 0}, "the next new user has it"

@@ -293,9 +293,10 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         page = _of_trail(
             exemption_report.COLUMNS, rows[int(first) : end], following, uses.page, state.position.stamp_ms
         )
-        for row in page.rows:
-            exemption, most = tuple(row.cells[:3]), exemption_report.NAMED_MAX
-            row.user_ids.extend(await asyncio.to_thread(exemption_report.users_of, found, exemption, most))
+        shown = [tuple(row.cells[:3]) for row in page.rows]
+        named = await asyncio.to_thread(exemption_report.named_users, found, shown)
+        for row, user_ids in zip(page.rows, named, strict=True):
+            row.user_ids.extend(user_ids)
         return page
 
     async def GetReport(self, request: messages.GetReportRequest, context: Context) -> messages.GetReportResponse:

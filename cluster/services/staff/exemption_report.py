@@ -1,7 +1,7 @@
 """The report of exemptions: every way in without a second factor, with its uses from the audit trail."""
 
 from collections import Counter
-from collections.abc import Generator, Iterator, Mapping
+from collections.abc import Generator, Iterable, Iterator, Mapping
 from dataclasses import replace
 from heapq import nsmallest
 from ipaddress import ip_network
@@ -13,7 +13,7 @@ from cluster.services.audit.event_source import EventPage, EventRecord, PagedEve
 from cluster.services.rules.applications import Options
 from cluster.services.rules.exemption_causes import ANY_APPLICATION, CAUSES, OFFLINE, RISKS
 from cluster.services.rules.exemptions import OTHER_APPLICATIONS, Reach, Way
-from cluster.services.rules.population import Side
+from cluster.services.rules.population import Side, Users
 from cluster.services.rules.rule_file import schedule_text
 from cluster.services.site.file_facts import display_name_of, texts_of
 from cluster.services.staff.reports import Cells
@@ -92,11 +92,23 @@ def rows_of(side: Side, found: Mapping[str, Mapping[Way, Reach]], uses: Uses) ->
             )
 
 
-def users_of(found: Mapping[str, Mapping[Way, Reach]], exemption: Cells, limit: int, after: str = "") -> list[str]:
-    """The first users, by name, who have an exemption. That is given as its application, cause and rule."""
+def named_users(found: Mapping[str, Mapping[Way, Reach]], exemptions: Iterable[Cells]) -> list[list[str]]:
+    """The first users of each exemption. Exemptions share their lists of users, so each list is searched only once."""
+    users = [_users_with(found, each) for each in exemptions]
+    lists = {id(keys): keys for keys in chain(*users)}
+    heads = {identity: nsmallest(NAMED_MAX, keys) for identity, keys in lists.items()}
+    return [_first_names([heads[id(keys)] for keys in each], NAMED_MAX) for each in users]
+
+
+def _users_with(found: Mapping[str, Mapping[Way, Reach]], exemption: Cells) -> Users:
+    """An exemption is given as its application, cause and rule."""
     name, *way = exemption
-    reach, last = found["" if name == OTHER_APPLICATIONS else name].get(Way(*way), Reach()), after.encode()
-    return [each.decode() for each in nsmallest(limit, (key for key in chain(*reach.keys) if key > last))]
+    return found["" if name == OTHER_APPLICATIONS else name].get(Way(*way), Reach()).keys
+
+
+def _first_names(users: Users, limit: int, after: str = "") -> list[str]:
+    last = after.encode()
+    return [each.decode() for each in nsmallest(limit, (key for key in chain(*users) if key > last))]
 
 
 def user_rows(found: Mapping[str, Mapping[Way, Reach]], only: Cells, after: Cells, limit: int) -> list[Cells]:
@@ -106,7 +118,7 @@ def user_rows(found: Mapping[str, Mapping[Way, Reach]], only: Cells, after: Cell
     for each in sorted(every, key=_place):
         if only in ((), each[1:]) and (not after or _place(each) >= _place(after[:-1])):
             last = after[-1] if each == after[:-1] else ""
-            rows += ((*each, user_id) for user_id in users_of(found, each[1:], limit - len(rows), last))
+            rows += ((*each, name) for name in _first_names(_users_with(found, each[1:]), limit - len(rows), last))
     return rows
 
 
