@@ -7,6 +7,7 @@ A systemd unit has no arguments: its standard input has an `Order` with the mode
 """
 
 import ctypes
+import faulthandler
 import os
 import signal
 import sys
@@ -142,4 +143,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    faulthandler.enable()
     main()

@@ -3,6 +3,7 @@
 Modules are imported when a command needs them, so that `verify` and `--help` start at once.
 """
 
+import faulthandler
 import gc
 import importlib
 import os
@@ -296,6 +297,8 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def main() -> NoReturn:
+    # A fatal signal logs the files and lines of each thread's stack, without any values.
+    faulthandler.enable(2)
     gc.set_threshold(NEW_OBJECTS)
     sys.modules.update(dict.fromkeys(UNUSED_MODULES))  # type: ignore[arg-type]  # None makes an import fail
     for stream in (sys.stdout, sys.stderr):

@@ -6,6 +6,7 @@ This is the only module that uses the library. Commands arrive on standard input
 """
 
 import asyncio
+import faulthandler
 import logging
 import re
 import sys
@@ -512,4 +513,5 @@ async def serve(begin: messages.Begin, ca_file: Path | None, reader: asyncio.Str
 
 
 if __name__ == "__main__":
+    faulthandler.enable()
     uvloop.run(main())

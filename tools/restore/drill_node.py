@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import ctypes
+import faulthandler
 import os
 import secrets
 import signal
@@ -132,4 +133,5 @@ def main(parent: int, configuration: str) -> int:
 
 
 if __name__ == "__main__":
+    faulthandler.enable()
     sys.exit(main(int(sys.argv[1]), sys.argv[2]))

@@ -6,7 +6,8 @@ A table maps keys to packed records. Both are bytes, which take little memory an
 from bisect import bisect_left, insort
 from collections.abc import Iterator, Mapping, Sequence
 from enum import Enum, auto
-from typing import Any, Final, Generic, TypeVar
+from functools import cache
+from typing import Any, Final, Generic, TypeVar, cast
 
 import msgspec
 from msgspec.structs import astuple
@@ -109,7 +110,7 @@ class Table(Generic[R]):
         self.unpacked = unpacked
         self.later_fields = later_fields
         self._later_inner_fields = later_inner_fields
-        self._later_defaults = getattr(record, "__struct_defaults__", ())[-later_fields:] if later_fields else ()
+        self._later_defaults = _last_defaults(cast("type", record), later_fields) if later_fields else ()
 
     def encode(self, record: R) -> bytes:
         """Pack a record. Later fields are left out while they have their defaults, so that older nodes can read it."""
@@ -118,8 +119,14 @@ class Table(Generic[R]):
             return _encoder.encode(record)
         fields = _without(record, self._later_defaults)
         if inner:
-            fields = ([_without(each, each.__struct_defaults__[-inner:]) for each in fields[0]], *fields[1:])
+            fields = ([_without(each, _last_defaults(each.__class__, inner)) for each in fields[0]], *fields[1:])
         return _encoder.encode(fields)
+
+
+@cache
+def _last_defaults(record: Any, count: int) -> tuple[Any, ...]:
+    """The default values of the last `count` fields of a record type."""
+    return tuple(field.default for field in msgspec.structs.fields(record)[-count:])
 
 
 def _without(record: msgspec.Struct, defaults: tuple[Any, ...]) -> tuple[Any, ...]:
