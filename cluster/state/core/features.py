@@ -109,3 +109,6 @@ OWN_SIGNED_IN: Final = 11  # a client displaces only its own records of the name
 EXACT_DISCONNECTS: Final = 11  # shared names are not sent, and a sign-in spares only its own gateway or session
 SPENT_SESSIONS: Final = 11  # a session that can no longer sign in is kept for its sign-out
 LEAVERS_BY_ID: Final = 11  # only an account that has disabled an unmatched user enables or adopts that user
+
+# Version 12, release 0.8.0
+SITE_OPTIONS_AFTER_0_7: Final = 12  # the site file may have options that release 0.7.0 doesn't know
