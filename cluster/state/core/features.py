@@ -112,3 +112,6 @@ LEAVERS_BY_ID: Final = 11  # only an account that has disabled an unmatched user
 
 # Version 12, release 0.8.0
 SITE_OPTIONS_AFTER_0_7: Final = 12  # the site file may have options that release 0.7.0 doesn't know
+BLIND_ANSWERS: Final = 12  # no answer tells a right code or PIN from a wrong one unless the guess counts
+NEW_METHOD_NOTICES: Final = 12  # an enrolled user is told of each new method, whoever has added it
+UNDONE_DEPARTURES: Final = 12  # a user who is permitted again is no longer disconnected
