@@ -57,7 +57,8 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
         old, new = stored.stored(name), stored.answer(*PRINTED[name].split())
         if name == "staff":  # a report may gain columns, and some clusters got these afterward
             new["columns"] = new["columns"][: len(old["columns"])]
-            new["rows"] = [row for row in new["rows"] if row["who"] not in {"vpn", "hanna", "till"}]
+            later = {"vpn", "hanna", "till", *(["pages"] if has_wiki else [])}
+            new["rows"] = [row for row in new["rows"] if row["who"] not in later]
         if name == "carla" and has_saml:  # she joined this group afterward
             new["groups"].remove("local:Berlin")
         if name == "site":
@@ -164,7 +165,9 @@ def test_a_folder_that_an_early_release_writes_is_restored(stored: StoredCluster
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("version", "archive"), [("0.5.0", "cluster-oidc"), ("0.6.0", "cluster-program")])
+@pytest.mark.parametrize(
+    ("version", "archive"), [("0.5.0", "cluster-oidc"), ("0.6.0", "cluster-program"), ("0.7.0", "cluster-break-in")]
+)
 def test_a_released_backup_folder_is_restored_with_its_archive(stored: StoredCluster, tmp_path: Path) -> None:
     cluster, node = stored.directory / "cluster", tmp_path / "restored"
     stored.answer(
