@@ -107,7 +107,11 @@ class BackupFiles(RealFiles):
         at(path, super().remove)
 
     def sync_directory(self, path: str) -> None:
-        in_folder(path, partial(super().sync_directory, path))
+        try:
+            in_folder(path, partial(super().sync_directory, path))
+        except StorageFailed as error:
+            if error.errno not in {errno.EINVAL, errno.ENOTSUP, errno.ENOSYS}:  # some shares don't support it
+                raise
 
 
 def retry_if_removed(read: Callable[[], T]) -> T:

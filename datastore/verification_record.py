@@ -8,7 +8,7 @@ import contextlib
 import hashlib
 import os
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -19,7 +19,16 @@ __all__ = ["SUFFIX", "VerificationRecord", "read_record", "record_path", "remove
 
 SUFFIX: Final = ".verified"
 RECORD_BYTES_MAX: Final = 4096
+TAKEOVERS_MAX: Final = 90  # these fit into a record
 _READ_BYTES: Final = 1024 * 1024
+
+
+class Takeover(NamedTuple):
+    """A restore or failover, which began the incarnation `counter` with the data of `from_counter`."""
+
+    from_counter: int
+    counter: int
+    at_ms: int
 
 
 class VerificationRecord(msgspec.Struct, frozen=True):
@@ -35,6 +44,8 @@ class VerificationRecord(msgspec.Struct, frozen=True):
     verified_ms: int
     opened: bool
     scheduled: bool = False  # a node made it by its schedule, which no other backup postpones
+    requested: bool = False  # an operator has asked the nodes for it
+    takeovers: tuple[Takeover, ...] = ()  # those that have led to it, so that pruning needs no key to know them
 
 
 def record_path(path: str) -> str:

@@ -32,10 +32,10 @@ from cluster.node.service_manager import ServiceManager
 from connectors.configuration import load_options, read_private
 from datastore.archive_directory import ArchiveFile, list_archives, reach
 from datastore.backup_files import BackupFiles, retry_if_removed
+from datastore.backup_names import parse_backup_name
 from datastore.errors import DatastoreError, NotFound, StorageFailed
 from datastore.generations import data_file_place
 from datastore.header import Identity, header_of
-from datastore.retention import parse_backup_name
 from frontends.site.offsite import OffsiteOptions
 
 FOLDER_FILE: Final = "folder"  # beside the options; the agent writes the path of the node's backups there

@@ -1,35 +1,53 @@
 """Names of backups, and which backups are kept."""
 
-import random
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from datastore.archive_directory import ArchiveFile, BackupFile, Holding
-from datastore.retention import (
-    DatedBackup,
-    KeepNumbers,
-    backup_name,
-    parse_backup_name,
-    surplus,
-    surplus_by_incarnation,
-    unneeded_archives,
-)
+from datastore.backup_names import backup_name, parse_backup_name
+from datastore.header import Identity
+from datastore.retention import Evidence, KeepNumbers, Reason, plan_pruning
+from datastore.verification_record import Takeover
 from tests.support.datastore.sample import IDENTITY
 
 NOON = datetime(2026, 3, 1, 12, 30, tzinfo=UTC)
+THREE_DAYS = KeepNumbers(0, 3, 0, 0)
 
 
-def dated(*ages: timedelta) -> list[DatedBackup]:
-    backups = [DatedBackup(int((NOON - age).timestamp() * 1000), 7, f"b{number}") for number, age in enumerate(ages)]
-    return random.Random(1).sample(backups, len(backups))
+def ago_ms(days):
+    return int((NOON - timedelta(days=days)).timestamp() * 1000)
 
 
-def kept(backups: list[DatedBackup], keep: KeepNumbers, verified: str | None = "b0") -> list[str]:
-    gone = {backup.path for backup in surplus(backups, keep, verified)}
-    return sorted((backup.path for backup in backups if backup.path not in gone), key=lambda name: int(name[1:]))
+def incarnation(ages_days, counter=1):
+    """Backups of these ages in the order of the log, each followed by an archive file."""
+    identity, places = Identity(IDENTITY.cluster_id, counter, "ab" * 16), [*enumerate(ages_days, 1)]
+    backups = (BackupFile(index, backup_name(identity, index, ago_ms(days)), ("key",)) for index, days in places)
+    archives = (ArchiveFile(index + 1, index + 1, f"{counter}-after-{index}") for index, _ in places)
+    return Holding(counter, "abababab", tuple(archives), tuple(backups))
+
+
+def deleted(holdings, keep, **evidence):
+    plan = plan_pruning(holdings, keep, Evidence(**{"verified": holdings[-1].backups[-1].path} | evidence))
+    assert plan.keys() == {it.path for each in holdings for it in (*each.backups, *each.archives)}
+    return {path for path, reason in plan.items() if reason.deletes}
+
+
+def kept(own, keep, **evidence):
+    """The places of the backups that stay, where the newest is 0."""
+    gone = deleted([own], keep, **evidence)
+    return [place for place, each in enumerate(reversed(own.backups)) if each.path not in gone]
+
+
+def pruned_after_each_backup(whole, keep):
+    left = ()
+    for backup in whole.backups:
+        gone = deleted([own := replace(whole, archives=(), backups=(*left, backup))], keep)
+        yield (left := [each for each in own.backups if each.path not in gone])
 
 
 def test_a_name_has_cluster_incarnation_index_and_time() -> None:
@@ -45,88 +63,88 @@ def test_other_names_are_not_parsed(name: str) -> None:
     assert parse_backup_name(name) is None
 
 
-def test_the_newest_backup_of_each_of_the_latest_hours_is_kept() -> None:
-    backups = dated(*(timedelta(minutes=20 * number) for number in range(12)))  # 12:30, 12:10, 11:50, …
-    assert kept(backups, KeepNumbers(3, 0, 0, 0)) == ["b0", "b2", "b5", "b8", "b9"]  # b9 is three hours old
+def test_the_newest_backup_of_each_of_the_latest_hours_is_kept():
+    own = incarnation(number / 72 for number in range(11, -1, -1))  # …, 11:50, 12:10, 12:30
+    assert kept(own, KeepNumbers(3, 0, 0, 0)) == [0, 2, 5, 8, 9]  # the last is three hours old
 
 
-def test_days_weeks_and_months_are_kept_too() -> None:
-    backups = dated(*(timedelta(days=number) for number in range(100)))
-    assert kept(backups, KeepNumbers(1, 3, 0, 0)) == ["b0", "b1", "b2", "b3"]
-    assert kept(backups, KeepNumbers(0, 0, 3, 0)) == ["b0", "b7", "b14", "b20", "b21"]  # 1 March 2026 is a Sunday
-    assert kept(backups, KeepNumbers(0, 0, 0, 3)) == [
-        "b0",
-        "b1",
-        "b29",
-        "b92",
-        "b93",
-    ]  # 1 March, 28 February, 31 January
-    assert kept(backups, KeepNumbers(1, 3, 2, 3)) == ["b0", "b1", "b2", "b7", "b29", "b92", "b93"]
+def test_days_weeks_and_months_are_kept_too():
+    own = incarnation(range(99, -1, -1))
+    assert kept(own, KeepNumbers(1, 3, 0, 0)) == [0, 1, 2, 3]
+    assert kept(own, KeepNumbers(0, 0, 3, 0)) == [0, 7, 14, 20, 21]  # March 1, 2026 is a Sunday
+    assert kept(own, KeepNumbers(1, 3, 2, 3)) == [0, 1, 2, 7, 29, 60, 91, 92, 93]
 
 
-def test_the_newest_verified_backup_is_always_kept() -> None:
-    backups = dated(*(timedelta(hours=number) for number in range(9)))
-    assert kept(backups, KeepNumbers(0, 0, 0, 0), "b3") == ["b3"]
-    assert kept(backups, KeepNumbers(2, 0, 0, 0), "b5") == ["b0", "b1", "b2", "b5"]
+def test_the_newest_verified_backup_is_always_kept_and_without_one_all_are():
+    own = incarnation(range(8, -1, -1))
+    assert kept(own, KeepNumbers(0, 0, 0, 0), verified=own.backups[-4].path) == [3]
+    assert deleted([own], KeepNumbers(0, 0, 0, 0), verified=None) == set()
 
 
-def test_without_a_verified_backup_none_is_removed() -> None:
-    assert surplus(dated(*(timedelta(hours=number) for number in range(9))), KeepNumbers(0, 0, 0, 0), None) == []
+def test_ten_manual_backups_are_kept():
+    own = incarnation(number / 1440 for number in range(20, -1, -1))
+    assert kept(own, THREE_DAYS, manual={each.path for each in own.backups[:-1]}) == [*range(11), 20]
 
 
-@given(
-    hours=st.lists(st.integers(0, 5000), min_size=1, max_size=40),
-    keep=st.builds(KeepNumbers, *(st.integers(0, 5) for _ in range(4))),
-    later=st.integers(0, 800),
-)
-def test_a_surplus_backup_stays_surplus(hours: list[int], keep: KeepNumbers, later: int) -> None:
-    """So frequent pruning keeps the same backups as pruning once, and a crash in between does no harm."""
-    backups = sorted(DatedBackup(hour * 3_600_000, 1, f"b{number}") for number, hour in enumerate(hours))
-    newest = backups[-1].path
-    gone = surplus(backups, keep, newest)
-    assert newest not in {backup.path for backup in gone}
-    assert gone == sorted(gone)
-    left = [backup for backup in backups if backup not in gone]
-    assert surplus(left, keep, newest) == []
-    more = DatedBackup((max(hours) + later) * 3_600_000, 1, "later")
-    assert set(surplus([*left, more], keep, "later")) <= set(surplus([*backups, more], keep, "later"))
+def test_a_long_pause_counts_as_one_unit():
+    assert kept(incarnation([404, 403, 402, 401, 400, 0]), THREE_DAYS) == [0, 1, 2, 3]
 
 
-def test_an_earlier_incarnation_keeps_its_own_backups_for_a_limited_time() -> None:
-    """If a restore went wrong, the next one begins from the incarnation before it."""
-    before = sorted(dated(*(timedelta(minutes=number) for number in range(40, 80))))
-    after = sorted(dated(*(timedelta(minutes=number) for number in range(3))))
-    keep = KeepNumbers(2, 0, 0, 0)
-    gone = surplus_by_incarnation([before, after], keep, after[-1])
-    assert [backup for backup in after if backup not in gone] == [after[0], after[-1]]
-    left = [backup for backup in before if backup not in gone]
-    assert left[-1] == before[-1], "the newest one of the earlier incarnation"
-    much_later = DatedBackup(after[-1].created_ms + 2 * 3_600_000, 9, "later")
-    assert set(surplus_by_incarnation([left, [much_later]], keep, much_later)) == set(left)
+@pytest.mark.parametrize("wrong_days", [-9000, 9000])
+@pytest.mark.parametrize("place", range(4))
+def test_one_wrong_date_deletes_no_other_file(wrong_days, place):
+    ages = [2, 1, 0]
+    ages.insert(place, wrong_days)
+    own = incarnation(ages)
+    assert deleted([own], THREE_DAYS) <= {own.backups[place].path}
 
 
-def test_archive_files_are_removed_with_the_backups_that_they_continue() -> None:
-    archives = tuple(ArchiveFile(first, first + 9, f"a{first}") for first in (1, 11, 21, 31))
-    holding = Holding(1, "2d2d2d2d", archives, (BackupFile(5, "b5"), BackupFile(20, "b20"), BackupFile(33, "b33")))
-    assert unneeded_archives(holding) == []
-    assert [archive.path for archive in unneeded_archives(holding, ["b5"])] == ["a1", "a11"]
-    assert [archive.path for archive in unneeded_archives(holding, ["b5", "b20"])] == ["a1", "a11", "a21"]
-    assert unneeded_archives(holding, ["b5", "b20", "b33"]) == []
+def test_a_backup_from_the_future_expires_with_those_after_it():
+    assert kept(incarnation([-9000, 3, -9000, 2, 1, 0]), THREE_DAYS) == [0, 1, 2, 3, 4]
 
 
-@given(pauses_min=st.lists(st.integers(1, 3000), max_size=60), hours=st.integers(0, 23), days=st.integers(1, 5))
-def test_pruning_never_shortens_the_reach_within_the_retention(pauses_min: list[int], hours: int, days: int) -> None:
-    left = [DatedBackup(0, 0, "first")]
-    for number, pause_min in enumerate(pauses_min):
-        left.append(newest := DatedBackup(left[-1].created_ms + pause_min * 60_000, 1, f"b{number}"))
-        left = sorted({*left} - {*surplus(left, KeepNumbers(hours, days, 0, 0), newest.path)})
-        assert left[0].created_ms <= max(0, newest.created_ms - days * 86_400_000), "an earlier time is lost"
-        assert len(left) <= hours + days + 2
+def test_another_incarnation_stays_whole_until_its_last_use_has_expired():
+    first, second = incarnation([902, 901.1, 901, 900]), incarnation([5, 4, 3], 2)
+    assert deleted([first, incarnation([2, 1, 0], 2)], THREE_DAYS) == set()
+    holdings = [first, second, incarnation([2, 1, 0], 3)]
+    assert deleted(holdings, THREE_DAYS) == {each.path for each in (*first.backups, *first.archives)}
+    assert deleted(holdings, THREE_DAYS, takeovers=[Takeover(1, 3, ago_ms(2))]) == set()
+    assert deleted(holdings, THREE_DAYS, running=[first.name]) == set()
+    assert deleted(holdings, THREE_DAYS, loss_ms=ago_ms(1)) == set()
 
 
-def test_the_oldest_backup_ages_out() -> None:
-    left: list[DatedBackup] = []
-    for day in range(900):
-        left.append(DatedBackup(day * 86_400_000, day, f"b{day}"))
-        left = sorted({*left} - {*surplus(left, KeepNumbers(), f"b{day}")})
-        assert day - left[0].index <= 15 * 31
+def test_archive_files_expire_with_their_backups_unless_one_cannot_be_read():
+    own = incarnation(range(5, -1, -1))
+    backups = {each.path for each in own.backups[:2]}
+    assert deleted([own], THREE_DAYS) == {*backups, "1-after-1", "1-after-2"}
+    assert deleted([own], THREE_DAYS, has_unreadable=True) == backups
+
+
+@given(ages=st.lists(st.floats(0, 9), min_size=2, max_size=20), chance=st.randoms())
+def test_missing_backups_cost_no_archive_file_within_the_retention(ages, chance):
+    ages = [*sorted(ages, reverse=True), 0]
+    cut = chance.randrange(len(ages))
+    whole = [incarnation(ages[:cut]), incarnation(ages[cut:], 2)]
+    present = {whole[1].backups[-1], *(it for each in whole for it in each.backups if chance.random() < 0.5)}
+    gone = deleted([replace(each, backups=tuple(sorted(present & {*each.backups}))) for each in whole], THREE_DAYS)
+    archives = (it.path for each in whole for it in each.archives)
+    assert all(end > 2.99 for path, end in zip(archives, [*ages[1:], 0], strict=True) if path in gone)
+
+
+@given(ages_min=st.sets(st.integers(0, 30_000), max_size=60), hours=st.integers(0, 23), days=st.integers(1, 5))
+def test_pruning_never_shortens_the_reach_within_the_retention(ages_min, hours, days):
+    ages = sorted(ages_min, reverse=True)
+    for left in pruned_after_each_backup(incarnation(each / 1440 for each in ages), KeepNumbers(hours, days, 0, 0)):
+        assert left[0].index == 1 or ages[left[0].index - 1] - ages[left[-1].index - 1] >= days * 1440
+        assert len(left) <= hours + 2 * days + 3
+
+
+def test_the_oldest_backup_ages_out():
+    for left in pruned_after_each_backup(incarnation(range(900, 0, -1)), KeepNumbers()):
+        assert left[-1].index - left[0].index <= 14 * 31
+
+
+def test_the_manual_has_every_rule_in_the_same_order():
+    manual = (Path(__file__).parents[2] / "docs/backup-reference.md").read_text().lower()
+    places = [manual.index(f"| {each.value}") for each in Reason]
+    assert places == sorted(places)

@@ -33,7 +33,7 @@ _ROWS = (
     ),
     (
         "pruning_widens_a_gap",
-        retention.irreplaceable,
+        retention._find_irreplaceable,
         "not is_reached or ",
         "",
         "losses.py::test_one_changed_bit_makes_a_gap_that_pruning_does_not_widen",
@@ -41,7 +41,7 @@ _ROWS = (
     ),
     (
         "manual_backup_postpones",
-        BackupSchedule._is_due,
+        BackupSchedule._due_in_s,
         "seen.scheduled.created_ms",
         "seen.newest.created_ms",
         "losses.py::test_manual_backups_do_not_postpone_the_schedule",

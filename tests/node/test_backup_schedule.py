@@ -12,11 +12,12 @@ from cluster.node.backup.problems import describe
 from cluster.node.backup.schedule import AFTER_THE_LEADER_S, DAMAGED, FAILING, HANGING, NOT_PRUNED, OVERDUE
 from datastore.archive import archive_name, verify_archive
 from datastore.archive_directory import list_archives, list_directory
+from datastore.backup_names import parse_backup_name
 from datastore.datafile import verify_data_file
 from datastore.errors import Damaged, StorageFailed
 from datastore.header import Identity
 from datastore.keys import KeyRing, new_kek
-from datastore.retention import KeepNumbers, parse_backup_name
+from datastore.retention import KeepNumbers
 from datastore.verification_record import read_record
 from tests.support.long import long_except
 from tests.support.node.archive_stage import EVERY_S, IDENTITY, KEYS, PATH, Node, Stage, run_nodes
@@ -238,7 +239,7 @@ async def test_archive_files_of_another_cluster_are_kept(stage: Stage) -> None:
         directory(each).write_entries(stage.entries, bytes(32))
     own = directory(identity)
     newest = own.write_backup(Node(stage, 1).freeze())
-    pruned = own.prune(KeepNumbers(), newest)
+    pruned = own.prune(KeepNumbers(0, 0, 0, 0), newest)
     assert (pruned.backups, pruned.archives) == (0, 1)
     assert stage.files.exists(f"{PATH}/{archive_name(old, 1, 5)}")
     assert not stage.files.exists(f"{PATH}/{archive_name(own_old, 1, 5)}")
@@ -414,3 +415,35 @@ async def test_a_failed_sync_is_no_backup() -> None:
     node.run(60)
     assert backups(stage) == [5]
     assert node.problems.found == {}
+
+
+@pytest.mark.parametrize("doubt", ["clock", "lease", None])
+async def test_a_node_prunes_only_with_the_lease_and_a_trusted_clock(stage: Stage, doubt) -> None:
+    node = full_directory(stage)
+    before, archives = {*backups(stage)}, list_archives(stage.files, PATH, IDENTITY)
+    node.trusts_clock, stage.lease = doubt != "clock", "another" if doubt == "lease" else None
+    node.archiver.wants_backup = True
+    run_nodes(stage, [node], 2, stage.commit)
+    assert {*backups(stage)} - before
+    assert (before < {*backups(stage)}) == bool(doubt)
+    assert len(list_archives(stage.files, PATH, IDENTITY)) < len(archives), "merging goes on"
+
+
+async def test_a_directory_that_fails_to_sync_gets_no_flood_of_backups(stage: Stage, monkeypatch) -> None:
+    def refuse(path: str) -> None:
+        raise StorageFailed(path, "sync", OSError(5, "no"))
+
+    monkeypatch.setattr(stage.files, "sync_directory", refuse)
+    run_nodes(stage, [node := Node(stage, 1, leads=True)], 90, stage.commit)
+    assert len(backups(stage)) == 1
+    assert node.logged(FAILING)
+
+
+async def test_a_backup_from_the_future_delays_no_backup_when_its_date_arrives(stage: Stage) -> None:
+    stage.commit(5)
+    node = Node(stage, 1, leads=True)
+    node.archiver._directory.write_backup(node.freeze(), stage.clock.wall_ms() + int(1500 * EVERY_S))
+    for count in (1, 2, 3):
+        run_nodes(stage, [node], 2, stage.commit)
+        assert node.schedule.written_count == count
+        stage.clock.seconds += EVERY_S

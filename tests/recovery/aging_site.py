@@ -118,14 +118,21 @@ class AgingSite:
         self.problems = Problems(self.clock.wall_ms)
         self.nodes = [self._node(each, leads=not place) for place, each in enumerate(members_of(self.state))]
 
-    def _node(self, member_id, leads):
+    def add_wrong_clock(self, ahead_s, is_noticed):
+        """Add a follower until the next restart. It doesn't notice a clock that was wrong from its start."""
+        clock = SimpleNamespace(
+            monotonic=self.clock.monotonic, wall_ms=lambda: self.now_ms + 1000 * ahead_s, trusted=lambda: not is_noticed
+        )
+        self.nodes.append(self._node([*members_of(self.state)][-1], leads=False, clock=clock))
+
+    def _node(self, member_id, leads, clock=None):
         def submit(command, _name, settled):
             settled(self.commit(command, f"node/{member_id}"))
             return True
 
         consensus = SimpleNamespace(
             state=self.state,
-            clock=self.clock,
+            clock=clock or self.clock,
             keys=self.ring,
             journal=self,
             observation=self,

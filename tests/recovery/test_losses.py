@@ -6,7 +6,7 @@ import pytest
 
 from cluster.node.backup.directory_check import check_directory
 from cluster.node.backup.sharing import Folder
-from cluster.state.members.commands import RemoveMember
+from cluster.state.members.commands import RemoveMember, RequestBackup
 from cluster.state.members.membership import members_of
 from datastore.backup_files import BackupFiles
 from datastore.errors import WrongKey
@@ -62,6 +62,8 @@ def test_the_archive_outlasts_vanished_backups_until_they_return_or_are_given_up
     site.acknowledge()
     site.look()
     site.wait(2 * HOUR)
+    assert first.exists(), "it stays as long as a backup of its time would"
+    site.wait(32 * DAY)
     assert not first.exists()
 
 
@@ -70,7 +72,7 @@ def test_damaged_backups_are_kept_until_their_loss_is_acknowledged(site):
     for each in damaged:
         each.write_bytes(each.read_bytes()[:-100])
     site.look()
-    site.wait(2 * HOUR)
+    site.wait(32 * DAY)
     assert site.loss
     assert set(damaged) < set(site.files(".backup")), "a damaged backup was pruned, or no new one was written"
     site.acknowledge()
@@ -200,3 +202,27 @@ def test_an_unreadable_file_keeps_no_other_from_being_merged(site, obstacle):
     site.work(30)
     site.wait(HOUR)
     assert len(site.files(".archive")) < before + 15, "nothing is merged"
+
+
+def test_only_later_backups_are_thinned_out_during_a_loss(site):
+    site.files(".archive")[4].unlink()
+    before = {*site.files(".backup")}
+    site.wait(DAY)  # this backup comes before the loss is reported
+    site.look()
+    for _ in range(20):
+        site.wait(2 * DAY)
+    assert before < {*site.files(".backup")}, "a backup from before the loss was pruned"
+    assert len(site.files(".backup")) < len(before) + 10
+
+
+def test_manual_and_requested_backups_stay_for_a_day(site):
+    before = {*site.files(".backup")}
+    site.commit(RequestBackup(), generated=(site.state.position.index + 1).to_bytes(8))
+    site.look()
+    site.back_up()
+    assert len(made := {*site.files(".backup")} - before) == 2
+    for _ in range(23):
+        site.wait(HOUR)
+    assert made < {*site.files(".backup")}
+    site.wait(2 * HOUR)
+    assert made.isdisjoint(site.files(".backup"))

@@ -2,7 +2,7 @@
 
 import os
 import shutil
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 import pytest
 
@@ -12,6 +12,7 @@ from cluster.node.restore.plan import Plan
 from cluster.node.restore.restored_node import restore, restored_in_memory
 from cluster.node.storage.replay import Until
 from cluster.state.restored_state import Options
+from cluster.state.users.commands import AddUser
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys
@@ -158,3 +159,141 @@ def test_a_few_weeks(tmp_path, monkeypatch, has_damage):
 @pytest.mark.parametrize("seed", range(SEEDS))
 def test_months(tmp_path, monkeypatch, seed):
     live(AgingSite(tmp_path, monkeypatch, seed), 30, has_damage=seed % 3 > 0)
+
+
+# Pruning while something else has gone wrong
+
+MONTH, YEAR, KEPT_MONTHS = 31 * DAY, 365 * DAY, 3
+
+
+@dataclass
+class Moment:
+    at_ms: int
+    incarnation: int
+    digest: bytes
+    new_at_s: float
+
+
+class Promises:
+    """Remembers restorable times. They age while the site runs, and by at most a month in a pause."""
+
+    def __init__(self, site):
+        self.site, self.moments, self.uncounted_s = site, [], 0
+        site.configure(keep_monthly=KEPT_MONTHS)
+        site.look()
+
+    @property
+    def running_s(self):
+        return self.site.clock.seconds - self.uncounted_s
+
+    def remember(self):
+        site = self.site
+        site.work(1)
+        at_ms, incarnation = site.now_ms, site.identity.incarnation_counter
+        self.moments.append(Moment(at_ms, incarnation, site.state.running_digest, self.running_s))
+        site.wait(1)
+
+    def recover(self, moment):
+        keys = OpeningKeys(tuple(key for _, kit in self.site.kits for key in kit.opening.keys))
+        kit = replace(self.site.kits[-1][1], opening=keys)
+        request = Request(self.site.share, kit, Wanted(Until(stamp_ms=moment.at_ms)))
+        return prepare(request, Purpose.RESTORE, QUIET, self.site.now_ms).recovered
+
+    def check(self):
+        self.moments = [each for each in self.moments if self.running_s - each.new_at_s < KEPT_MONTHS * MONTH]
+        for each in self.moments:
+            try:
+                digest = self.recover(each).state.running_digest
+            except REFUSALS as error:
+                pytest.fail(f"a restorable time is lost: {error}")
+            assert digest == each.digest, "a restorable time is lost: it has other data"
+
+    def pause(self):
+        """All machines are off, or all clocks jump."""
+        seconds = self.site.chance.choice((5 * MONTH, YEAR))
+        self.site.clock.seconds += seconds
+        self.uncounted_s += seconds - MONTH
+
+    def restore_old_folder(self):
+        target = self.site.chance.choice(self.moments)
+        self.pause()
+        self.site.begin_from(self.recover(target), Options())
+        for each in self.moments:
+            if each.incarnation >= target.incarnation:
+                each.new_at_s = self.running_s
+
+    def run_with_wrong_clock(self):
+        for ahead_s in (YEAR, -YEAR):
+            before = {*self.site.files(".backup")}
+            self.site.add_wrong_clock(ahead_s, is_noticed=self.site.chance.random() < 0.5)
+            self.site.run(154, step_s=11)
+            self.site.restart()
+            self.check()
+            assert {*self.site.files(".backup")} <= before, "a wrong clock has caused a backup"
+
+    def take_files_away(self, suffix=None):
+        site, chance = self.site, self.site.chance
+        files = site.files(suffix or chance.choice(("", ".backup", ".archive")))
+        cut = chance.randrange(len(files))
+        files = files if suffix else chance.choice((files, files[:cut], files[cut:], chance.sample(files, cut)))
+        moved = {each: each.rename(site.folder / each.name) for each in files}
+        chance.choice((site.work, site.restart, site.compact, site.fail_over))()
+        for _ in range(3):
+            site.wait(chance.choice((HOUR, DAY, 6 * DAY)))
+            site.look()
+        for place, each in moved.items():
+            each.rename(place)
+        site.look()
+        site.has_reported_loss = False
+
+    def take_backups_away(self):
+        self.take_files_away(".backup")
+
+    def leave_a_gap(self):
+        """The journal moves on before the archive has its entries."""
+        self.site.commit(AddUser(f"unarchived-{len(self.site.history)}"))
+        self.site.compact()
+
+    def live_through(self, events):
+        for event in events:
+            self.site.wait(self.site.chance.choice((HOUR, DAY, 6 * DAY, 17 * DAY)))
+            self.site.look()
+            self.remember()
+            event()
+            self.site.look()
+            self.check()
+            assert not self.site.has_reported_loss, "a loss is reported without damage"
+
+
+MISHAPS = ("pause", "restore_old_folder", "run_with_wrong_clock", "take_backups_away", "take_files_away")
+
+
+@pytest.mark.parametrize("mishap", MISHAPS)
+def test_a_mishap_after_a_failover_costs_no_restorable_time(tmp_path, monkeypatch, mishap):
+    promises = Promises(site := AgingSite(tmp_path, monkeypatch))
+    promises.live_through([site.fail_over, getattr(promises, mishap), site.work])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(SEEDS))
+def test_years_of_mishaps_cost_no_restorable_time(tmp_path, monkeypatch, seed):
+    promises = Promises(site := AgingSite(tmp_path, monkeypatch, seed))
+    events = [getattr(promises, each) for each in (*MISHAPS, "take_files_away", "leave_a_gap")]
+    events += site.fail_over, site.back_up, site.replace_lost_kit, site.compact, lambda: site.work(22)
+    promises.live_through(site.chance.choices(events, k=25))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("monthly", [AgingSite.back_up, AgingSite.fail_over, restore_latest])
+def test_the_folder_stops_growing(tmp_path, monkeypatch, monthly):
+    site, sizes = AgingSite(tmp_path, monkeypatch), []
+    site.configure(keep_monthly=12)
+    for _ in range(36):
+        for _ in range(3):
+            site.wait(10 * DAY + 4 * HOUR)
+        monthly(site)
+        site.look()
+        sizes.append(len(site.files()))
+    assert max(sizes[24:]) <= 1.1 * max(sizes[:18]), "the folder keeps growing"
+    assert YEAR < (site.now_ms - site.period.from_ms) / 1000 < YEAR + 3 * MONTH
+    assert not site.has_reported_loss

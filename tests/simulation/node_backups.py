@@ -61,6 +61,10 @@ class _Consensus:
         self.own_proposals = proposals
 
     @property
+    def clock(self):
+        return self._process.node_clock
+
+    @property
     def engine(self) -> Engine:
         return self._process.engine
 

@@ -12,17 +12,19 @@ from typing import Any
 import pytest
 
 from datastore.backup_files import BackupFiles
+from datastore.backup_names import backup_name
 from datastore.files import RealFiles
 from datastore.header import Identity
 from datastore.keys import key_text, write_kek_file
-from datastore.retention import KeepNumbers, backup_name
+from datastore.pruning import delete_planned
+from datastore.retention import KeepNumbers
 from datastore.verification_record import VerificationRecord, sha256_of, write_record
 from tests.support.datastore.sample import OTHER_CLUSTER
 from tests.support.node.backups import PATH, identity_of, new_files, new_ring, write_backup
 from tests.support.state.fixtures import new_state
 from tools import output
 from tools.backup import commands
-from tools.backup.directory import carry_out, list_backups, plan
+from tools.backup.directory import list_backups, plan_directory
 from tools.main import run
 
 KEYS = new_ring()
@@ -59,8 +61,8 @@ def damage(path: Path) -> None:
 
 def removed_of(directory: Path, keep: KeepNumbers = NOTHING, *, keys: bool = False) -> set[str]:
     files = BackupFiles()
-    made = plan(files, list_backups(files, directory), keep, KEYS if keys else None)
-    return {Path(each.path).name for each in made.removed}
+    made = plan_directory(files, directory, list_backups(files, directory), keep, KEYS if keys else None)
+    return {Path(path).name for path, reason in made.reasons.items() if reason.deletes}
 
 
 def names(paths: Iterable[Path]) -> set[str]:
@@ -144,10 +146,10 @@ def test_the_backups_of_each_cluster_are_counted_separately(tmp_path: Path) -> N
     own = [put(tmp_path, hours=at, index=9 - at) for at in range(2)]
     other = [put(tmp_path, f"other-{at}.backup", hours=at, index=9 - at, own=OTHER_CLUSTER) for at in range(2)]
     files = BackupFiles()
-    made = plan(files, list_backups(files, tmp_path), NOTHING, None)
-    assert [Path(each.path) for each in made.removed] == [own[1]]
-    assert made.unverified == (OTHER_CLUSTER.cluster_id,)
-    assert {Path(each.path) for each in made.kept} == {own[0], *other}
+    made = plan_directory(files, tmp_path, list_backups(files, tmp_path), NOTHING, None)
+    assert removed_of(tmp_path) == {own[1].name}
+    assert made.unverified == [OTHER_CLUSTER.cluster_id]
+    assert {*map(Path, made.reasons)} == {*own, *other}
 
 
 def test_a_killed_prune_has_removed_none_of_the_backups_to_keep(tmp_path: Path) -> None:
@@ -168,9 +170,9 @@ def test_a_killed_prune_has_removed_none_of_the_backups_to_keep(tmp_path: Path) 
                 super().remove(path)
 
         files = Cut()
-        made = plan(files, list_backups(files, place), NOTHING, None)
+        made = plan_directory(files, place, list_backups(files, place), NOTHING, None)
         with contextlib.suppress(InterruptedError):
-            carry_out(files, place, made.removed)
+            delete_planned(files, str(place), made.reasons)
         assert backups[0].exists()
         for path in place.glob("*.backup"):
             assert sha256_of(BackupFiles(), str(path)), "each backup is complete or removed"

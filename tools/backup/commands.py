@@ -227,7 +227,7 @@ def prune(
     """Delete old backups according to a retention policy.
 
     By default, 24 hourly, 7 daily, 4 weekly and 12 monthly backups are kept; with any --keep option, the others are 0.
-    Periods without a backup do not count. Up to two more are kept, so that a restore reaches back over the longest
+    Periods without a backup do not count. A few more are kept, so that a restore reaches back over the longest
     period. The newest intact backup is always kept. It is verified first, by its checksum or with --kek by all its
     records. If no backup is known to be intact, none is deleted.
 
@@ -236,10 +236,11 @@ def prune(
     this command keeps less there than the site file says.
 
     With --json: {"directory", "dry_run", "kept": [FILE], "removed": [FILE], "newest_verified": [FILE], "unverified":
-    [CLUSTER_ID], "archives_removed": [FILE]}
+    [CLUSTER_ID], "archives_removed": [FILE], "reasons": {FILE: TEXT}}
     """
-    from datastore.archive_directory import list_directory
+    from datastore.archive_directory import BACKUP_SUFFIX
     from datastore.errors import DatastoreError
+    from datastore.pruning import delete_planned
     from datastore.retention import KeepNumbers
     from tools.backup import directory as backup_directory
     from tools.backup.receiving import NotStored
@@ -250,12 +251,15 @@ def prune(
     keep = KeepNumbers() if given == (None,) * 4 else KeepNumbers(*(number or 0 for number in given))
     keys = required_keys(session, kek) if kek else None
     files = _files_of(directory)
-    holdings = list_directory(files, str(directory)).holdings
-    plan = backup_directory.plan(files, backup_directory.list_backups(files, directory), keep, keys, holdings)
-    archives = backup_directory.archives_without(files, directory, plan.removed)
+    listed = backup_directory.list_backups(files, directory)
+    plan = backup_directory.plan_directory(files, directory, listed, keep, keys)
+    deleted = [path for path, reason in plan.reasons.items() if reason.deletes]
+    removed = [each for each in deleted if each.endswith(BACKUP_SUFFIX)]
+    archives = [each for each in deleted if not each.endswith(BACKUP_SUFFIX)]
+    kept = [each.path for each in listed if each.path not in removed]
     if not dry_run:
         try:
-            backup_directory.carry_out(files, directory, plan.removed, archives)
+            delete_planned(files, str(directory), plan.reasons)
             for path in backup_directory.left_overs(files, directory, now_ms()):
                 files.remove(path)
         except DatastoreError as error:
@@ -263,17 +267,18 @@ def prune(
     document = {
         "directory": str(directory),
         "dry_run": dry_run,
-        "kept": [each.path for each in plan.kept],
-        "removed": [each.path for each in plan.removed],
-        "newest_verified": list(plan.newest_verified),
-        "unverified": list(plan.unverified),
+        "kept": kept,
+        "removed": removed,
+        "newest_verified": plan.newest_verified,
+        "unverified": plan.unverified,
         "archives_removed": archives,
+        "reasons": {path: reason.value for path, reason in plan.reasons.items()},
     }
     would = "would remove" if dry_run else "removed"
-    lines = [f"{would} {each.path}" for each in plan.removed]
+    lines = [f"{would} {each}: {plan.reasons[each].value}" for each in removed]
     if archives:
         lines.append(f"{would} {len(archives)} archive files that no backup needs any more")
-    session.output.answer(document, *lines, f"kept {len(plan.kept)}, {would} {len(plan.removed)}")
+    session.output.answer(document, *lines, f"kept {len(kept)}, {would} {len(removed)}")
     for cluster_id in plan.unverified:
         session.output.note(
             f"no backup of cluster {cluster_id} was removed, since none is known to be good: verify one with"

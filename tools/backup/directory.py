@@ -6,28 +6,22 @@ bytes are compared with those that were verified, or it is opened if there is a 
 
 import os
 import stat
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from cluster.node.backup.file_check import check_backup
 from cluster.node.errors import NodeError
-from datastore.archive_directory import Holding, list_directory
+from datastore.backup_names import parse_backup_name
 from datastore.errors import DatastoreError
 from datastore.files import Files
 from datastore.folder_owner import at
 from datastore.generations import data_file_place
 from datastore.header import Identity
-from datastore.retention import (
-    DatedBackup,
-    KeepNumbers,
-    irreplaceable,
-    parse_backup_name,
-    surplus_by_incarnation,
-    unneeded_archives,
-)
-from datastore.verification_record import SUFFIX, VerificationRecord, read_record, record_path, remove_record, sha256_of
+from datastore.pruning import list_cluster
+from datastore.retention import Evidence, KeepNumbers, Reason, plan_pruning
+from datastore.verification_record import SUFFIX, VerificationRecord, read_record, record_path, sha256_of
 from datastore.wrapping import Opens
 from tools.backup.receiving import TEMPORARY_PREFIX, TEMPORARY_SUFFIX
 
@@ -107,53 +101,33 @@ def _listed(files: Files, path: Path) -> Listed | None:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """Which backups to keep and which to remove."""
+    """What `plan_pruning` has decided for all clusters in a directory."""
 
-    kept: tuple[Listed, ...]
-    removed: tuple[Listed, ...]  # oldest first
-    newest_verified: tuple[str, ...]  # one for each cluster
-    unverified: tuple[str, ...] = ()  # clusters with no backup known to be intact; all their backups are kept
+    reasons: dict[str, Reason]
+    newest_verified: list[str]  # one for each cluster
+    unverified: list[str]  # clusters with no backup known to be intact; all their backups are kept
 
 
-def plan(
-    files: Files, listed: Sequence[Listed], keep: KeepNumbers, keys: Opens | None, holdings: Sequence[Holding] = ()
+def plan_directory(
+    files: Files, directory: Path, listed: Sequence[Listed], keep: KeepNumbers, keys: Opens | None
 ) -> Plan:
-    """Apply the retention policy. The newest intact backup of each cluster is always kept.
-
-    So is every file that the operator has named.
-    """
-    kept: list[Listed] = []
-    removed: list[Listed] = []
-    newest: list[str] = []
-    unverified: list[str] = []
+    """Verify the newest intact backup of each cluster, and plan the pruning of that cluster's files."""
+    plan = Plan({}, [], [])
     for cluster_id in dict.fromkeys(each.identity.cluster_id for each in listed):
         own = [each for each in listed if each.identity.cluster_id == cluster_id]
         automatic = [each for each in own if each.named]
-        good = next((each for each in automatic or own if is_good(files, each, keys)), None)
+        good = next((each.path for each in automatic or own if is_good(files, each, keys)), None)
         if good is None:
-            unverified.append(cluster_id)
+            plan.unverified.append(cluster_id)
         else:
-            newest.append(good.path)
-        gone = (
-            {each.path for each in surplus_by_incarnation(_by_incarnation(automatic), keep, _dated(good))}
-            if good
-            else set()
-        )
-        gone -= {path for each in holdings for path in irreplaceable(each, gone)}
-        kept += [each for each in own if each.path not in gone]
-        removed += [each for each in reversed(own) if each.path in gone]
-    return Plan(tuple(kept), tuple(removed), tuple(newest), tuple(unverified))
-
-
-def _by_incarnation(listed: Iterable[Listed]) -> list[list[DatedBackup]]:
-    found: dict[Identity, list[DatedBackup]] = {}
-    for each in listed:
-        found.setdefault(each.identity, []).append(_dated(each))
-    return list(found.values())
-
-
-def _dated(backup: Listed) -> DatedBackup:
-    return DatedBackup(backup.made_ms, backup.index, backup.path)
+            plan.newest_verified.append(good)
+        holdings, unreadable = list_cluster(files, str(directory), cluster_id)
+        takeovers = {it for each in own if each.record for it in each.record.takeovers}
+        verified = good and os.path.join(directory, os.path.basename(good))  # the listing doesn't leave out "./"
+        reasons = plan_pruning(holdings, keep, Evidence(verified, takeovers, has_unreadable=unreadable is not None))
+        plan.reasons.update((str(Path(path)), reason) for path, reason in reasons.items())
+    plan.reasons.update((each.path, Reason.NAMED) for each in listed if not each.named)
+    return plan
 
 
 def is_good(files: Files, backup: Listed, keys: Opens | None) -> bool:
@@ -167,27 +141,6 @@ def is_good(files: Files, backup: Listed, keys: Opens | None) -> bool:
     except (DatastoreError, NodeError):
         return False
     return False
-
-
-def archives_without(files: Files, directory: Path, removed: Iterable[Listed]) -> list[str]:
-    """The archive files that no backup needs any more once the given ones are removed."""
-    gone = [each.path for each in removed]
-    affected = (
-        holding
-        for holding in list_directory(files, str(directory)).holdings
-        if any(backup.path in gone for backup in holding.backups)
-    )
-    return [archive.path for holding in affected for archive in unneeded_archives(holding, gone)]
-
-
-def carry_out(files: Files, directory: Path, removed: Iterable[Listed], archives: Iterable[str] = ()) -> None:
-    """Remove backups, the oldest first, and then archives: an interruption leaves no gap."""
-    for each in removed:
-        files.remove(each.path)
-        remove_record(files, each.path)
-    for path in archives:
-        files.remove(path)
-    files.sync_directory(str(directory))
 
 
 def left_overs(files: Files, directory: Path, now_ms: int) -> list[str]:

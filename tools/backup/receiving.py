@@ -10,11 +10,11 @@ from pathlib import Path
 
 from cluster.node.backup.file_check import check_backup
 from cluster.node.errors import NodeError
+from datastore.backup_names import backup_name
 from datastore.errors import DatastoreError, StorageFailed, WrongKey
 from datastore.files import File, Files
 from datastore.folder_owner import at, mode_of
 from datastore.header import Identity
-from datastore.retention import backup_name
 from datastore.verification_record import remove_record, sha256_of
 from datastore.wrapping import Opens
 from tools.backup.copy_summary import advised

@@ -92,8 +92,8 @@ def note_verification(path: Path, digest: str, *, opened: bool, sha256: str | No
         return True
     try:
         sha256, before = sha256 or sha256_of(files, str(path)), read_record(files, str(path))
-        is_scheduled = before is not None and before.scheduled
-        record = VerificationRecord(digest, sha256, at(path, os.stat).st_size, now_ms(), opened, is_scheduled)
+        origin = (before.scheduled, before.requested, before.takeovers) if before else (False, False, ())
+        record = VerificationRecord(digest, sha256, at(path, os.stat).st_size, now_ms(), opened, *origin)
         write_record(files, str(path), record, os.urandom(8).hex())
     except (DatastoreError, OSError):
         return False

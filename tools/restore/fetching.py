@@ -28,11 +28,11 @@ from cluster.node.storage.replay import EVERYTHING, Until
 from datastore.archive import archive_name, parse_archive_name
 from datastore.archive_directory import ArchiveFile, list_archives, reach
 from datastore.backup_files import BackupFiles
+from datastore.backup_names import backup_name
 from datastore.datafile import verify_data_file
 from datastore.errors import Damaged, ForeignFile, NewerFormat, WrongKey
 from datastore.header import Identity
 from datastore.recipients import OpeningKeys
-from datastore.retention import backup_name
 from tools.times import moment
 
 T = TypeVar("T")

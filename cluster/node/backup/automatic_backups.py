@@ -86,6 +86,10 @@ class NodeLog:
         return self._consensus.state
 
     @property
+    def trusts_clock(self) -> bool:
+        return self._consensus.clock.trusted()
+
+    @property
     def base_index(self) -> int:
         return self._consensus.journal.base_index
 
@@ -128,12 +132,13 @@ class NodeLog:
     def freeze(self) -> Snapshot:
         return self._consensus.state.snapshot()
 
-    def hold_lease(self, name: str, ttl_ms: int, answered: Callable[[bool], None]) -> None:
+    def hold_lease(self, name: str, ttl_ms: int, answered: Callable[[int | None], None]) -> None:
         def settled(outcome: Result | Unavailable) -> None:
-            answered(isinstance(outcome, Result) and outcome.code is Code.OK)
+            is_held = isinstance(outcome, Result) and outcome.code is Code.OK
+            answered(self.state.position.stamp_ms if is_held else None)
 
         if not self._consensus.own_proposals.submit(HoldNodeLease(name, ttl_ms), f"hold-{name}", settled):
-            answered(False)
+            answered(None)
 
 
 class AutomaticBackups:
@@ -241,7 +246,7 @@ class AutomaticBackups:
     def _tick(self) -> None:
         self._archiver.tick()
         self._schedule.tick(self._archiver.seen, wanted=self._archiver.wants_backup)
-        if (seen := self._archiver.seen) is not None and not self._archiver.is_stopped:
+        if (seen := self._archiver.seen) is not None and not self._archiver.is_stopped and self._node_log.trusts_clock:
             self._period.tick(self._sharing.folder, seen.newest)
         lag_s = self._archiver.lag_s(self._wall_ms())
         if lag_s is not None and lag_s >= BEHIND_S and not set(self._archive_problems.names) - {BEHIND, SECOND_COPY}:

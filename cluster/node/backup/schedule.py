@@ -4,6 +4,9 @@ The node that holds the lease `node:backups` writes, verifies and prunes. The na
 backup was made, so no node has to remember it. If all nodes share one directory, one backup serves them all. If each
 node has a directory of its own, each finds its own backups old, and the nodes take turns.
 
+A node's own clock only decides when it asks for the lease. The time of that log entry, which a majority has checked,
+decides whether a backup is due, and dates it.
+
 Backups never make the event loop wait for the disk, and a failed backup never stops the node.
 """
 
@@ -22,10 +25,12 @@ from cluster.node.backup.problems import WorkProblems, defect, describe, not_res
 from cluster.node.offload import SingleTaskWorker
 from cluster.state.apply import Snapshot, State
 from cluster.state.core.store import SINGLE
-from cluster.state.members.backup_folders import first_index_of
-from cluster.state.members.records import BACKUP_REQUEST
+from cluster.state.members.backup_folders import folders_of, open_losses
+from cluster.state.members.origins import origins_of
+from cluster.state.members.records import BACKUP_REQUEST, BackupRequest
 from datastore.errors import DatastoreError
 from datastore.retention import DatedBackup, KeepNumbers
+from datastore.verification_record import Takeover
 
 # Names of problems in `watchword status`.
 FAILING: Final = "backup_failing"
@@ -37,6 +42,7 @@ LEASE: Final = "node:backups"
 LEASE_MS: Final = 60_000
 RENEW_S: Final = 15.0
 ASK_AGAIN_S: Final = 5.0
+ASK_AGAIN_S_MAX: Final = 600.0  # after the log has shown that this node's clock is ahead
 RETRY_S: Final = 15.0
 # Followers wait a little longer than the leader. If all nodes share one directory, the backup is done by then.
 AFTER_THE_LEADER_S: Final = 30.0
@@ -52,11 +58,14 @@ class StateSource(Protocol):
     @property
     def state(self) -> State: ...
 
+    @property
+    def trusts_clock(self) -> bool: ...
+
     def freeze(self) -> Snapshot:
         """The state as it is now."""
 
-    def hold_lease(self, name: str, ttl_ms: int, answered: Callable[[bool], None]) -> None:
-        """Takes or renews the lease. `answered` is called once, with whether this node holds it."""
+    def hold_lease(self, name: str, ttl_ms: int, answered: Callable[[int | None], None]) -> None:
+        """Takes or renews the lease. `answered` is called once, with the log's time if this node holds it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +103,8 @@ class BackupSchedule:
         self._work, self._problems = work, problems
         self._every_s, self._keep = every_s, keep
         self._monotonic, self._wall_ms, self._done, self._log = monotonic, wall_ms, done, log
-        self._asked_at = self._not_before = -math.inf
+        self._asked_at = self._not_before = self._not_due_before = self._prunes_until = -math.inf
+        self._leased_ms = 0
         self._asking, self._is_own_since = False, is_own_since
         self._due_at: float | None = None  # set while a backup waits for a new listing
         self._seen: DirectoryContents | None = None
@@ -125,23 +135,31 @@ class BackupSchedule:
             self._problems.clear(FAILING)
         if now < self._not_before:
             return
-        if self._due_at is None and (wanted or self._seen_at_failure is not None):
-            self._due_at = now
         if self._due_at is not None:
             if self._is_own_since(self._due_at):
                 self._begin()
-        elif self._is_due(seen, now):
+        elif wanted or self._seen_at_failure is not None:
+            self._hold_lease(now, is_needed=True)
+        elif now >= self._not_due_before and self._due_in_s(seen, self._estimated_ms()) <= 0:
             self._hold_lease(now)
 
-    def _is_due(self, seen: DirectoryContents, now: float) -> bool:
+    def _estimated_ms(self) -> int:
+        """The time, as far as this node can tell without a new entry."""
+        logged_ms = self._source.state.position.stamp_ms
+        return max(logged_ms, self._wall_ms()) if self._source.trusts_clock else logged_ms
+
+    def _due_in_s(self, seen: DirectoryContents, at_ms: int) -> float:
         grace_s = 0.0 if self._source.leads else AFTER_THE_LEADER_S
         if seen.scheduled is None:
-            return now - self._begun_at >= grace_s
-        request = self._source.state.read(BACKUP_REQUEST, SINGLE)
-        is_open = request is not None and seen.newest is not None and seen.newest.index < request.index
-        if request is not None and is_open and (self._wall_ms() - request.at_ms) / 1000 >= grace_s:
-            return True
-        return (self._wall_ms() - seen.scheduled.created_ms) / 1000 >= self._every_s + grace_s
+            return self._begun_at + grace_s - self._monotonic()
+        due_ms = seen.scheduled.created_ms + 1000 * self._every_s
+        if request := self._open_request():
+            due_ms = min(due_ms, request.at_ms)
+        return (due_ms - at_ms) / 1000 + grace_s
+
+    def _open_request(self) -> BackupRequest | None:
+        request, newest = self._source.state.read(BACKUP_REQUEST, SINGLE), self._seen and self._seen.newest
+        return request if request and newest and newest.index < request.index else None
 
     def _check_overdue(self, seen: DirectoryContents) -> None:
         age_s = self.age_s(seen)
@@ -155,34 +173,45 @@ class BackupSchedule:
         else:
             self._problems.clear(OVERDUE)
 
-    def _hold_lease(self, now: float) -> None:
-        """Takes the lease, which makes a backup due, or renews the lease for the backup that is being written."""
-        if self._asking or now - self._asked_at < (RENEW_S if self._work.busy else ASK_AGAIN_S):
+    def _hold_lease(self, now: float, *, is_needed: bool = False) -> None:
+        """Take the lease for a backup, or renew it. One that `is_needed` is written even if that fails."""
+        if self._asking or (not is_needed and now - self._asked_at < (RENEW_S if self._work.busy else ASK_AGAIN_S)):
             return
-        self._asked_at, self._asking = now, True
+        self._asked_at, self._asking, is_renewal = now, True, self._work.busy
 
-        def answered(held: bool) -> None:
-            self._asking = False
-            if held and not self._work.busy and self._due_at is None:
+        def answered(leased_ms: int | None) -> None:
+            self._asking, self._leased_ms = False, leased_ms or 0
+            self._prunes_until = now + LEASE_MS / 1000 if leased_ms and self._source.trusts_clock else -math.inf
+            if is_needed:
                 self._due_at = self._monotonic()
+            elif leased_ms and self._seen and not is_renewal:
+                if (due_in_s := self._due_in_s(self._seen, leased_ms)) <= 0:
+                    self._due_at = self._monotonic()
+                self._not_due_before = now + min(due_in_s, ASK_AGAIN_S_MAX)
 
         self._source.hold_lease(LEASE, LEASE_MS, answered)
 
     def _begin(self) -> None:
         snapshot, self._due_at = self._source.freeze(), None
         self._log.info("backup_begun", index=snapshot.position.index)
-        state = self._source.state
-        first_index = first_index_of(state, self._directory.member_id, state.identity.incarnation_counter)
-        self._work.begin(lambda: self._write(snapshot, first_index), self._finished, self._failed)
+        state, directory, leased_ms = self._source.state, self._directory, self._leased_ms
+        takeovers = [Takeover(each.from_counter, counter, each.at_ms) for counter, each in origins_of(state).items()]
+        is_requested, recorded = self._open_request() is not None, folders_of(state).get(directory.member_id)
+        losses = (each for key, each in open_losses(state).items() if each.is_shared or key == directory.member_id)
+        loss_ms = max((each.lost_ms for each in losses), default=None)
 
-    def _write(self, snapshot: Snapshot, first_index: int | None) -> Finished:
-        """Runs in the worker thread. Older files are removed only after the new backup was read back."""
-        backup = self._directory.write_backup(snapshot)
-        try:
-            pruned = self._directory.prune(self._keep, backup, first_index)
-            return Finished(backup, pruned, self._directory.merge(), pruned.held_up)
-        except DatastoreError as error:
-            return Finished(backup, Pruned(0, 0), Merged(0), error)
+        def write() -> Finished:
+            """Runs in the worker thread. Older files are removed only after the new backup was read back."""
+            backup = directory.write_backup(snapshot, leased_ms, takeovers, is_requested=is_requested)
+            pruned = Pruned(0, 0)
+            try:
+                if self._monotonic() < self._prunes_until:
+                    pruned = directory.prune(self._keep, backup, loss_ms, recorded.spans if recorded else ())
+                return Finished(backup, pruned, directory.merge(), pruned.held_up)
+            except DatastoreError as error:
+                return Finished(backup, pruned, Merged(0), error)
+
+        self._work.begin(write, self._finished, self._failed)
 
     def _finished(self, finished: Finished) -> None:
         self._problems.clear(FAILING)

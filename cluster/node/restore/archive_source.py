@@ -26,6 +26,7 @@ from cluster.state.apply import State
 from cluster.state.codes_used_later import LaterUse
 from datastore.archive import ArchiveReader, read_archive
 from datastore.archive_directory import ArchiveFile, BackupFile, Holding, Listing, list_directory, reach, read_entries
+from datastore.backup_names import parse_backup_name
 from datastore.errors import (
     ArchiveGap,
     ArchivesDiffer,
@@ -38,7 +39,6 @@ from datastore.errors import (
 )
 from datastore.files import Files
 from datastore.recipients import OpeningKeys
-from datastore.retention import parse_backup_name
 from datastore.wrapping import Opens
 
 ARCHIVE = "archive"

@@ -14,11 +14,11 @@ from cluster.node.backup.pieces import UNREADABLE, Piece, archive_piece, backup_
 from cluster.node.restore.histories import History, histories_of
 from cluster.state.members.records import ORIGINS, Origin
 from datastore.archive_directory import ArchiveFile, Holding
+from datastore.backup_names import parse_backup_name
 from datastore.datafile import read_data_file
 from datastore.errors import WrongKey
 from datastore.files import Files
 from datastore.header import Identity, header_of
-from datastore.retention import parse_backup_name
 from datastore.wrapping import Opens
 
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 
 from cluster.state.core.context import Reads
-from cluster.state.members.backup_folders import LOST, accepted_ms, folders_of
+from cluster.state.members.backup_folders import LOST, open_losses
 from cluster.state.members.membership import members_of
 from watchword.problems import warning
 from watchword.v1.problems_pb2 import SiteProblem
@@ -12,10 +12,8 @@ from watchword.v1.problems_pb2 import SiteProblem
 
 def of_folders(reads: Reads) -> Iterator[SiteProblem]:
     """One problem stands for all nodes, since they usually share the folder."""
-    members, until_ms = members_of(reads), accepted_ms(reads)
-    found = {
-        members[key].name: each for key, each in folders_of(reads).items() if each.lost and each.lost_ms > until_ms
-    }
+    members = members_of(reads)
+    found = {members[key].name: each for key, each in open_losses(reads).items()}
     if lost := [span for each in found.values() for span in each.lost]:
         first, last = min(it.from_ms for it in lost), max(max(it.until_ms, it.backup_ms) for it in lost)
         text = (

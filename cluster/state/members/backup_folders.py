@@ -28,11 +28,9 @@ def folders_of(reads: Reads) -> dict[str, BackupFolder]:
     return {each: found for each in members_of(reads) if (found := reads.read(BACKUP_FOLDERS, each.encode()))}
 
 
-def first_index_of(reads: Reads, member_id: str, incarnation: int) -> int | None:
-    """The first entry that the member's folder could restore, including what has vanished; None if none is known."""
-    found = reads.read(BACKUP_FOLDERS, member_id.encode())
-    spans = (*found.spans, *found.lost) if found else ()
-    return min((each.first_index for each in spans if each.incarnation == incarnation), default=None)
+def open_losses(reads: Reads) -> dict[str, BackupFolder]:
+    """The folders with a loss that no operator has acknowledged, by member ID."""
+    return {key: each for key, each in folders_of(reads).items() if each.lost and each.lost_ms > accepted_ms(reads)}
 
 
 def accepted_ms(reads: Reads) -> int:

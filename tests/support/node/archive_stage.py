@@ -77,6 +77,9 @@ class Clock:
     def wall_ms(self) -> int:
         return START_MS + int(self.seconds * 1000)
 
+    def trusted(self) -> bool:
+        return True
+
 
 class Problems:
     def __init__(self) -> None:
@@ -158,7 +161,7 @@ class Node:
 
     def __init__(self, stage: Stage, number: int, *, leads: bool = False, base_index: int = 0) -> None:
         self.stage, self.name = stage, f"{number:x}" * 32
-        self.leads, self.base_index = leads, base_index
+        self.leads, self.base_index, self.trusts_clock = leads, base_index, True
         self.state = State.load(stage.first.position, stage.first.records())
         self.proposed: list[tuple[Command, Callable[[], None]]] = []
         self.catch_up()
@@ -228,10 +231,10 @@ class Node:
     def freeze(self) -> Snapshot:
         return self.state.snapshot()
 
-    def hold_lease(self, name: str, ttl_ms: int, answered: Callable[[bool], None]) -> None:
+    def hold_lease(self, name: str, ttl_ms: int, answered: Callable[[int | None], None]) -> None:
         if self.stage.lease in (None, self.name):
             self.stage.lease = self.name
-        answered(self.stage.lease == self.name)
+        answered(self.stage.clock.wall_ms() if self.stage.lease == self.name else None)
 
     # For tests
 

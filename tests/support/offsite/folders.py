@@ -14,11 +14,11 @@ from cluster.node.restore.histories import Choice
 from cluster.raft.entries import pack_groups
 from datastore.archive import archive_name, write_archive
 from datastore.backup_files import BackupFiles
+from datastore.backup_names import backup_name
 from datastore.datafile import Position, write_data_file
 from datastore.header import Identity
 from datastore.keys import KeyRing, new_kek
 from datastore.recipients import OpeningKeys, new_recovery_key
-from datastore.retention import backup_name
 from datastore.segment import JournalEntry
 from tools.restore.fetching import Fetching, Wanted
 
