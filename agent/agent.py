@@ -34,6 +34,7 @@ from agent.plans import Plan, fallback, plans_of
 from agent.processes import Launcher, Supervised, short
 from agent.renewal import Renewal
 from agent.trial.launching import Guarded
+from cluster.node.known_addresses import keep_addresses
 from cluster.state.site.records import TURN
 from frontends.site import offsite
 from frontends.site.machine_options import MachineOptions
@@ -41,6 +42,7 @@ from frontends.site.reading import SiteError
 from frontends.site.services import HAPROXY
 from watchword.client import Client
 from watchword.errors import WatchwordError
+from watchword.lookups import host_of
 from watchword.machines import STILL_STARTING
 from watchword.profile import Profile
 from watchword.v1.site_pb2 import Delivery, MachineReport, SiteProgress
@@ -96,6 +98,7 @@ class Agent:
         reporting, floating = asyncio.create_task(self._report_problems()), asyncio.create_task(self._floating.run())
         guarding = asyncio.create_task(self._maintenance.run(self._client))
         watching, watchdog = asyncio.create_task(self._watch_node()), asyncio.create_task(self._watch_haproxy())
+        keeping = asyncio.create_task(keep_addresses(self._directory, self._node_hosts))
         try:
             with suppress(SiteError):  # such as an option that this release doesn't have; the cluster's file decides
                 await self._switch(await self._plans(self._good, None))
@@ -110,11 +113,14 @@ class Agent:
                     await asyncio.sleep(FOLLOW_S)
                 await asyncio.sleep(FOLLOW_S / 10)
         finally:
-            for task in (following, reporting, renewing, floating, guarding, watching, watchdog):
+            for task in (following, reporting, renewing, floating, guarding, watching, watchdog, keeping):
                 task.cancel()
             await asyncio.wait({renewing, floating, guarding})  # so the floating address leaves before the pages stop
             await stop_all([*self._running.values()])
             await self._client.close()
+
+    def _node_hosts(self) -> set[str]:
+        return {*map(host_of, self._kept.endpoints or self._profile.endpoints)}
 
     def _is_back(self) -> bool:
         """Whether the machine runs the latest change, and all programs for it."""

@@ -18,6 +18,7 @@ from agent.processes import OUTPUT_BYTES_MAX, TOO_SLOW, cause_in
 from agent.program_files import CAUSE, OPTIONS_FILE, SOCKETS, write_files
 from datastore.private_files import replace_file
 from frontends.site.services import PROFILE
+from watchword.lookups import ADDRESSES_FILE, lookups
 
 STOP_S: Final = 20.0
 _ROOT: Final = str(Path(__file__).parents[1])
@@ -113,6 +114,8 @@ class Child:
         shutil.rmtree(self.directory, ignore_errors=True)
 
     async def _spawn(self, mode: str, **more: str) -> Process:
+        with suppress(OSError):
+            (self.directory / ADDRESSES_FILE).write_bytes(lookups.export())
         environment = {name: value for name, value in os.environ.items() if not name.startswith(_NOT_INHERITED)}
         environment["PYTHONPATH"] = os.pathsep.join(filter(None, (_ROOT, environment.get("PYTHONPATH"))))
         return await asyncio.create_subprocess_exec(

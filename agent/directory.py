@@ -4,6 +4,7 @@
     DIR/client/          the agent's profile, certificate and key
     DIR/last-good        the last good revision with its secrets and certificates, encrypted
     DIR/last-good.key    its key, which only the agent's user can read
+    DIR/addresses.json   the nodes' IP addresses, for a start without DNS
     DIR/drain.json       what `watchword drain` has left (`maintenance.Drain`)
     DIR/syslog.json      how far the syslog connector is
 

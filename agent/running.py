@@ -24,6 +24,7 @@ from cluster.node.service_manager import ServiceManager
 from cluster.node.signals import handling_signals
 from frontends.site.machine_options import MachineOptions
 from watchword.errors import FailedPrecondition, InvalidArgument, Unavailable
+from watchword.lookups import lookups
 from watchword.profile import load_profile
 from watchword.version import __version__
 
@@ -46,6 +47,7 @@ def serve(directory: Path, node: Path | None, child_module: str, *, systemd: boo
         options = msgspec.structs.replace(options, haproxy=systemd and Path(HAPROXY_PATH).exists())
     log = make_logger(sys.stderr, options.log_level)
     take_standard_logs(log)
+    lookups.load(directory)
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         lock = DirectoryLock.take(directory)

@@ -24,6 +24,7 @@ from datastore.private_files import replace_file
 from frontends.site import offsite
 from frontends.site.keepalived import KEEPALIVED
 from frontends.site.services import HAPROXY, PROFILE
+from watchword.lookups import ADDRESSES_FILE, lookups
 
 RUNTIME: Final = Path("/run/watchword-agent")
 PROGRAMS: Final = Path("/run/watchword-services")  # has each unit's RuntimeDirectory
@@ -121,7 +122,7 @@ class Unit:
 
     def _order(self, instance: str, mode: str) -> None:
         (RUNTIME / f"{instance}.out").unlink(missing_ok=True)
-        order = Order(mode, self._plan.command, self._plan.files)
+        order = Order(mode, self._plan.command, self._plan.files | {ADDRESSES_FILE: lookups.export()})
         replace_file(RUNTIME / f"{instance}.in", msgspec.msgpack.encode(order))
 
 

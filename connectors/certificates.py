@@ -7,6 +7,7 @@ from cryptography import x509
 
 from watchword.client import TIMEOUT_S, Client
 from watchword.credentials import Credentials, load_credentials
+from watchword.lookups import host_of, lookups
 from watchword.pem_files import pem_of
 from watchword.profile import Profile, load_profile
 from watchword.reloading import on_reload, warn_before_expiry
@@ -22,10 +23,13 @@ def cluster_client(profile_file: Path, *, timeout_s: float = TIMEOUT_S, prefer_l
     def use(client: Client, loaded: tuple[Profile, Credentials]) -> None:
         profile, credentials = loaded
         client.use_endpoints(profile.endpoints)
+        for endpoint in profile.endpoints:
+            lookups.begin(host_of(endpoint))
         client.use_credentials(credentials)
         advice = f"run `watchword client renew --profile {profile_file}`, then reload this server (SIGHUP)"
         warn_before_expiry(client, "profile", expiry_of(credentials.certificate), advice)
 
+    lookups.load(profile_file.parent)  # what the agent knows
     profile, credentials = loaded = read()
     client = Client(profile, timeout_s=timeout_s, credentials=credentials, prefer_leader=prefer_leader)
     use(client, loaded)

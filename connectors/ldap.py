@@ -8,7 +8,7 @@ import asyncio
 import socket
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager, closing
+from contextlib import asynccontextmanager, closing, suppress
 from enum import IntEnum
 from functools import lru_cache
 from pathlib import Path
@@ -24,6 +24,7 @@ from connectors.errors import ConfigurationError
 from connectors.ldap_entries import LdapEntry, standard_filter
 from connectors.outgoing import ServerFailed, open_socket
 from connectors.trial import is_trial
+from watchword.lookups import lookups
 
 Code = sansldap.LDAPResultCode
 
@@ -197,6 +198,13 @@ def endpoint_of(server: str) -> tuple[str, str, int]:
     return url.scheme, url.hostname.encode("idna").decode(), url.port or PORTS[url.scheme]
 
 
+def look_up_ahead(servers: Sequence[str]) -> None:
+    """Look up all servers in the background, since DNS may fail together with the one that is in use."""
+    for server in servers:
+        with suppress(ValueError):  # connecting reports it
+            lookups.begin(endpoint_of(server)[1], again_s=60.0)
+
+
 @asynccontextmanager
 async def connected(
     server: str, *, ca_file: Path | None, allow_plain: bool, timeout_s: float
@@ -219,8 +227,9 @@ async def open_connection(
         raise ServerFailed("this is not a URL like ldaps://dc-1.corp.example") from None
     except (ConfigurationError, OSError):
         raise ServerFailed("ca_file can no longer be used") from None
-    async with asyncio.timeout(timeout_s):
-        plain = await open_socket(host, port, timeout_s)
+    deadline = asyncio.get_running_loop().time() + timeout_s
+    plain = await open_socket(host, port, timeout_s, has_tls=encrypts)
+    async with asyncio.timeout_at(deadline):
         try:
             if tls and scheme == "ldap":
                 await _start_tls(plain)

@@ -23,6 +23,7 @@ from msgspec import Meta
 
 from connectors.configuration import client_context, trusting
 from connectors.errors import ConfigurationError
+from watchword.lookups import lookups
 
 ADDRESS_S_MIN: Final = 1.0  # the least time for each IP address of a server's name
 REPORTED_S: Final = 3600.0  # how long a failure is reported if another server has taken over
@@ -171,31 +172,33 @@ async def _until(deadline: float) -> AsyncIterator[None]:
         raise httpx.ReadTimeout("the response took too long") from None
 
 
-async def open_socket(host: str, port: int, timeout_s: float) -> socket.socket:
+async def open_socket(host: str, port: int, timeout_s: float, *, has_tls: bool = False) -> socket.socket:
     """Connect to the first IP address of a name that answers within its share of the timeout. Raises OSError.
 
-    asyncio alone would spend the whole timeout on a first address that drops packets.
+    asyncio alone would spend the whole timeout on a first address that drops packets. `has_tls` says that the
+    caller will check the server's certificate, which allows older addresses while DNS fails.
     """
     loop = asyncio.get_running_loop()
 
-    async def connect(family: int, address: tuple[object, ...]) -> socket.socket:
-        plain = socket.socket(family)
+    async def connect(address: str) -> socket.socket:
+        plain = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)
         try:
             plain.setblocking(False)
             plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            await loop.sock_connect(plain, address)
+            await loop.sock_connect(plain, (address, port))
         except BaseException:
             plain.close()
             raise
         return plain
 
-    async with asyncio.timeout(timeout_s):
-        addresses = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
-        for family, *_, address in addresses[:-1]:
+    deadline = loop.time() + timeout_s
+    addresses = await lookups.resolve(host, timeout_s, has_tls=has_tls)
+    async with asyncio.timeout_at(deadline):
+        for address in addresses[:-1]:
             with suppress(OSError):
                 async with asyncio.timeout(max(timeout_s / len(addresses), ADDRESS_S_MIN)):
-                    return await connect(family, address)
-        return await connect(addresses[-1][0], addresses[-1][4])
+                    return await connect(address)
+        return await connect(addresses[-1])
 
 
 class ServerFailed(Exception):
@@ -378,6 +381,8 @@ def problem_of(error: BaseException) -> str:
             return f"its certificate is not trusted ({getattr(cause, 'verify_message', 'check ca_file')})"
         if problem := next((words for kinds, words in _PROBLEMS if isinstance(cause, kinds)), ""):
             return problem
+        if isinstance(cause, socket.gaierror) and not str(cause.strerror).startswith("DNS"):
+            return f"DNS gives no address for it ({cause.strerror})"
         if isinstance(cause, OSError) and cause.strerror:
             return cause.strerror
         cause = cause.exceptions[0] if isinstance(cause, BaseExceptionGroup) else cause.__cause__ or cause.__context__

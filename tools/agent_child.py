@@ -15,6 +15,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any, Final
 
+from agent.machine.resolver import shorten_resolver_timeout
 from agent.trial import confinement
 from cluster.state.site.declarations import BY_COMMAND
 
@@ -117,6 +118,7 @@ def _arguments_of_unit() -> list[str]:
 def main() -> None:
     if sys.argv[1:]:  # a child must not outlive a killed agent: the next agent would find its ports taken
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, int(signal.SIGTERM))
+    shorten_resolver_timeout()
     mode, *command, file = sys.argv[1:] or _arguments_of_unit()
     if limits := confinement.limits_in(Path(file).parent):
         confinement.confine(limits)

@@ -17,6 +17,7 @@ from typing import Annotated, Any, Final, NoReturn
 import typer
 from typer.exceptions import TyperException
 
+from agent.machine.resolver import shorten_resolver_timeout
 from tools.output import ExitCode, Output
 from tools.session import HELP_OPTIONS, Group, JsonOption, ProfileOption, Session, VerboseOption, begin_group, command
 from watchword.version import __version__
@@ -299,6 +300,7 @@ def run(arguments: Sequence[str]) -> int:
 def main() -> NoReturn:
     # A fatal signal logs the files and lines of each thread's stack, without any values.
     faulthandler.enable(2)
+    shorten_resolver_timeout()
     gc.set_threshold(NEW_OBJECTS)
     sys.modules.update(dict.fromkeys(UNUSED_MODULES))  # type: ignore[arg-type]  # None makes an import fail
     for stream in (sys.stdout, sys.stderr):

@@ -71,6 +71,10 @@ class SharingChannel:
         return begin
 
     @property
+    def is_connected(self) -> bool:
+        return self._channel.get_state() is grpc.ChannelConnectivity.READY
+
+    @property
     def has_streams(self) -> bool:
         """Whether a stub's stream, such as a backup, is in progress."""
         return any(not each.done() for each in self._other_streams)

@@ -1,6 +1,6 @@
 """The base class of the mixins that make up `watchword.client.Client`."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TypeVar, cast
 
@@ -12,7 +12,7 @@ from watchword import errors, runtime
 from watchword.call_stream import SharingChannel
 from watchword.failover import FailoverPolicy
 from watchword.incarnation import IncarnationMemory
-from watchword.shared_name import target_of
+from watchword.shared_name import name_in, target_of
 from watchword.v1.administration_pb2_grpc import AdministrationStub
 from watchword.v1.api_keys_pb2_grpc import ApiKeysStub
 from watchword.v1.app_pb2_grpc import AppStub
@@ -67,12 +67,18 @@ Request = TypeVar("Request", bound=Message)
 Response = TypeVar("Response", bound=Message)
 
 
+def channel_to(endpoint: str, fallback: Sequence[str]) -> tuple[str, tuple[tuple[str, int | str], ...]]:
+    """The target and the options of a channel. Also at a `fallback` address, TLS checks the endpoint's name."""
+    target, named = target_of(endpoint, fallback)
+    return target, (*CHANNEL_OPTIONS, ("grpc.default_authority", named)) if named else CHANNEL_OPTIONS
+
+
 class Stubs:
     """The services of one endpoint, over one channel that connects when it is first used."""
 
-    def __init__(self, endpoint: str, credentials: grpc.ChannelCredentials) -> None:
-        target, named = target_of(endpoint)
-        options = (*CHANNEL_OPTIONS, ("grpc.default_authority", named)) if named else CHANNEL_OPTIONS
+    def __init__(self, endpoint: str, credentials: grpc.ChannelCredentials, fallback: Sequence[str] = ()) -> None:
+        target, options = channel_to(endpoint, fallback)
+        self.name, self.fallback = name_in(endpoint), frozenset(fallback)
         runtime.use.add(opened := grpc.aio.secure_channel(target, credentials, options=options))
         self.endpoint, self.channel = endpoint, SharingChannel(opened)
         channel = cast("grpc.aio.Channel", self.channel)

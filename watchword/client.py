@@ -363,7 +363,7 @@ class Client(
         self, *, timeout_s: float | None = None
     ) -> dict[str, cluster.GetStatusResponse | errors.WatchwordError]:
         """The status of the cluster as each node sees it, or the error that its endpoint gave. Each is asked once."""
-        await self._connections.prepare()
+        await self._connections.prepare(self._endpoints)
         request = cluster.GetStatusRequest()
         timeout_s = min(timeout_s or self._timeout_s, self._policy.attempt_s_max)
 
@@ -385,7 +385,7 @@ class Client(
 
     async def has_quorum(self) -> bool:
         """Whether a node reports a quorum. The first such report counts, so a silent node delays nothing."""
-        await self._connections.prepare()
+        await self._connections.prepare(self._endpoints)
         asked = [asyncio.create_task(self._status_at(index)) for index in range(len(self._endpoints))]
         try:
             for answer in asyncio.as_completed(asked):
@@ -459,7 +459,7 @@ class Client(
         if request.ByteSize() > REQUEST_BYTES_MAX:
             raise errors.InvalidArgument(f"the request is larger than {REQUEST_BYTES_MAX} bytes", advice="shorten it")
         deadline = self._monotonic() + min(self._timeout_s, timeout_s or self._timeout_s)
-        await self._connections.prepare()
+        await self._connections.prepare(self._endpoints)
         policy = replace(self._policy, attempt_s_max=attempt_s_max) if attempt_s_max else self._policy
         endpoints = self._endpoints  # they may be replaced meanwhile
         usual = self._nearness.choose(self._first % len(endpoints))

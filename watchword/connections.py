@@ -3,13 +3,16 @@
 An endpoint may be a load balancer, which chooses a node for each connection. A node that is cut off from its peers
 keeps its connections open, so only a new connection reaches another one. The former connection stays open until its
 calls have ended.
+
+Connections are made by name. While DNS fails, one that is not established is replaced by one to the name's last good
+addresses.
 """
 
 import asyncio
 import math
 import time
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final
 
@@ -19,11 +22,14 @@ from watchword import errors, runtime
 from watchword.calls import TIMEOUT_S_MAX, Stubs
 from watchword.credentials import CredentialFiles, Credentials
 from watchword.failover import ReconnectBudget
+from watchword.lookups import lookups
+from watchword.shared_name import name_in
 
 # The reasons with which a node says that another one would do better. With the others, it may only be busy.
 UNFIT: Final = frozenset({"NO_QUORUM", "OLDER_INCARNATION", "STOPPING", "OUT_OF_SERVICE", "CATCHING_UP", "NOT_FILLED"})
 SILENT: Final = frozenset({errors.NoAnswerInTime.reason, "OUTCOME_UNKNOWN"})
 LINGER_S: Final = TIMEOUT_S_MAX  # no single call takes longer
+LOOKUP_AGAIN_S: Final = 1.0
 FILES_AGAIN_S: Final = 1.0
 FILES_WAIT_S: Final = 0.1  # a call doesn't wait any longer for a slow disk
 
@@ -53,9 +59,14 @@ class Connections:
                 advice="use watchword.blocking.BlockingClient, or open and close a client in each loop",
             )
 
-    async def prepare(self) -> None:
-        """Begin a call: check the process, and take up changed certificate files."""
+    async def prepare(self, endpoints: Iterable[str] = ()) -> None:
+        """Begin a call: check the process, and take up changed certificate files.
+
+        The first call also finds out whether DNS answers for those of `endpoints` that could do without it.
+        """
         self.check()
+        if not self._current and (names := [each for each in map(name_in, endpoints) if lookups.known(each)]):
+            await asyncio.gather(*map(lookups.resolve, names))
         if self.files is not None and time.monotonic() - self._read_at >= FILES_AGAIN_S:
             self._read_at = math.inf  # until this reading has ended
             with suppress(RuntimeError):  # Python starts no thread once the main one has ended
@@ -71,10 +82,17 @@ class Connections:
     def to(self, endpoint: str) -> Stubs:
         """The connection for a call that begins now."""
         self.check()
+        if (stubs := self._current.get(endpoint)) and stubs.name and not stubs.channel.is_connected:
+            lookups.begin(stubs.name, LOOKUP_AGAIN_S)
+            if stubs.fallback != frozenset(lookups.fallback(stubs.name)):
+                self._retire(stubs)
         if endpoint not in self._current:
             self._loop, pem = asyncio.get_running_loop(), self.credentials
-            self._current[endpoint] = Stubs(endpoint, grpc.ssl_channel_credentials(pem.ca, pem.key, pem.certificate))
             self._on_new()
+            if name := name_in(endpoint):
+                lookups.begin(name, LOOKUP_AGAIN_S)
+            tls = grpc.ssl_channel_credentials(pem.ca, pem.key, pem.certificate)
+            self._current[endpoint] = Stubs(endpoint, tls, lookups.fallback(name))
         return self._current[endpoint]
 
     def use(self, credentials: Credentials) -> None:

@@ -10,12 +10,16 @@ from google.protobuf.message import DecodeError
 from google.rpc import error_details_pb2, status_pb2
 
 from watchword import errors
+from watchword.lookups import DNS_ADVICE, lookups
+from watchword.shared_name import name_in
 
 _DETAILS_KEY = "grpc-status-details-bin"
 # BoringSSL's wording, in gRPC's messages, when this client rejects a node's certificate.
 _CERTIFICATE_REFUSED = re.compile(r"CERTIFICATE_VERIFY_FAILED|certificate signature failure|[Hh]ostname [Vv]erif")
 # gRPC's wording for attempts that never had a connection, and so sent nothing.
 _NEVER_CONNECTED = re.compile(r"failed to connect to all addresses|connections to all backends failing|DNS resolution")
+_NOT_RESOLVED = re.compile(r"DNS resolution|errors resolving")
+_RENEW = "if the clock is right, stop that node and run `watchword node renew --dir NODE_DIR` there"
 _NO_QUORUM = "NO_QUORUM"
 _NEXT = "next"  # the key of ErrorInfo's metadata with the advice
 
@@ -175,6 +179,9 @@ def _unavailable(code: grpc.StatusCode, details: Details, endpoint: str) -> erro
             reason=details.reason,
             advice="start nodes until a majority is running; `watchword status` shows which are missing",
         )
+    no_address = "" if lookups.known(name_in(endpoint)) else lookups.failure(name_in(endpoint))
+    if code is grpc.StatusCode.DEADLINE_EXCEEDED and no_address:
+        return errors.NoAnswerInTime(f"no answer in time from {endpoint} ({no_address})", advice=DNS_ADVICE)
     if code is grpc.StatusCode.DEADLINE_EXCEEDED:
         return errors.NoAnswerInTime(
             f"no answer in time from {endpoint}",
@@ -189,8 +196,15 @@ def _unavailable(code: grpc.StatusCode, details: Details, endpoint: str) -> erro
     if "certificate has expired" in details.message:
         error = errors.NoConnection(
             f"the certificate of {endpoint} has expired, according to this machine's clock",
-            advice="if the clock is right, stop that node and run `watchword node renew --dir NODE_DIR` there",
+            advice=_RENEW,
         )
+    elif "certificate is not yet valid" in details.message:
+        error = errors.NoConnection(
+            f"the certificate of {endpoint} is not valid yet, according to this machine's clock", advice=_RENEW
+        )
+    elif _NOT_RESOLVED.search(details.message):
+        why = no_address or f"DNS gives no address for {name_in(endpoint)}"
+        error = errors.NoConnection(f"no connection to {endpoint} ({why})", advice=DNS_ADVICE)
     elif _CERTIFICATE_REFUSED.search(details.message):
         error = errors.NoConnection(
             f"{endpoint} has a certificate that the profile's CA did not issue, or not for this address",

@@ -5,32 +5,35 @@ each address becomes a further endpoint, `NAME:PORT at ADDRESS`, whose certifica
 """
 
 import asyncio
-import socket
 import time
-from collections.abc import Callable
-from ipaddress import ip_address
+from collections.abc import Callable, Sequence
+from concurrent.futures import Future
 from typing import Final
 
+from watchword.lookups import host_of, is_address, lookups
 from watchword.profile import ENDPOINTS_MAX
 
 AGAIN_S: Final = 10.0  # the least time between two lookups
 _AT: Final = " at "
 
 
-def target_of(endpoint: str) -> tuple[str, str]:
-    """Return the address to connect to, and the name to verify in its certificate (empty if that is the address)."""
+def target_of(endpoint: str, fallback: Sequence[str] = ()) -> tuple[str, str]:
+    """Return gRPC's target, and the name to verify in the certificate (empty if that is the target).
+
+    `fallback` has the IP addresses to use instead of DNS.
+    """
     named, _, address = endpoint.partition(_AT)
-    if not address:
+    addresses, port = (address,) if address else fallback, named.rpartition(":")[2]
+    if not addresses:
         return endpoint, ""
-    return f"{f'[{address}]' if ':' in address else address}:{named.rpartition(':')[2]}", named
+    if all(":" not in each for each in addresses):
+        return "ipv4:" + ",".join(f"{each}:{port}" for each in addresses), named
+    return "ipv6:" + ",".join(f"[{each if ':' in each else f'::ffff:{each}'}]:{port}" for each in addresses), named
 
 
-def _is_address(host: str) -> bool:
-    try:
-        ip_address(host.strip("[]"))
-    except ValueError:
-        return False
-    return True
+def name_in(endpoint: str) -> str:
+    """The DNS name that a connection to this endpoint needs; empty if it has an IP address."""
+    return "" if _AT in endpoint or is_address(host_of(endpoint)) else host_of(endpoint)
 
 
 class SharedName:
@@ -44,24 +47,23 @@ class SharedName:
 
     def look_up(self) -> None:
         """Call it in the event loop, before the first connection and after each failure."""
+        for name in filter(None, map(name_in, self.listed if len(self.listed) > 1 else ())):
+            lookups.begin(name, AGAIN_S)  # DNS may have failed by the time that the other nodes are needed
         if len(self.listed) > 1 or time.monotonic() < self._next_s or (self._looking and not self._looking.done()):
             return
         self._next_s = time.monotonic() + AGAIN_S
-        if not _is_address(self.listed[0].rpartition(":")[0]):
-            self._looking = asyncio.get_running_loop().create_task(self._find(self.listed[0]))
+        if name := name_in(self.listed[0]):
+            self._looking = asyncio.get_running_loop().create_task(self._find(self.listed[0], lookups.begin(name)))
 
     async def close(self) -> None:
         self._next_s = float("inf")
         if self._looking is not None and self._looking.cancel():
             await asyncio.wait({self._looking})
 
-    async def _find(self, endpoint: str) -> None:
-        host = endpoint.rpartition(":")[0]
-        try:
-            found = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
-        except (OSError, UnicodeError):
-            return  # the known addresses stay, and gRPC reports a name that doesn't resolve
+    async def _find(self, endpoint: str, lookup: Future[None]) -> None:
+        await asyncio.wrap_future(lookup)
+        found = lookups.known(host_of(endpoint))
         # An IPv4 and an IPv6 address are usually one machine, so only the preferred kind counts.
-        addresses = sorted({str(each[4][0]) for each in found if each[0] == found[0][0]})[: ENDPOINTS_MAX - 1]
+        addresses = sorted(each for each in found if (":" in each) == (":" in found[0]))[: ENDPOINTS_MAX - 1]
         if self.listed == (endpoint,):
             self._use((endpoint, *(f"{endpoint}{_AT}{each}" for each in addresses if len(addresses) > 1)))

@@ -75,8 +75,8 @@ class _Guard:
     def look_up(self, host: Any, port: Any, *arguments: Any, **named: Any) -> Any:
         """As `socket.getaddrinfo`. A directory server is permitted at the IP addresses that its name has."""
         found = self._look_up(host, port, *arguments, **named)
-        if (host, port) in self._named:
-            self._servers[socket.SOCK_STREAM].update((str(address[0]), port) for *_, address in found)
+        ports = [permitted for name, permitted in self._named if name == host]
+        self._servers[socket.SOCK_STREAM].update((str(address[0]), each) for *_, address in found for each in ports)
         return found
 
     def filtering(self, receive: Callable[..., Any]) -> Callable[..., Any]:

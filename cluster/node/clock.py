@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Sequence
 
 from cluster.node.errors import ClockError
+from cluster.raft.status import EngineStatus
 from cluster.raft.timestamps import FOLLOWER_LEAD_MS_MAX
 
 JUMP_MS_MIN = 5_000
@@ -72,6 +73,15 @@ class NodeClock:
             return False
         self.accept()
         return True
+
+    def confirmed_ms(self, status: EngineStatus, stamp_ms: int) -> int:
+        """The latest time that a majority has confirmed: now if their clocks agree, or else that of the last entry.
+
+        A follower hears only the leader's clock, so among five nodes it always relies on the log.
+        """
+        offset_ms = status.clock_offset_ms if status.quorum and status.role != "non-voter" else None
+        is_agreed = self.trusted() and offset_ms is not None and abs(offset_ms) <= AGREEMENT_MAX_MS
+        return self._wall_ms() if is_agreed else min(stamp_ms, self._wall_ms())
 
     def accept(self) -> None:
         """Trust the wall clock as it is now."""

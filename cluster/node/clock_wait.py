@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from structlog.typing import FilteringBoundLogger
 
 from cluster.node import time_service
-from cluster.node.certificates.checks import UNREADABLE
+from cluster.node.certificates.checks import RENEW_IF_RIGHT, UNREADABLE
 from cluster.node.certificates.tls_files import TlsFiles
 from cluster.node.certificates.x509 import at, validity
 from cluster.node.clock import BEHIND_MANUAL, BEHIND_MAX_MS, system_wall_ms
@@ -56,7 +56,8 @@ def for_slow_clock(wall_ms: int, valid_from_ms: int, stamp_ms: int) -> Wait | No
     then = "correct the clock, and the node starts by itself"
     if wall_ms < valid_from_ms:
         begins = f"{at(valid_from_ms):%Y-%m-%d %H:%M} UTC"
-        return Wait("certificate", f"{says}, but the node's certificate is not valid before {begins}; {then}")
+        early = f"{says}, but the node's certificate is not valid before {begins}"
+        return Wait("certificate", f"{early}; {then}; {RENEW_IF_RIGHT}")
     if wall_ms < stamp_ms - BEHIND_MAX_MS:
         behind = f"which is {(stamp_ms - wall_ms) // 1000} s behind the last entry in the data"
         return Wait("data", f"{says}, {behind}; {then}; if the clock is right, wait that long, or see {BEHIND_MANUAL}")

@@ -11,7 +11,8 @@ import os
 import shutil
 import stat
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from concurrent.futures import wait
 from dataclasses import dataclass
 from enum import StrEnum
 from itertools import takewhile
@@ -38,6 +39,7 @@ from datastore.datafile import DataFileReader, read_data_file
 from datastore.errors import DatastoreError, JournalLost, NotFound
 from datastore.files import Files
 from datastore.keys import KeyEncryptionKey, KeyRing, new_data_key
+from watchword.lookups import DNS_ADVICE, NO_ANSWER, host_of, is_address, lookups
 
 FREE_BYTES_FAIL: Final = 128 << 20
 FREE_BYTES_WARN: Final = 2 << 30
@@ -48,6 +50,8 @@ SYNC_P50_MS_WARN: Final = 20.0
 SYNC_P99_MS_WARN: Final = 250.0
 CLOCK_MS_WARN: Final = 500
 CLOCK_MS_FAIL: Final = 2_000  # beyond this offset, a leader accepts no new entries
+DNS_S_WARN: Final = 0.9  # a silent name server costs at least a second
+DNS_S_MAX: Final = 6.0
 SCRATCH: Final = ".sync-time"
 
 
@@ -80,6 +84,7 @@ def check_files(
         configuration = load_configuration(path)
     except NodeError as error:
         return None, [Check("configuration", Verdict.FAIL, str(error))]
+    lookups.load(configuration.directory)
     reader, keys = _check_keys(configuration, files, environment)
     keys += _check_copies(configuration, files, environment, now_ms)
     cluster_id = reader.identity.cluster_id if reader else None
@@ -98,6 +103,22 @@ def check_machine(configuration: LoadedConfiguration, clock: Callable[[], float]
     running = holder_of(configuration.directory) is not None
     ports = [check_port(option, address, running=running) for option, address in configuration.ports.items()]
     return [*check_disk(configuration.directory, clock), *ports]
+
+
+def check_dns(configuration: LoadedConfiguration, endpoints: Iterable[str]) -> Iterator[Check]:
+    """Look up the names of this node, of the nodes that it remembers, and of `endpoints`, if there are any."""
+    hosts = {configuration.client.host, configuration.peer.host, *map(host_of, endpoints), *lookups.names()}
+    names = sorted(each for each in hosts if not is_address(each))
+    running = {lookups.begin(each): each for each in names}
+    slow = [running[each] for each in wait(running, DNS_S_WARN).not_done]
+    silent = [f"{NO_ANSWER} {running[each]}" for each in wait(running, DNS_S_MAX).not_done]
+    if failures := [*filter(None, map(lookups.failure, names)), *silent]:
+        yield Check("dns", Verdict.WARN, f"{min(failures)}: {DNS_ADVICE}")
+    elif slow:
+        what = f"DNS answers slowly for {min(slow)}: check whether the first name server in /etc/resolv.conf is down"
+        yield Check("dns", Verdict.WARN, what)
+    elif names:
+        yield Check("dns", Verdict.OK, f"DNS answers for {', '.join(names)}")
 
 
 def _check_permissions(configuration: LoadedConfiguration, files: Files) -> Check:

@@ -27,6 +27,7 @@ from cluster.node.startup import Prepared
 from cluster.raft.fence_notice import Notice, encode_notice
 from cluster.raft.framing import encode_frame
 from cluster.state.core.names import parse_address
+from watchword.lookups import lookups
 
 # An attempt is short and soon repeated, so that a link that returns is used within seconds.
 AGAIN_S: Final = 1.0
@@ -51,8 +52,15 @@ async def announce(
 
 async def _send(frame: bytes, address: str, tls: ssl.SSLContext) -> None:
     with contextlib.suppress(OSError, ValueError):
+        host, port = parse_address(address)
+        found = await lookups.resolve(host, ATTEMPT_S)
+        await asyncio.gather(*(_send_to(frame, host, each, port, tls) for each in found))
+
+
+async def _send_to(frame: bytes, host: str, ip_address: str, port: int, tls: ssl.SSLContext) -> None:
+    with contextlib.suppress(OSError, ValueError):
         async with asyncio.timeout(ATTEMPT_S):
-            reader, writer = await asyncio.open_connection(*parse_address(address), ssl=tls)
+            reader, writer = await asyncio.open_connection(ip_address, port, ssl=tls, server_hostname=host)
             try:
                 writer.write(frame)
                 await reader.read(1)  # the other node closes the connection when it has read the frame

@@ -40,6 +40,7 @@ from cluster.node.events.trail import DIRECTORY
 from cluster.node.fence_files import lifted, read_fence, write_fence
 from cluster.node.fence_rules import RIVALS_KEPT, Fence, fence_for, notice_of
 from cluster.node.instruments import Measures
+from cluster.node.known_addresses import DnsWatch, keep_addresses
 from cluster.node.logs import Threshold
 from cluster.node.metrics.exposition import Sources
 from cluster.node.metrics.port import metrics_responder
@@ -91,10 +92,13 @@ from cluster.services.tokens.passkeys import Passkeys
 from cluster.services.users.user_details import PeopleService
 from cluster.state.challenges.commands import ReturnLease
 from cluster.state.clients.reads import is_revoked
+from cluster.state.core.names import ALL_ADDRESSES
 from cluster.state.core.records import Role
+from cluster.state.members import reads as member_reads
 from cluster.state.members.trials import trial_of
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
+from watchword.lookups import host_of
 
 HEALTH_INTERVAL_S = 0.05
 POLICY_INTERVAL_S = 1.0
@@ -372,6 +376,7 @@ class Node:
             for work in (
                 *(self._watch_health(), self._maintain(), self._files.watch(), self._scrub.run()),
                 self._console.keep_up(),
+                keep_addresses(self._configuration.directory, self._known_hosts),
                 DiskForecast(self._opened.directory, self._clock.monotonic).run(self._consensus.observation.problems),
                 follow_authority(self._consensus, self._files.certificate, self._is_settled, self._log),
                 follow_site_names(self._consensus, self._files.certificate, self._views.is_ready),
@@ -397,6 +402,18 @@ class Node:
         )
         if days < DAYS_LOW:
             self._log.warning("certificate_ends_soon", days_left=days, file=str(self._configuration.certificate_file))
+
+    def _needed_hosts(self) -> set[str]:
+        """The hosts that this node listens on, or connects to."""
+        own = {each.host for each in self._configuration.ports.values()} - {ALL_ADDRESSES}
+        return own | self._consensus.links.hosts
+
+    def _known_hosts(self) -> set[str]:
+        """These add the nodes that it fences, and those that commands on this machine connect to."""
+        state = self._consensus.state
+        _, fenced = notice_of(state, self._clock.wall_ms(), self._rivals) or (None, ())
+        clients = (each.client_address for each in member_reads.members(state).values())
+        return self._needed_hosts() | {*map(host_of, (*clients, *fenced))}
 
     def _metric_sources(self) -> Sources:
         return Sources(
@@ -489,6 +506,7 @@ class Node:
 
     async def _maintain(self) -> None:
         """Write data files when they are due, and compare the clock with the other nodes'."""
+        dns = DnsWatch()
         while True:
             await asyncio.sleep(POLICY_INTERVAL_S)
             if self._consensus.failed:
@@ -501,6 +519,8 @@ class Node:
                 with suppress(OSError):  # the scrub reports a missing directory
                     await self._has_room()
             self._check_clock()
+            self._consensus.observation.problems.set("dns_failing", dns.problem(self._needed_hosts()))
+            self._consensus.observation.problems.set("disk_slow", self._consensus.syncing.problem())
             look_for_refusals(self._consensus)
             self._views.peer_problems.update()
 

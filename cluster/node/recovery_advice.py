@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import socket
+from ipaddress import ip_address
 from pathlib import Path
 from typing import Final
 
@@ -21,6 +22,7 @@ from cluster.state.core.names import Address, parse_address
 from cluster.state.members.records import Member
 from datastore.errors import DatastoreError
 from datastore.files import Files, write_file
+from watchword.lookups import lookups
 
 RUN_BOOK: Final = "docs/disaster-recovery.md"
 SNAPSHOT_CASE: Final = f"{RUN_BOOK}#one-node-was-reverted-to-a-snapshot"
@@ -107,7 +109,7 @@ def _known_otherwise(listening: Address, recorded: str | None, certificate_file:
             return f"the cluster knows this node as {recorded}"
     with contextlib.suppress(OSError, *UNREADABLE):  # the check of the certificate reports that
         hosts = hosts_of(certificate_file.read_bytes())
-        if not any(_is_same_host(host, listening.host) for host in hosts):
+        if listening.host not in hosts and not any(_is_same_host(host, listening.host) for host in hosts):
             return f"the node's certificate is for {', '.join(hosts)}"
     return None
 
@@ -118,8 +120,8 @@ def _is_same_host(one: str, other: str) -> bool:
 
 def _resolved(host: str) -> set[str]:
     try:
-        return {str(address[0]) for *_, address in socket.getaddrinfo(host, None)}
-    except (OSError, UnicodeError):
+        return {str(ip_address(each)) for each in lookups.resolve_blocking(host)}
+    except OSError:
         return set()
 
 

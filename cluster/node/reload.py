@@ -57,6 +57,9 @@ class FileReloader:
             cluster_id=opened.identity.cluster_id,
             member_id=opened.member_id,
             clock=prepared.clock,
+            confirmed_ms=lambda: prepared.clock.confirmed_ms(
+                consensus.engine.status(), consensus.state.position.stamp_ms
+            ),
             issuing=lambda: client_reads.issuing_key(consensus.state),
             keys=lambda: consensus.keys,
             use=self._use_certificate,

@@ -25,6 +25,7 @@ from cluster.state.members.trials import trial_of
 from datastore.errors import Damaged, ForeignFile, NotFound
 from datastore.files import RealFiles
 from datastore.keys import KeyRing, new_data_key
+from watchword.lookups import lookups
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +58,7 @@ def prepare(
     files.check_directory(str(configuration.directory))
     lock = DirectoryLock.take(configuration.directory)
     check_writable(configuration.directory)
+    lookups.load(configuration.directory)
     if (advice := older_copy(configuration)) is not None:
         raise DataRefusedError(advice)
     kek, *others = load_keks(configuration, files)

@@ -14,7 +14,8 @@ import grpc
 
 from cluster.node.certificates.tls_files import TlsFiles
 from cluster.node.clock import AGREEMENT_MAX_MS, system_wall_ms
-from watchword.calls import CHANNEL_OPTIONS
+from watchword.calls import channel_to
+from watchword.lookups import host_of, lookups
 from watchword.problems import serves
 from watchword.v1.cluster_pb2 import GetStatusRequest, GetStatusResponse
 from watchword.v1.cluster_pb2_grpc import ClusterStub
@@ -76,7 +77,11 @@ def is_confirmed_by(endpoints: Iterable[str], tls: TlsFiles) -> bool:
     """Whether one of these nodes confirms this machine's clock. Blocks for NODES_S at most."""
     credentials = grpc.ssl_channel_credentials(tls.root_pem, tls.key_pem, tls.chain_pem)
     with ExitStack() as stack:
-        channels = [stack.enter_context(grpc.secure_channel(each, credentials, CHANNEL_OPTIONS)) for each in endpoints]
+        channels = []
+        for endpoint in endpoints:
+            lookups.begin(host := host_of(endpoint))  # if it hangs, the next call uses the remembered addresses
+            target, options = channel_to(endpoint, lookups.fallback(host))
+            channels.append(stack.enter_context(grpc.secure_channel(target, credentials, options)))
         asked_ms = system_wall_ms()
         for call in [ClusterStub(each).GetStatus.future(GetStatusRequest(), timeout=NODES_S) for each in channels]:
             with suppress(grpc.RpcError):

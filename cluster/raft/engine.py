@@ -252,6 +252,9 @@ class Engine:
         if self._proposals.hand_leadership_to is not None:
             self._transfer.start(self._proposals.hand_leadership_to)
             self._proposals.hand_leadership_to = None
+        if (successor := self._replication.successor_for_a_slow_disk()) is not None:
+            self._log_event("slow_disk_hands_over", peer=successor)
+            self._transfer.start(successor, awaits_disk=True)
         self._transfer.tick()
         for peer in self._digests.owed():
             self._wire.post(peer, Notice())
@@ -306,6 +309,10 @@ class Engine:
     def is_filled(self, member_id: str) -> bool:
         """Whether a learner's log has caught up, as this leader sees it."""
         return self._replication.is_filled(member_id)
+
+    def is_slow(self, member_id: str) -> bool:
+        """Whether a voter stores entries much later than this leader."""
+        return self._replication.pace.is_slow(member_id, self._clock.monotonic())
 
     @property
     def peers(self) -> Sequence[str]:

@@ -12,7 +12,7 @@ import contextlib
 import errno
 import socket
 import ssl
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from random import Random
 from typing import NamedTuple
@@ -91,6 +91,7 @@ class Links:
         identify: Callable[[bytes], tuple[str, str] | None],
         server_tls: ssl.SSLContext,
         client_tls: ssl.SSLContext,
+        resolve: Callable[[str, float], Awaitable[Sequence[str]]],
         receive: Callable[[str, bytes], None],
         connected: Callable[[str], None],
         disconnected: Callable[[str], None],
@@ -105,6 +106,7 @@ class Links:
         """Takes callbacks, which run in the event loop.
 
         `identify(certificate)` returns the cluster id and member id of a node's certificate (DER), or None.
+        `resolve(host, timeout_s)` returns a host's IP addresses, or raises OSError.
         `was_removed(member)` tells whether this cluster has removed a member.
         `told_of_removal(peer)`: a peer reports that this node was removed.
         `told_of_another()`: this process is the copy of a running node.
@@ -120,6 +122,7 @@ class Links:
         self.told_of_failover: Callable[[Notice], None] = lambda _: None  # the node sets this
         self._told_of_another = told_of_another
         self._gone = gone
+        self._resolve = resolve
         self._copy_detection = CopyDetection(own.member_id, settings.told_s, settings.told_again_s)
         self._strangers: dict[str, PeerAddress] = {}
         self._listed: dict[str, PeerAddress] = {}
@@ -234,6 +237,10 @@ class Links:
     @property
     def client_tls(self) -> ssl.SSLContext:
         return self._client_tls
+
+    @property
+    def hosts(self) -> set[str]:
+        return {each.host for each in self._peers.values()}
 
     def is_connected(self, member_id: str) -> bool:
         return member_id in self._outgoing
@@ -438,10 +445,19 @@ class Links:
 
     async def _connect(self, connection: Dialled, address: PeerAddress) -> None:
         loop = asyncio.get_running_loop()
+        found = await self._resolve(address.host, self.settings.handshake_timeout_s)
+        for each in found:
+            self._known_hosts.add(each)
         async with asyncio.timeout(self.settings.handshake_timeout_s):
-            for *_, found in await loop.getaddrinfo(*address, type=socket.SOCK_STREAM):
-                self._known_hosts.add(str(found[0]))
-            transport, _ = await loop.create_connection(lambda: connection, *address, ssl=self._client_tls)
+            for each in found:
+                try:
+                    transport, _ = await loop.create_connection(
+                        lambda: connection, each, address.port, ssl=self._client_tls, server_hostname=address.host
+                    )
+                    break
+                except OSError as error:
+                    if each == found[-1] or isinstance(error, ssl.SSLError):
+                        raise
             if (connected := transport.get_extra_info("socket")) is None or connected.fileno() < 0:
                 raise ConnectionResetError(errno.ECONNRESET, "the connection was reset right after the TLS handshake")
             prepare(connected, self.settings.silence_max_s)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from cluster.raft.disk_pace import DiskPace
 from cluster.raft.membership import Membership
 from cluster.raft.messages import ENTRIES_MAX, Append, AppendReply, Heartbeat
 from cluster.raft.progress import Mode, Progress
@@ -39,11 +40,16 @@ class Replication:
         self.core: Core  # set by the engine, which the core needs first
         self.progress: dict[str, Progress] = {}
         self._unsynced_since: float | None = None
+        self.pace = self._new_pace()
+
+    def _new_pace(self) -> DiskPace:
+        return DiskPace(self._journal.last_index, margin_s=self._settings.election_timeout_min / 3)
 
     def begin(self) -> None:
         """Start as leader. Its no-op will be the next entry in the log (paper, section 8)."""
         self.progress = {peer: Progress(self._journal.last_index + 1) for peer in self._membership.others}
         self._snapshots.forget_all()
+        self.pace = self._new_pace()
         self._unsynced_since = None
 
     def set_connected(self, peer: str, connected: bool) -> None:
@@ -200,6 +206,16 @@ class Replication:
             self._unsynced_since = self._monotonic()
         elif self.disk_hangs and self.core.is_leader and self._membership.others:
             self.core.step_down(self.core.term)
+
+    def successor_for_a_slow_disk(self) -> str | None:
+        """Compare the disks, and return the voter that should take over from this leader, if any. Call at each tick."""
+        if not self.core.is_leader:
+            return None
+        journal, membership = self._journal, self._membership
+        matches = {peer: self.progress[peer].match for peer in membership.other_voters if peer in self._connected}
+        return self.pace.observe(
+            journal.last_index, journal.synced_index, matches, membership.majority, self._monotonic()
+        )
 
     @property
     def disk_hangs(self) -> bool:

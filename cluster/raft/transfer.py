@@ -39,16 +39,18 @@ class Transfer:
         self._monotonic = monotonic
         self.core: Core  # set by the engine, which the core needs first
         self._target: str | None = None
-        self._asked = False
+        self._asked = self._awaits_disk = False
         self._until = 0.0
         self.active = False
 
-    def start(self, target: str | None) -> None:
+    def start(self, target: str | None, *, awaits_disk: bool = False) -> None:
+        """With `awaits_disk`, the time limit begins only when this member's own log is synced."""
         if not self.core.is_leader or not self._membership.other_voters or self.active:
             return
         self.active = True
         self._asked = False
         self._target = target
+        self._awaits_disk = awaits_disk
         self._until = self._monotonic() + self._settings.election_timeout_min
         self._proposals.paused = True
 
@@ -59,6 +61,8 @@ class Transfer:
     def tick(self) -> None:
         if not self.active:
             return
+        if self._awaits_disk and self._journal.synced_index < self._journal.last_index:
+            self._until = self._monotonic() + self._settings.election_timeout_min
         if not self.core.is_leader or self._monotonic() >= self._until:
             self.stop()
             return

@@ -8,7 +8,17 @@ from typing import TypeVar
 
 from connectors.directory.configuration import Access
 from connectors.errors import DirectoryRefused, DirectoryUnavailable
-from connectors.ldap import GLOBAL_CATALOG_PORTS, Code, InvalidFilter, LdapError, Scope, Session, connected, endpoint_of
+from connectors.ldap import (
+    GLOBAL_CATALOG_PORTS,
+    Code,
+    InvalidFilter,
+    LdapError,
+    Scope,
+    Session,
+    connected,
+    endpoint_of,
+    look_up_ahead,
+)
 from connectors.ldap_entries import LdapEntry
 from connectors.outgoing import NoServerAnswered
 from watchword.problems import ACCOUNT_REFUSED
@@ -81,6 +91,7 @@ async def read_from_any(access: Access, read: Callable[[Connection], Awaitable[R
                 await session.bind(access.bind_name, access.password)
             return await read(Connection(session, access, server))
 
+    look_up_ahead(access.servers.in_order())
     try:
         return await access.servers.ask(ask, None)
     except NoServerAnswered as error:

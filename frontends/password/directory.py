@@ -24,6 +24,7 @@ from connectors.ldap import (
     Scope,
     Session,
     endpoint_of,
+    look_up_ahead,
     open_connection,
 )
 from connectors.ldap_entries import LdapEntry, domain_of, escaped, escaped_in_name
@@ -87,6 +88,7 @@ class Directory:
         self._unanswered, self._paused_until_s = 0, 0.0
         self._refusal = _account_refusal(options.password or "")
         self._probing: asyncio.Task[None] | None = None
+        look_up_ahead(options.servers)
 
     async def check(
         self, user: str, password: str, typed: str = "", *, before_bind: BeforeBind | None = None
@@ -484,6 +486,7 @@ class Directory:
 
     async def _open(self, server: str) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         options, ca_file = self._options, self._access.ca_file
+        look_up_ahead(options.servers)
         return await open_connection(
             server, ca_file=ca_file, allow_plain=options.allow_plain, timeout_s=options.timeout_s
         )

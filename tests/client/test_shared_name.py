@@ -53,8 +53,9 @@ async def test_the_name_is_looked_up_again_after_a_failure(fake_cluster, monkeyp
     record(monkeypatch, "127.0.0.1", "::2")
     async with Client(profile) as client, client.stream() as verifier:
         await client.get_status()
+        asked = socket.getaddrinfo.call_count
         await client.get_status()
-        assert socket.getaddrinfo.call_count == 1
+        assert socket.getaddrinfo.call_count == asked
         record(monkeypatch, "127.0.0.1", "127.0.0.2")
         assert (await (verifier if is_stream else client).verify("alice", "alice")).accepted
 

@@ -17,6 +17,7 @@ from cluster.node.logs import make_logger
 from cluster.raft.handshake import Introduction
 from cluster.raft.links import Links, LinkSettings, PeerAddress
 from tests.node.credentials import TestCluster
+from watchword.lookups import lookups
 
 CLUSTER = TestCluster.make("c" * 32)
 MEMBERS = ["1" * 32, "2" * 32, "3" * 32]
@@ -58,6 +59,7 @@ class Endpoint:
             identify=node_of_certificate,
             server_tls=server_tls,
             client_tls=client_tls,
+            resolve=lookups.resolve,
             receive=lambda member, frame: self.note(self.received, (member, frame)),
             connected=lambda member: self.note(self.states, ("connected", member)),
             disconnected=lambda member: self.note(self.states, ("disconnected", member)),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, MutableMapping
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 from unittest.mock import Mock
 
@@ -25,7 +26,7 @@ from cluster.node.certificates.x509 import (
     site_names_of,
     validity,
 )
-from cluster.node.clock import system_wall_ms
+from cluster.node.clock import NodeClock, system_wall_ms
 from cluster.node.configuration.options import load_configuration
 from cluster.node.errors import CertificateError
 from cluster.node.problems import Problems
@@ -66,6 +67,7 @@ class Stage:
             cluster_id=CLUSTER_ID,
             member_id=MEMBER_ID,
             clock=self,
+            confirmed_ms=lambda: self.now_ms if self.is_trusted else NOW_MS,
             issuing=lambda: self.issuing,
             keys=lambda: self.keys,
             use=self._use,
@@ -76,9 +78,6 @@ class Stage:
 
     def wall_ms(self) -> int:
         return self.now_ms
-
-    def trusted(self) -> bool:
-        return self.is_trusted
 
     async def _use(self, tls: TlsFiles, _contexts: Contexts) -> None:
         if self.refuse_use:
@@ -440,3 +439,27 @@ async def test_names_wait_with_a_reason_until_they_can_be_changed(stage: Stage, 
     aside.replace(file)
     assert (await names_after(stage))[1] == []
     assert stage.problems.all() == ()
+
+
+@pytest.mark.parametrize(
+    ("quorum", "role", "offset_ms", "is_confirmed"),
+    [
+        (True, "follower", 500, True),
+        (True, "follower", 300 * DAY_MS, False),
+        (True, "follower", None, False),
+        (False, "candidate", 0, False),
+        (True, "non-voter", 0, False),
+    ],
+)
+def test_a_clock_that_never_jumped_still_needs_a_majority(quorum, role, offset_ms, is_confirmed) -> None:
+    own_ms = NOW_MS + 300 * DAY_MS
+    status = SimpleNamespace(quorum=quorum, role=role, clock_offset_ms=offset_ms)
+    assert NodeClock(lambda: 0, lambda: own_ms).confirmed_ms(status, NOW_MS) == (own_ms if is_confirmed else NOW_MS)
+
+
+async def test_a_certificate_from_the_future_is_a_problem_that_names_the_command(stage: Stage) -> None:
+    stage.now_ms -= 300 * DAY_MS
+    await stage.checks()
+    assert [(each.name, "node renew" in each.text) for each in stage.problems.all()] == [
+        ("certificate_not_yet_valid", True)
+    ]

@@ -11,6 +11,8 @@ from tests.simulation.faults import (
     OUTAGE_S,
     PAUSE_S,
     ROOM_BYTES_MAX,
+    SLOW_DISK_LASTS_S,
+    SLOW_DISK_S,
     SLOW_PEER_S_MAX,
     STEP_MS_MAX,
     Odds,
@@ -61,6 +63,7 @@ class FaultInjector:
             "older_copy": disk_damage.copy,
             "clock_step": self._clock_step,
             "clock_jump": self._clock_jump,
+            "slow_disk": self._slow_disk,
         }
         for name in self._actions:
             if name in odds.of:
@@ -104,6 +107,12 @@ class FaultInjector:
         slow[name] = self._random.uniform(0, SLOW_PEER_S_MAX)
         self._world.after(self._random.uniform(*OUTAGE_S), slow.pop, name, None)
         return name in running and len(running) > 1
+
+    def _slow_disk(self) -> bool:
+        machine = self._random.choice([self._any(), *self._leaders()])
+        machine.slow_disk_s = self._random.uniform(*SLOW_DISK_S)
+        self._world.after(self._random.uniform(*SLOW_DISK_LASTS_S), setattr, machine, "slow_disk_s", 0.0)
+        return machine.up
 
     def _fill_disk(self) -> None:
         machine = self._any()

@@ -49,6 +49,7 @@ FAULTS = {
     "members": Fault("a second", 0.6, 0.2, 2.0),  # an operator lets a machine join, or removes one
     # of disks
     "slow_sync": Fault("a sync", 0.5, 0.01, 0.3),  # takes up to SLOW_SYNC_S_MAX
+    "slow_disk": Fault("a second", 0.2, 0.05, 0.3),  # all syncs of one machine, often the leader, stay slow
     "sync_fails": Fault("a second", 0.3, 0.05, 0.4),  # the node stops, and starts again later
     "disk_full": Fault("a second", 0.3, 0.05, 0.4),  # the node stops, and can't start until there is space again
     # of synced files, on a minority of the voters: the machine must be refused, and is repaired or replaced
@@ -76,6 +77,8 @@ MOUNT_LASTS_S = (0.1, 4.0)
 LATE_S_MAX = 3.0
 STRAY_S_MAX = 1.5  # three times as long as a reconnection takes at most
 SLOW_SYNC_S_MAX = 1.5
+SLOW_DISK_S = (0.3, 1.3)  # each sync of a disk that stays slow
+SLOW_DISK_LASTS_S = (3.0, 15.0)
 OUTAGE_S = (0.05, 3.0)  # how long a partition lasts
 DOWN_S = (0.05, 3.0)  # how long a crashed node stays away
 PAUSE_S = (0.05, 4.0)
@@ -101,7 +104,7 @@ LATER = ("cut_in_frame", "slow_peer", "disk_full", "bit_rot", "misdirected_write
 EDITORS = 2  # operators who change the site at the same time
 CALLERS = 2  # connectors that compete for the calls
 RELAYS = 2  # servers of the authenticator app
-APART = ("stray", "cut_dialled", "clock_drift", "mistaken_deletion")
+APART = ("stray", "cut_dialled", "clock_drift", "mistaken_deletion", "slow_disk")
 
 
 @dataclass(frozen=True, slots=True)

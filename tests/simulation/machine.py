@@ -70,6 +70,7 @@ class Machine:
         self.clock = SimulatedClock(world, world.random(f"{name}/clock"))
         self.process: Process | None = None
         self.faults_ended = False
+        self.slow_disk_s = 0.0  # about how long each sync takes while the disk stays slow
         self.keks = founding.keks
         self.vocabulary = CURRENT
         self._armed: set[str] = set()  # faults that take effect at a later operation
@@ -315,6 +316,8 @@ class Machine:
             self.checks.moved(self)
 
     def sync_delay_s(self) -> float:
+        if self.slow_disk_s and not (self.faults_ended or self.network.faults_paused):
+            return self.slow_disk_s * self.random.uniform(0.85, 1.15)
         if not (self.faults_ended or self.network.faults_paused) and self.odds.hits("slow_sync", self.random):
             self.world.counts["slow_sync"] += 1
             return self.random.uniform(0, SLOW_SYNC_S_MAX)

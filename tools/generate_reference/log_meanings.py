@@ -92,6 +92,7 @@ OF_NODES: Final = {
     "removal_over": "A node was removed from the cluster.",
     "serving": "The node serves clients.",
     "set_aside_removed": "An old damaged file was deleted, since newer ones were kept.",
+    "slow_disk_hands_over": "The leader's disk is much slower than those of a majority, so another node takes over.",
     "snapshot_installed": "The node received the cluster's data from another node.",
     "snapshot_not_needed": "The node received data that it no longer needed.",
     "snapshot_refused": "Data from another node was damaged, and was not used.",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -97,7 +98,8 @@ async def diagnose(
     """Check whether a node can start on this machine.
 
     Run it as root, or as the node's user. It does what `watchword config check` does, and also checks the disk (free
-    space, and how long a synced write takes), the ports, and this machine's clock against the nodes of the profile.
+    space, and how long a synced write takes), DNS, the ports, and this machine's clock against the nodes of the
+    profile.
 
     Exit codes: 0 if all checks are ok; 1 if there is a warning; 2 if the node cannot start.
 
@@ -105,11 +107,14 @@ async def diagnose(
 
     For example: watchword diagnose --config /var/lib/watchword/node/watchword.toml --profile client.toml
     """
-    from cluster.node.diagnosis import check_machine
+    from cluster.node.diagnosis import check_dns, check_machine
 
     configuration, checks = files_checked(path)
     if configuration is not None:
-        checks += [*check_machine(configuration), await _clock(session)]
+        endpoints: tuple[str, ...] = ()
+        with suppress(ProfileError):  # the check of the clock reports it
+            endpoints = session.profile().endpoints
+        checks += [*check_dns(configuration, endpoints), *check_machine(configuration), await _clock(session)]
     return print_checks(session, checks)
 
 

@@ -25,6 +25,7 @@ UNREADABLE: Final = (
     x509.UnsupportedGeneralNameType,
 )
 
+RENEW_IF_RIGHT: Final = "if the clock is right, stop the node and run `watchword node renew --dir NODE_DIR`"
 NEW_ONES: Final = "if other nodes are running, get new ones with `watchword node recover --although-good`"
 
 
@@ -37,7 +38,7 @@ def check_own(chain_pem: bytes, key_pem: bytes, expected: CertificateIdentity, n
     try:
         certificate, key = parsed(chain_pem), private_key(key_pem)
         identity, fits = identity_of(chain_pem), certificate.public_key() == key.public_key()
-        begins, ends = certificate.not_valid_before_utc, certificate.not_valid_after_utc
+        ends = certificate.not_valid_after_utc
     except UNREADABLE as error:
         raise CertificateError(
             f"{path}: is not a Watchword certificate and key; install this node's files or, {NEW_ONES}"
@@ -54,8 +55,15 @@ def check_own(chain_pem: bytes, key_pem: bytes, expected: CertificateIdentity, n
             f"{path}: expired {ends:%Y-%m-%d %H:%M} UTC, and a node renews it only while it runs;"
             " install a valid one, or stop the node and run `watchword node renew --dir NODE_DIR`"
         )
-    if at(now_ms) < begins:
-        raise CertificateError(f"{path}: is not valid before {begins:%Y-%m-%d %H:%M} UTC; check this machine's clock")
+    if problem := not_yet_valid(chain_pem, now_ms, path):
+        raise CertificateError(problem)
+
+
+def not_yet_valid(chain_pem: bytes, now_ms: int, path: str) -> str | None:
+    """What to tell the operator about a certificate from the future; None for any other."""
+    if at(now_ms) >= (begins := parsed(chain_pem).not_valid_before_utc):
+        return None
+    return f"{path}: is not valid before {begins:%Y-%m-%d %H:%M} UTC; check this machine's clock; {RENEW_IF_RIGHT}"
 
 
 def leads_to(chain_pem: bytes, roots_pem: bytes, now_ms: int) -> bool:

@@ -9,10 +9,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 
 from grpc import aio
 
-from cluster.node.certificates.listening import bound_address, cannot_listen, listen
+from cluster.node.certificates.listening import bound_addresses, cannot_listen, listen
 from cluster.node.certificates.tls_files import TlsFiles
 from cluster.services import limits
 from cluster.services.server import TlsIdentity, server_credentials
@@ -26,6 +27,7 @@ class ClientPort:
 
     def __init__(self, address: Address, make_server: Callable[[], aio.Server], *, drain_s: float) -> None:
         self._address = address
+        self._bound: list[Address] = []  # so that a new certificate needs no DNS
         self._make_server = make_server
         self.drain_s = drain_s
         self._servers: list[aio.Server] = []  # the last one is listening; the others are shutting down
@@ -40,6 +42,7 @@ class ClientPort:
         """
         # SO_REUSEPORT alone would let a second node listen on the same port and take a part of the calls.
         listen(self._address, OPTION).close()
+        self._bound = bound_addresses(self._address)
         try:
             await self._listen(tls)
         except RuntimeError as error:
@@ -74,7 +77,11 @@ class ClientPort:
     async def _listen(self, tls: TlsFiles) -> None:
         server = self._make_server()
         identity = TlsIdentity(key_pem=tls.key_pem, chain_pem=tls.chain_pem, root_pem=tls.root_pem)
-        server.add_secure_port(str(bound_address(self._address)), server_credentials(identity))
+        first, *others = self._bound
+        server.add_secure_port(str(first), server_credentials(identity))
+        for each in others:
+            with suppress(RuntimeError):  # a name may also have addresses that this machine lacks
+                server.add_secure_port(str(each), server_credentials(identity))
         await server.start()
         self._servers.append(server)
 

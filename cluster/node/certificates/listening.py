@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable
 
 from cluster.node.errors import AddressError
 from cluster.state.core.names import ALL_ADDRESSES, Address, is_ip_address
+from watchword.lookups import DNS_ADVICE, lookups
 
 BACKLOG = 128
 NAME_RETRY_S = 1.0
@@ -22,11 +23,15 @@ def listen(address: Address, option: str, advice: str = ANOTHER) -> socket.socke
     Raises:
         AddressError: the address is in use, or not this machine's.
     """
-    bound = bound_address(address)
-    family = socket.AF_INET6 if ":" in bound.host else socket.AF_INET
-    is_dual = address.host == ALL_ADDRESSES and family == socket.AF_INET6
     try:
+        bound = bound_addresses(address)[0]
+        family = socket.AF_INET6 if ":" in bound.host else socket.AF_INET
+        is_dual = address.host == ALL_ADDRESSES and family == socket.AF_INET6
         listening = socket.create_server(bound, family=family, backlog=BACKLOG, dualstack_ipv6=is_dual)
+    except socket.gaierror as error:
+        raise cannot_listen(
+            address, option, str(error.strerror), DNS_ADVICE if advice == ANOTHER else advice
+        ) from error
     except OSError as error:
         # The text of Python's error repeats the address.
         number = error.errno or 0
@@ -38,33 +43,41 @@ def listen(address: Address, option: str, advice: str = ANOTHER) -> socket.socke
     return listening
 
 
-def bound_address(address: Address) -> Address:
-    """The address as sockets need it. `*` stands for IPv4 and IPv6, or for IPv4 on a machine without IPv6."""
-    if address.host != ALL_ADDRESSES:
-        return address
-    return Address("::" if socket.has_dualstack_ipv6() else "0.0.0.0", address.port)  # noqa: S104 - as configured
+def bound_addresses(address: Address) -> list[Address]:
+    """The IP addresses to listen on, IPv4 first. Raises socket.gaierror.
+
+    `*` stands for IPv4 and IPv6, or for IPv4 on a machine without IPv6.
+    """
+    if address.host == ALL_ADDRESSES:
+        return [Address("::" if socket.has_dualstack_ipv6() else "0.0.0.0", address.port)]  # noqa: S104 - as configured
+    return _at_port(lookups.resolve_blocking(address.host), address.port)
+
+
+def _at_port(hosts: Iterable[str], port: int) -> list[Address]:
+    return [Address(each, port) for each in sorted(hosts, key=lambda each: ":" in each)]
 
 
 async def wait_for_names(hosts: Iterable[str], on_wait: Callable[[str, str], None]) -> None:
     """Return when all host names resolve to this machine. Calls `on_wait(host, reason)` once for each reason.
 
-    After a power failure, the DNS servers may start later than the node.
+    After a power failure, the DNS servers may start later than the node. A remembered address ends the wait.
     """
     for host in dict.fromkeys(hosts):
         reported = None
-        while (reason := await asyncio.to_thread(_name_problem, host)) is not None:
+        while (reason := await _name_problem(host)) is not None:
             if reason != reported:
                 on_wait(host, reason)
             reported = reason
             await asyncio.sleep(NAME_RETRY_S)
 
 
-def _name_problem(host: str) -> str | None:
+async def _name_problem(host: str) -> str | None:
     if host == ALL_ADDRESSES or is_ip_address(host):
         return None
     try:
-        with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
-            probe.bind((host, 0))
+        first = _at_port(await lookups.resolve(host), 0)[0]
+        with socket.socket(socket.AF_INET6 if ":" in first.host else socket.AF_INET) as probe:
+            probe.bind(first)
     except socket.gaierror:
         return "the name does not resolve"
     except OSError as error:
@@ -80,7 +93,7 @@ def heard_here_only(address: Address) -> str | None:
     if address.host in {"localhost", ALL_ADDRESSES}:
         return None
     try:
-        found = str(socket.getaddrinfo(address.host, address.port, socket.AF_INET, socket.SOCK_STREAM)[0][4][0])
+        found = bound_addresses(address)[0].host
     except OSError:
         return None  # `listen` reports it
     if found == address.host or not found.startswith("127."):

@@ -18,7 +18,7 @@ from typing import Protocol
 
 from structlog.typing import FilteringBoundLogger
 
-from cluster.node.certificates.checks import is_under, leads_to
+from cluster.node.certificates.checks import is_under, leads_to, not_yet_valid
 from cluster.node.certificates.key_file import sealed_key
 from cluster.node.certificates.tls_files import TlsFiles, check_tls_files, load_tls_files, peer_contexts
 from cluster.node.certificates.x509 import (
@@ -45,6 +45,7 @@ from watchword.reloading import warn_before_expiry
 # The names of the problems that are reported here.
 REFUSED = "certificate_refused"
 ENDS_SOON = "certificate_ends_soon"
+NOT_YET_VALID = "certificate_not_yet_valid"
 NOT_INSTALLED = "certificate_not_installed"
 NAMES_DIFFER = "certificate_names_differ"
 KEY_BEHIND = "node_key_behind"
@@ -60,14 +61,14 @@ Contexts = tuple[ssl.SSLContext, ssl.SSLContext]
 
 class Clock(Protocol):
     def wall_ms(self) -> int: ...
-    def trusted(self) -> bool: ...
 
 
 class NodeCertificate:
     """Reloads and renews the node's certificate. Call `check` regularly.
 
     `use(tls, contexts)` puts a checked certificate into use and may raise RuntimeError. `issuing()` returns the issuing
-    key in the replicated state, and `keys()` the current key-encryption keys.
+    key in the replicated state, and `keys()` the current key-encryption keys. `confirmed_ms()` is the latest
+    time that a majority has confirmed: a wrong clock must not replace a good certificate by one from the future.
     """
 
     def __init__(
@@ -78,6 +79,7 @@ class NodeCertificate:
         cluster_id: str,
         member_id: str,
         clock: Clock,
+        confirmed_ms: Callable[[], int],
         issuing: Callable[[], IssuingKey],
         keys: Callable[[], KeyRing],
         use: Callable[[TlsFiles, Contexts], Awaitable[None]],
@@ -90,6 +92,7 @@ class NodeCertificate:
         self._cluster_id = cluster_id
         self._member_id = member_id
         self._clock = clock
+        self._confirmed_ms = confirmed_ms
         self._issuing = issuing
         self._keys = keys
         self._use = use
@@ -182,10 +185,10 @@ class NodeCertificate:
             await self._read_again()
         # Never overwrite files that an operator is replacing, or that were refused.
         may_write = self.at_rest and not self._refused
-        if may_write and now_ms >= self._renew_at_ms and is_due(self.tls.chain_pem, now_ms):
-            self._renew_at_ms = now_ms + RETRY_MS
-            if self._clock.trusted():
-                await self._renew(now_ms)
+        confirmed_ms = self._confirmed_ms()
+        if may_write and confirmed_ms >= self._renew_at_ms and is_due(self.tls.chain_pem, confirmed_ms):
+            self._renew_at_ms = confirmed_ms + RETRY_MS
+            await self._renew(confirmed_ms)
         keys = self._keys()
         # During an exchange of key-encryption keys both open the file, and either may still be withdrawn.
         is_behind = self.tls.kek_id != keys.kek.id and not keys.other_keks
@@ -193,6 +196,9 @@ class NodeCertificate:
             self._seal_at_ms = now_ms + RETRY_MS
             await self._seal()
         self._report_expiry(now_ms)
+        self._problems.set(
+            NOT_YET_VALID, not_yet_valid(self.tls.chain_pem, now_ms, str(self._configuration.certificate_file))
+        )
 
     def opens_with(self, kek_id: str) -> bool:
         """Whether that key-encryption key alone is enough to read the private key."""

@@ -47,6 +47,7 @@ from cluster.state.core.results import Code, Result
 from cluster.state.members import reads as member_reads
 from datastore.files import Files
 from datastore.keys import KeyRing
+from watchword.lookups import lookups
 
 EVENTS_DURABLE_S = 10.0
 
@@ -158,6 +159,7 @@ class Consensus:
             identify=node_of_certificate,
             server_tls=tls[0],
             client_tls=tls[1],
+            resolve=lookups.resolve,
             receive=self._received,
             connected=lambda member_id: self._guarded(partial(self.engine.connected, member_id)),
             disconnected=lambda member_id: self._guarded(partial(self.engine.disconnected, member_id)),

@@ -3,10 +3,18 @@
 from __future__ import annotations
 
 import time
+from collections import deque
 from collections.abc import Callable
+from statistics import median
+from typing import Final
 
 from cluster.node.offload import Offload
 from datastore.journal import Journal, PendingSync
+
+SLOW_S: Final = 0.25
+STAYS_SLOW_S: Final = 60.0
+RECENT_SYNCS: Final = 5  # their median counts, so a single sync neither begins nor ends a slow period
+FORGOTTEN_S: Final = 300.0  # without any sync
 
 
 class JournalSyncing:
@@ -32,6 +40,18 @@ class JournalSyncing:
         self._on_duration = on_duration
         self._monotonic = monotonic
         self.running = False
+        self._recent_s = deque([0.0] * RECENT_SYNCS, RECENT_SYNCS)
+        self._began = self._ended_at = monotonic()
+        self._slow: tuple[float, float] | None = None  # when the first and the latest sync of a slow period ended
+
+    def problem(self) -> str | None:
+        """The text for `status`, if syncs have been slow for a while."""
+        now, advice = self._monotonic(), "check its storage, or move the node to a faster disk"
+        if self.running and now - self._began >= STAYS_SLOW_S:
+            return f"a write to its disk has been hanging for {now - self._began:.0f} s: {advice}"
+        if self._slow and self._slow[1] - self._slow[0] >= STAYS_SLOW_S and now - self._ended_at < FORGOTTEN_S:
+            return f"its disk takes {median(self._recent_s):.1f} s for each write: {advice}"
+        return None
 
     def begin(self) -> None:
         """Start a sync if there is something to write and none is running."""
@@ -40,7 +60,7 @@ class JournalSyncing:
         pending = self._journal.begin_sync()
         if pending is None:
             return
-        self.running = True
+        self.running, self._began = True, self._monotonic()
         self._worker(lambda: self._timed(pending), lambda seconds: self._ended(pending, seconds), self._on_failure)
 
     def in_turn(self, work: Callable[[], None]) -> None:
@@ -54,6 +74,15 @@ class JournalSyncing:
 
     def _ended(self, pending: PendingSync, seconds: float) -> None:
         self.running = False
+        self._note_duration(seconds)
         self._on_duration(seconds)
         self._journal.end_sync(pending)
         self._on_synced()
+
+    def _note_duration(self, seconds: float) -> None:
+        now = self._ended_at = self._monotonic()
+        self._recent_s.append(seconds)
+        if median(self._recent_s) < SLOW_S:
+            self._slow = None
+        elif seconds >= SLOW_S:
+            self._slow = self._slow[0] if self._slow else now, now

@@ -143,6 +143,7 @@ class Members:
             peer.member_id
             for peer in self._able()
             if preferred and peer.member_id in there and abs(peer.clock_offset_ms or 0) < LEAD_MS_MAX
+            if not self._engine.is_slow(peer.member_id)
         ]
 
     def _hand_back(self, now: float) -> None:

@@ -1,8 +1,6 @@
 """The choice of the server, its errors, and responses that are split into pages or ranges."""
 
-import asyncio
 import socket
-from typing import Any
 
 import pytest
 import sansldap
@@ -15,7 +13,6 @@ from connectors.ldap import Scope
 from connectors.ldap_entries import canonical_name, domain_of, escaped, standard_filter
 from connectors.outgoing import Failover
 from tests.support.directory.scripted_ldap import answering, scripted_server
-from tests.support.peers import faulty_peer
 
 
 def access_to(*servers: str, timeout_s: float = 20) -> Access:
@@ -76,15 +73,13 @@ async def test_a_large_group_is_read_in_ranges() -> None:
 
 
 async def test_the_next_address_of_a_name_is_tried(monkeypatch: pytest.MonkeyPatch) -> None:
-    with faulty_peer("drops") as off:
-        async with scripted_server(answering()) as healthy:
-            ports = (off.port, int(healthy.rpartition(":")[2]))
-
-            async def resolve(*_: object, **__: object) -> list[Any]:
-                return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", port)) for port in ports]
-
-            monkeypatch.setattr(asyncio.get_running_loop(), "getaddrinfo", resolve)
-            assert await read_from_any(access_to("ldap://corp.test", timeout_s=3), names) == ("ldap://corp.test", [])
+    async with scripted_server(answering()) as healthy:
+        off = "127.0.0.2", int(healthy.rpartition(":")[2])
+        with socket.create_server(off, backlog=0), socket.create_connection(off):  # its full queue drops packets
+            found = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", (each, 0)) for each in (off[0], "127.0.0.1")]
+            monkeypatch.setattr(socket, "getaddrinfo", lambda *_: found)
+            server = f"ldap://corp.test:{off[1]}"
+            assert await read_from_any(access_to(server, timeout_s=3), names) == (server, [])
 
 
 def test_names_are_compared_without_their_style() -> None:
