@@ -6,10 +6,15 @@ it occurred, so the count falls gradually and is never reset all at once.
 A program that repeats one passcode, as a VPN client does when it reconnects, causes only one failure. For that purpose
 each counted failure is stored with a fingerprint of its passcode. The caller must reject a repeated passcode even if it
 has become valid: otherwise an attacker could repeat one guess until it matches.
+
+That limits only the rate of guesses. A `Streak` limits their number: its failures never expire, and its locks double.
 """
 
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import Final, NamedTuple
+
+LONG_LOCK_FROM: Final = 15  # failures in a row
+LONG_LOCK_EVERY: Final = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,3 +77,43 @@ def record_failure(lockout: Lockout, now_ms: int, policy: LockoutPolicy, passcod
         passcodes = (*before.passcodes, passcode) if passcode or before.passcodes else ()
         return Lockout(failures, before.locked_until_ms, passcodes)
     return Lockout((), now_ms + policy.duration_ms)
+
+
+class Guess(NamedTuple):
+    """A failure in a streak. `passcode` is its fingerprint, as in Lockout."""
+
+    passcode: bytes = b""
+    is_pin: bool = False
+    after_password: bool = False
+
+
+class Streak(NamedTuple):
+    """The failures since the last accepted code, and the end of the latest long lock that they have caused."""
+
+    guesses: tuple[Guess, ...] = ()
+    locked_until_ms: int = 0
+
+    def has(self, passcode: bytes) -> bool:
+        return bool(passcode) and any(each.passcode == passcode for each in self.guesses)
+
+    def is_locked(self, now_ms: int, *, after_password: bool = False) -> bool:
+        """A stranger's failures alone don't lock out a user who has given the password."""
+        if now_ms >= self.locked_until_ms:
+            return False
+        return not after_password or sum(each.after_password for each in self.guesses) >= LONG_LOCK_EVERY
+
+
+def extend_streak(streak: Streak, guess: Guess, now_ms: int, policy: LockoutPolicy) -> Streak:
+    """The streak after one more failure. The first long lock lasts twice as long as an ordinary one."""
+    if streak.has(guess.passcode) or streak.is_locked(now_ms, after_password=guess.after_password):
+        return streak
+    guesses = (*streak.guesses, guess)
+    earlier_locks, rest = divmod(len(guesses) - LONG_LOCK_FROM, LONG_LOCK_EVERY)
+    if earlier_locks < 0 or rest:
+        return Streak(guesses, streak.locked_until_ms)
+    return Streak(guesses, max(streak.locked_until_ms, now_ms + (policy.duration_ms << (earlier_locks + 1))))
+
+
+def without_pins(streak: Streak) -> Streak:
+    """The streak after a correct PIN, which says nothing about who has guessed codes."""
+    return streak._replace(guesses=tuple(each for each in streak.guesses if not each.is_pin))

@@ -43,14 +43,16 @@ class PeopleCalls(Calls):
         lease: people.HeldLease | None = None,
         request_id: str | None = None,
         approves_disconnects: bool = False,
+        is_import: bool = False,
     ) -> Sequence[WatchwordError | None]:
         """Add and change up to CHANGES_MAX users, independently of each other.
 
         Returns one element for each change, in the same order: None if it was made, or else the error.
         With `approves_disconnects`, an operator's changes are not held to the setting `disconnects_max`.
+        With that or `is_import`, new phone numbers are announced only to users who have `notify`.
         """
         request = people.PutPeopleRequest(request_id=self._request_id(request_id), changes=changes, lease=lease)
-        request.approves_disconnects = approves_disconnects
+        request.approves_disconnects, request.is_import = approves_disconnects, is_import
         return _refusals(await self._call(lambda stubs: stubs.people.PutPeople, request))
 
     async def check_people(

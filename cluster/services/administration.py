@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 from typing import Any, Final, TypeAlias
 
 from grpc import aio
+from msgspec.structs import astuple
 
 from cluster.services import limits
 from cluster.services.break_in.remaining import with_unreviewed
@@ -31,10 +32,12 @@ from cluster.state.sign_in import reads as sign_in_reads
 from cluster.state.tokens import reads as token_reads
 from cluster.state.tokens.code_search import used_up_until_ms
 from cluster.state.tokens.commands import (
+    AddNumberedToken,
     ConfirmToken,
     DeleteToken,
     DisableToken,
     EnableToken,
+    PutToken,
     ResyncToken,
     add_token_random_bytes,
 )
@@ -142,6 +145,8 @@ class AdministrationService(
 
     async def AddToken(self, request: messages.AddTokenRequest, context: Context) -> messages.AddTokenResponse:
         command = add_token_command(request)
+        if isinstance(command, PutToken) and self._gateway.state.identity.command_version >= AddNumberedToken.SINCE:
+            command = AddNumberedToken(*astuple(command))
         generated = self._random_bytes(add_token_random_bytes(command.algorithm))
         result = await self._gateway.change(command, request.request_id, context, generated)
         token = token_reads.token_with_secret(self._gateway.state, result.token_id)

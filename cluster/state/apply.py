@@ -44,7 +44,6 @@ from cluster.state.core.results import (
     RESULT_REQUEST_ID_INVALID,
     RESULT_RESOURCE_EXHAUSTED,
     Code,
-    Decision,
     Refused,
     Result,
 )
@@ -54,6 +53,7 @@ from cluster.state.disconnects import triggers as disconnects
 from cluster.state.first_factor.records import LOCKOUT_POLICIES
 from cluster.state.handlers import CURRENT
 from cluster.state.loading import load_store
+from cluster.state.mail import new_methods
 from cluster.state.members import membership
 from cluster.state.members.records import BACKUP_FOLDERS, COMPARED, COMPARISON
 from cluster.state.rules import exempt_groups, group_uses
@@ -71,8 +71,7 @@ from cluster.state.rules.records import (
 )
 from cluster.state.sessions import revocation, sessions
 from cluster.state.settings.records import SETTINGS, Rules, Settings
-from cluster.state.sign_in import continuations, tallies
-from cluster.state.sign_in.commands import WithPin
+from cluster.state.sign_in import continuations, retries, tallies
 from cluster.state.site import machines, programs
 from cluster.state.staff import access_changes
 from cluster.state.staff import console as staff_console
@@ -401,16 +400,20 @@ class State:
             return RESULT_REQUEST_ID_INVALID
         key = self._requests.identify(client, request_id)
         contents = self._requests.digest(envelope.kind, envelope.contents)
-        rejected = self._rejected_contents(envelope, command, contents)
-        first = self._requests.find(key, contents, rejected)
+        if isinstance(command, retries.WITH_FINDINGS):
+            forms = retries.forms_of(envelope, command, self._identity.command_version)
+            first = self._requests.find(key, contents, *(self._requests.digest(envelope.kind, each) for each in forms))
+        else:
+            forms, first = None, self._requests.find(key, contents)
         if first is not None:
             return first
         if not self._requests.admits(client, self._settings.request_ids_max):
             return RESULT_RESOURCE_EXHAUSTED
         result = self._execute(envelope, command, now_ms)
         if result.code is not Code.STALE:
-            asked = rejected if rejected != contents and result.decision is Decision.REJECT else contents
-            self._requests.remember(now_ms, client, key, asked, result)
+            if forms is not None:
+                contents = self._requests.digest(envelope.kind, retries.choose_form(forms, command, result))
+            self._requests.remember(now_ms, client, key, contents, result)
         return result
 
     def _may_propose(self, client: str, kind: int) -> bool:
@@ -424,16 +427,6 @@ class State:
         if access.proposer and client.startswith(self._prefix + access.proposer):
             return True
         return not access.roles.isdisjoint(self.roles_of(client))
-
-    def _rejected_contents(self, envelope: Envelope, command: Command, contents: bytes) -> bytes:
-        """The digest under which a rejection is remembered. It does not depend on whether a PIN was right.
-
-        Otherwise a client could repeat a rejected request with another PIN: REQUEST_ID_REUSED would reveal the right
-        PIN, and no failure would be counted.
-        """
-        if not isinstance(command, WithPin):
-            return contents
-        return self._requests.digest(envelope.kind, _encode(replace(command, splits=())))
 
     def _execute(self, envelope: Envelope, command: Command, now_ms: int) -> Result:
         """Run the handler, and commit its writes unless it refuses or fails."""
@@ -479,6 +472,8 @@ class State:
             result = break_in.follow(self, transaction, command, result, context)
             if context.command_version >= features.REVOCATION:
                 result = revocation.follow(self, transaction, command, result, context)
+            if context.command_version >= features.NEW_METHOD_NOTICES:
+                result = new_methods.follow(self, transaction, command, result, context)
             group_uses.follow(transaction, context)
             if context.command_version >= features.DISCONNECTS:
                 disconnects.follow(self, transaction, command, result, context)

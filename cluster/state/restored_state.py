@@ -27,7 +27,7 @@ from cluster.state.core.requests import CLIENTS, GENERATION_MS, REQUESTS
 from cluster.state.core.store import IDENTITY, SINGLE, Table
 from cluster.state.disconnects.records import DISCONNECTS, SWEEPS
 from cluster.state.first_factor.records import TRIES
-from cluster.state.mail.records import LOCKOUT_NOTICES
+from cluster.state.mail.records import LOCKOUT_NOTICES, LONG_LOCK_NOTICES
 from cluster.state.members import origins
 from cluster.state.members.failovers import new_failover
 from cluster.state.members.membership import members_of
@@ -65,6 +65,7 @@ from cluster.state.sign_in.records import (
     FAILURES_APART,
     PINS,
     RECOVERY_CODES,
+    STREAKS,
     Failures,
     RecoveryCodes,
 )
@@ -185,6 +186,7 @@ class _Work:
             FAILURES.name: partial(self._failures, FAILURES),
             FAILURES_APART.name: partial(self._failures, FAILURES_APART),
             FAILED_CONFIRMATIONS.name: partial(self._failures, FAILED_CONFIRMATIONS),
+            STREAKS.name: self._streaks,
             FORMER_MEMBERS.name: self._former_member,
             IDENTITY.name: self._identity,
             INVITATIONS.name: self._invitation,
@@ -226,7 +228,7 @@ class _Work:
         if options.trial is not None:
             self._tables[MACHINES.name] = _gone
         if self._earlier:  # these would silence warnings, or refuse passwords, until the clock has caught up
-            self._tables |= {ACKNOWLEDGMENTS.name: _gone, LOCKOUT_NOTICES.name: _gone, TRIES.name: _gone}
+            self._tables |= {each.name: _gone for each in (ACKNOWLEDGMENTS, LOCKOUT_NOTICES, LONG_LOCK_NOTICES, TRIES)}
 
     def records(self) -> Iterator[Record]:
         for table, key, packed in self._state.records():
@@ -396,6 +398,14 @@ class _Work:
             locked_until_ms=max(0, failures.locked_until_ms + self._shift_ms) if failures.locked_until_ms else 0,
         )
         yield table.name, key, _encode(shifted) if self._shift_ms else packed
+
+    def _streaks(self, key: bytes, packed: bytes) -> Iterator[Record]:
+        streaks = STREAKS.decode(packed)
+        shifted = tuple(
+            (name, each._replace(locked_until_ms=max(0, each.locked_until_ms + self._shift_ms)))
+            for name, each in streaks.by_lockout
+        )
+        yield STREAKS.name, key, _encode(replace(streaks, by_lockout=shifted))
 
     def _pin(self, key: bytes, packed: bytes) -> Iterator[Record]:
         pin = PINS.decode(packed)

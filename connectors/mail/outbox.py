@@ -285,6 +285,7 @@ def _values_of(mail: Mail, enrolment_url: str) -> dict[str, Any]:
         "method": NAMES[BY_API_VALUE.get(mail.method, CODE)],
         "phone_ending": mail.phone_ending,
         "changed": list(mail.changed),
+        "without_password": "without_password" in mail.changed,
         "changed_at": datetime.fromtimestamp(mail.created_ms / 1000, UTC),
         "device_change": mail.device_change,
         "device_kind": mail.device_kind,

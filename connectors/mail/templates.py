@@ -56,7 +56,7 @@ SAMPLE_USER: Final = {"user": "anna", "display_name": "Anna Berg"}  # without a 
 DEFAULTS: Final[Mapping[str, Any]] = {
     **dict.fromkeys(("logo", "help_url", "portal_url", "method", "phone_ending", "expires", "changed_at"), ""),
     **dict.fromkeys(("logo_text", "device_change", "device_kind", "device_name"), ""),
-    **dict.fromkeys(("reminder", "was_enrolled"), False),
+    **dict.fromkeys(("reminder", "was_enrolled", "without_password"), False),
     "accent_color": DEFAULT_ACCENT,
 }
 _SAMPLE_TIME: Final = datetime(2030, 1, 31, 9, 30, tzinfo=UTC)
@@ -80,6 +80,7 @@ _FURTHER_SAMPLES: Final[Mapping[str, Sequence[Mapping[str, Any]]]] = {
         for pin, url, codes_alone in product(("", PIN_WITH_ZEROS), ("", EXAMPLE_LINK), (False, True))
     ],
     "enrolment": [{"reminder": True}, {"was_enrolled": True}],
+    "locked-out": [{"without_password": True}],
     "updated-user": [{"changed": ["pin"]}],
     "initial-pin": [{"pin": ""}, {"codes_alone": True, "pin": PIN_WITH_ZEROS}],
 }

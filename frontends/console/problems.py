@@ -156,6 +156,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("Wrong passwords can lock Watchword’s own account in the directory %(subject)s."),
         said("A user or an LDAP application shares it. Give Watchword a separate account."),
     ),
+    "long_locks": Plain(said("Users with a long lock after many wrong codes or PINs: %(count)s.")),
     "staff_unmatched": Plain(said("Staff who are neither synchronized nor local: %(count)s.")),
     "directory_hidden_members": Plain(
         said("The directory %(subject)s hides members of a group, so the group keeps its last ones."),

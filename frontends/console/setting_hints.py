@@ -68,6 +68,7 @@ HINTS: Final = {
     "acr_any_method": said("Turn it off, so that only passkeys are reported as phishing-resistant."),
     "frontends_exempt": said("If it is off, only certificates with the role “exemptions” can do this."),
     "frontends_open_sessions": said("If it is off, only certificates with the role “sessions” can do this."),
+    "long_locks": said("From the 15th failed attempt on, the locks double. Turning this off ends them for all users."),
     "disconnects_max": said("This counts users who leave the permitted groups. With 0, only a directory is limited."),
     "failure_budget_hour": said("Above this number, the application refuses codes from new IP addresses."),
     "import_guesses": said("This applies to the command line. The console always asks."),

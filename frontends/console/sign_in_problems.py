@@ -128,6 +128,13 @@ KINDS: Final[Mapping[str, Plain]] = {
         said("Until an operator replaces or confirms it, it can’t add a device or verify a caller."),
     ),
     "BYPASS_OVER": Plain(said("The bypass code has expired."), said("It was valid until %(until)s, and was not used.")),
+    "LONG_LOCK": Plain(
+        said("Codes and PINs are locked until %(until)s."),
+        said(
+            "Failed attempts in a row: %(count)s. If they weren’t the user’s own, someone else knows the password. "
+            "Have it changed before you unlock the user."
+        ),
+    ),
     "LOCKED_APART": Plain(
         said("Locked out of the portal until %(until)s."),
         said("There were too many failed attempts. Applications that check a password first still work."),
@@ -201,6 +208,13 @@ KINDS: Final[Mapping[str, Plain]] = {
 PHONE_WRONG: Final = said("The directory or an operator can correct it.")
 # More specific wording for problems that have a detail, keyed by the kind or by the kind and the detail.
 WITH_DETAIL: Final[Mapping[str, Plain]] = {
+    "LONG_LOCK": Plain(
+        said("Without a password, codes and PINs are locked until %(until)s."),
+        said(
+            "Failed attempts in a row: %(count)s. Someone may be guessing, for example in the portal. This lock "
+            "doesn’t affect passkeys, or applications that check a password first."
+        ),
+    ),
     "UNKNOWN": Plain(said("No user has this name."), said("A similar account exists: %(detail)s.")),
     "NOT_SEEN": Plain(
         said("The application sends a different user name: %(detail)s."),

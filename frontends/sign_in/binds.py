@@ -163,7 +163,8 @@ class Binds:
         if decided := dialog.apply(required := await dialog.sign_in.assess(account)):
             return decided._replace(because="rule") if required.accepted else decided
         attempt = replace(attempt, account=replace(account, name=dialog.sign_in.user))
-        if await self._is_remembered(attempt):
+        is_free_guess = attempt.passcode is not None and required.locked_until_ms  # a wrong code would not count
+        if not is_free_guess and await self._is_remembered(attempt):
             return StepOutcome(steps.Accept(required), "remembered")
         dialog.sign_in = replace(dialog.sign_in, turn=self._turn(await self._sign_in_of(attempt)))
         outcome = await dialog.second_factor(attempt.passcode, attempt.method)

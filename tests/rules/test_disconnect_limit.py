@@ -7,7 +7,7 @@ import pytest
 from cluster.services.problems.services import of_state
 from cluster.state.disconnects import departures
 from cluster.state.disconnects.records import HOLDS
-from tests.rules.gateways import KICKED, STAYED, Gateways, directory, gateways, synchronize
+from tests.rules.gateways import KICKED, STAYED, Gateways, directory, gateways, set_group, synchronize
 from tests.support.rules.consoles import console_of, operator_with_passkey
 from tests.support.rules.organization import problems
 from tools.site import changes
@@ -84,6 +84,44 @@ async def test_undoing_the_change_cancels_them(org, vpn, apply):
     await sent(vpn)
     assert await org.command("site", "revert", "1", "--yes") == 0
     assert (await sent(vpn), await vpn.receipts(), org.node.state.count(HOLDS)) == ([], {}, 0), KICKED
+
+
+@pytest.mark.parametrize("swept_max", [1, departures.SWEPT_MAX])
+async def test_undoing_an_approved_change_cancels_what_has_no_other_cause(org, vpn, apply, monkeypatch, swept_max):
+    await org.operator.report_lost("anna")
+    await apply("VNP", "--yes")
+    assert await vpn.answer("NO_ANSWER") == USERS
+    await org.add("dora", group="VNP")
+    await vpn.connect("dora")
+    await org.operator.report_lost("ben")
+    monkeypatch.setattr(departures, "SWEPT_MAX", swept_max)
+    assert await org.command("site", "revert", "1", "--yes") == 0
+    org.node.now_ms += 600_000
+    assert sorted([name for _ in range(4) for name in await vpn.answer()]) == ["anna", "ben", "dora"], KICKED
+
+
+async def test_a_user_who_returns_and_leaves_again_is_disconnected_again(org, vpn, apply):
+    await apply("VNP", "--yes")
+    assert await vpn.answer("REFUSED") == USERS
+    await apply("VPN", "--yes")
+    assert (await sent(vpn), await vpn.receipts()) == ([], {})
+    await apply("VNP", "--yes")
+    assert await sent(vpn) == USERS, STAYED
+
+
+async def test_a_return_to_the_group_cancels_the_disconnect(org, gateways):
+    await set_group(org, "ben", "Sales")
+    assert await gateways.answer("NO_ANSWER") == ["ben"]
+    await set_group(org, "ben", "VPN")
+    assert (await gateways.receipts("ben"), await sent(gateways)) == ({}, []), KICKED
+
+
+async def test_marking_a_member_of_a_directory_group_as_local_disconnects(org, gateways, directory):
+    await org.add("carl")
+    await directory.store_groups({"carl": ("remote",)}, ["remote"])
+    await gateways.connect("carl")
+    await org.operator.set_local("carl")
+    assert await sent(gateways) == ["carl"], STAYED
 
 
 async def test_yes_is_the_approval(vpn, apply):

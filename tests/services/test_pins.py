@@ -134,7 +134,15 @@ async def test_what_is_wrong_costs_one_hash_whichever_part_it_is(
     assert len(hashes) == 1
     node.hashes.waiting = 10_000
     assert reason_of(await error_of(verify(server, passcode, "refused"))) == "QUEUE_FULL"
-    assert (await verify(server, PIN + code(1), "right")).decision == DECISION_ACCEPT
+    node.hashes.waiting = 0
+
+
+@pytest.mark.usefixtures("known")
+async def test_a_full_queue_is_no_way_to_guess_without_being_counted(server: RunningServer, node: DirectNode) -> None:
+    node.hashes.waiting = 10_000
+    assert (await verify(server, PIN + code(1), "honest")).decision == DECISION_ACCEPT
+    for guess in ("000000", code(2)):
+        assert reason_of(await error_of(verify(server, PIN + guess, guess))) == "QUEUE_FULL"
     node.hashes.waiting = 0
 
 

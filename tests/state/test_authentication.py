@@ -177,7 +177,7 @@ def test_without_an_active_token_nothing_is_accepted_or_counted(driver: Driver) 
     disabled = driver.add_totp("anna", OTHER)
     driver.run(DisableToken(disabled))
     assert driver.verify("anna", "123456").reason is Reason.NO_TOKEN
-    assert driver.verify("anna", driver.totp(secret=OTHER)).reason is Reason.DISABLED
+    assert driver.verify("anna", driver.totp(secret=OTHER)).reason is Reason.NO_TOKEN, "it looks like a wrong code"
     assert driver.verify("anna", driver.totp(secret=OTHER), token_id=disabled).reason is Reason.DISABLED
     assert failures(driver) == 0
 

@@ -37,9 +37,18 @@ from cluster.state.site.records import (
     Program,
 )
 from cluster.state.tokens.commands import DeleteToken
-from cluster.state.users.commands import AccountState, DeleteUser, DisableUser, EnableUser, ReportAccounts
+from cluster.state.users.commands import (
+    AccountState,
+    DeleteUser,
+    DisableUser,
+    EnableUser,
+    PutUser,
+    ReportAccounts,
+    SetLocal,
+)
 from cluster.state.users.fields import POSSIBLY
 from cluster.state.users.identities import permanent_id
+from factors.challenge import Outcome
 from frontends.site import editable, services
 from tests.state.api_keys import KEY, adding
 from tests.state.released_logs import Log
@@ -363,6 +372,32 @@ def a_leavers_name_is_enabled_again(site):
         site.ok(report, client=CLIENTS[Role.CONNECTOR])
 
 
+def a_refused_code_becomes_valid_under_a_rule_without_codes(site):
+    site.add_user("anna")
+    site.add_totp("anna")
+    site.set_rule(Rule("Texts", methods=(Proof.TEXT_MESSAGE,)))
+    site.verify("anna", later := site.totp(4))
+    site.pass_time(120)
+    site.verify("anna", later)
+
+
+def a_locked_user_types_a_wrong_pin_on_the_phone(site):
+    site.user("anna", phone=PHONE, method="2", pin_mode="1")
+    site.set_pin("anna")
+    call = site.network.begin("anna").token_id
+    site.fail("anna", 5)
+    site.network.report(call, Outcome.PRESSED, pin_right=False)
+
+
+def users_leave_the_permitted_groups(site):
+    for user in ("anna", "ben"):
+        site.user(user)
+        site.ok(RecordSignedIn(user, "vpn", user.encode(), b"gateway"), client=FRONTEND)
+    a_site_file_has_permitted_groups(site)
+    site.ok(PutUser("anna", values=(("group", "Sales"),)))
+    site.ok(SetLocal("ben", True))
+
+
 SCENARIOS = {  # by the version of the cluster in which they run
     7: (
         a_machine_without_services_takes_the_turn,
@@ -409,6 +444,11 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_session_is_recorded_again_before_its_logout_is_answered,
         an_expired_session_is_signed_out,
         a_sign_in_with_a_session_is_reported,
+    ),
+    11: (
+        a_refused_code_becomes_valid_under_a_rule_without_codes,
+        a_locked_user_types_a_wrong_pin_on_the_phone,
+        users_leave_the_permitted_groups,
     ),
 }
 

@@ -27,7 +27,7 @@ from tools.restore.revocations import Revocation, parted_ms, revocations
 _IRRELEVANT_BECAUSE: Final = {
     "they count or record sign-ins": """attempts bound_codes closed_codes deletions failed_confirmations failure_budgets
         failures failures_apart finished_sign_ins forwarded logon_names logon_tries without_sessions
-        page_factors password_tries reached recent_addresses
+        page_factors password_tries reached recent_addresses streak_epoch streaks long_lock_notices
         refusal_events refusals released_disconnects revoked_sign_ins signed_in spraying tallies wrong_passwords""",
     "a restore ends them all": """activations browsers challenges continuations invitations join_codes links own_access
         disconnect_sweeps disconnects sessions spent user_challenges web_sessions""",

@@ -3,6 +3,7 @@
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from cluster.services.rules.applications import checks_password
 from cluster.state.site.declarations import DISCONNECTING
 from frontends.oidc.options import is_phishing_resistant
 from frontends.site.credentials import all_clients
@@ -83,16 +84,27 @@ async def _clients_without_sessions(client: Client, _output: Output) -> list[Aff
     return _named(text, await _clients(client, ROLE_FRONTEND, without=ROLE_SESSIONS))
 
 
-async def _applications_without_password(client: Client, _output: Output) -> list[Affected]:
-    site = await _site(client)
-    names = [name for name in ("portal", "console") if name in site] + [
+def _pages_without_password(site: Tables) -> list[str]:
+    return [name for name in ("portal", "console") if name in site] + [
         name
         for name, each in site.get("applications", {}).items()
         if each["kind"] in {"oidc", "saml", "plugin"}
         and not each.get("password_checked")
         and (each["kind"], each.get("first_factor")) != ("plugin", "directory")
     ]
+
+
+async def _applications_without_password(client: Client, _output: Output) -> list[Affected]:
+    names = _pages_without_password(await _site(client))
     text = "These applications can take a code before a password has been checked:"
+    return _named(text, names) + await _not_checked(client, ROLE_FRONTEND, ROLE_PORTAL, ROLE_CONSOLE)
+
+
+async def _applications_open_to_strangers(client: Client, _output: Output) -> list[Affected]:
+    site = await _site(client)
+    others = (name for name, each in site.get("applications", {}).items() if not checks_password(each))
+    names = dict.fromkeys((*_pages_without_password(site), *others))
+    text = "At these applications, a stranger can cause a long lock of the sign-ins that begin without a password:"
     return _named(text, names) + await _not_checked(client, ROLE_FRONTEND, ROLE_PORTAL, ROLE_CONSOLE)
 
 
@@ -199,4 +211,5 @@ PREVIEWS: Final[Mapping[str, Callable[[Client, Output], Awaitable[list[Affected]
     "follow_disabled_accounts": _users_with_disabled_account,
     "frontends_open_sessions": _clients_without_sessions,
     "disconnects_max": _applications_with_disconnects,
+    "long_locks": _applications_open_to_strangers,
 }

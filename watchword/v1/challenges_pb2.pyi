@@ -269,7 +269,9 @@ class Requirement(_message.Message):
     remember_ms: _builtins.int
     """For how long a browser may be remembered after the second factor; 0 if not at all."""
     locked_until_ms: _builtins.int
-    """Unix time in milliseconds. With SECOND_FACTOR, it is set if the user is locked out of all methods but passkeys."""
+    """Unix time in milliseconds. With SECOND_FACTOR, it is set if the user is locked out of all methods but passkeys,
+    or if a long lock refuses short codes and PINs.
+    """
     rule: _builtins.str
     """After a checked password: the name of the rule that matched, if any, and the revision of the list. It is
     "permitted_groups" for a user who is in none of the application's permitted groups.

@@ -162,6 +162,10 @@ class _HindranceKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Hindran
     """Locked out only of sign-ins without a password, such as the portal. The VPN works."""
     HINDRANCE_KIND_PIN_DUE: _HindranceKind.ValueType  # 31
     """Accepted, but the PIN has to be changed. Some VPNs can't ask for that."""
+    HINDRANCE_KIND_LONG_LOCK: _HindranceKind.ValueType  # 32
+    """Short codes and PINs are refused until `until_ms`, after `count` failures in a row. `detail` is "without password"
+    if sign-ins that check a password first still work.
+    """
     HINDRANCE_KIND_CODE_WRONG: _HindranceKind.ValueType  # 40
     """Problems with the latest attempts, which occurred `count` times since the last acceptance.
 
@@ -294,6 +298,10 @@ HINDRANCE_KIND_LOCKED_APART: HindranceKind.ValueType  # 30
 """Locked out only of sign-ins without a password, such as the portal. The VPN works."""
 HINDRANCE_KIND_PIN_DUE: HindranceKind.ValueType  # 31
 """Accepted, but the PIN has to be changed. Some VPNs can't ask for that."""
+HINDRANCE_KIND_LONG_LOCK: HindranceKind.ValueType  # 32
+"""Short codes and PINs are refused until `until_ms`, after `count` failures in a row. `detail` is "without password"
+if sign-ins that check a password first still work.
+"""
 HINDRANCE_KIND_CODE_WRONG: HindranceKind.ValueType  # 40
 """Problems with the latest attempts, which occurred `count` times since the last acceptance.
 

@@ -401,10 +401,15 @@ class PutPeopleRequest(_message.Message):
     CHANGES_FIELD_NUMBER: _builtins.int
     LEASE_FIELD_NUMBER: _builtins.int
     APPROVES_DISCONNECTS_FIELD_NUMBER: _builtins.int
+    IS_IMPORT_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     """At most 56 visible ASCII characters. Each change gets a request id that consists of this one and its position."""
     approves_disconnects: _builtins.bool
     """Only for operators: the setting disconnects_max doesn't hold back the disconnects that these changes cause."""
+    is_import: _builtins.bool
+    """The changes come from an import, so new phone numbers are announced only to users who have `notify`.
+    `approves_disconnects` implies this.
+    """
     @_builtins.property
     def changes(self) -> _containers.RepeatedCompositeFieldContainer[Global___PersonChange]: ...
     @_builtins.property
@@ -418,10 +423,11 @@ class PutPeopleRequest(_message.Message):
         changes: _abc.Iterable[Global___PersonChange] | None = ...,
         lease: Global___HeldLease | None = ...,
         approves_disconnects: _builtins.bool = ...,
+        is_import: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["lease", b"lease"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["approves_disconnects", b"approves_disconnects", "changes", b"changes", "lease", b"lease", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["approves_disconnects", b"approves_disconnects", "changes", b"changes", "is_import", b"is_import", "lease", b"lease", "request_id", b"request_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -26,7 +26,7 @@ from cluster.services.sign_in import hashing
 from cluster.services.sign_in.authentication import access_of, origin_of
 from cluster.services.sign_in.hashing import HashPool
 from cluster.services.sign_in.programs import confine
-from cluster.services.sign_in.sign_ins import Origin
+from cluster.services.sign_in.sign_ins import Origin, until_settled, version
 from cluster.services.views import enrollment_status
 from cluster.state.challenges import reads as challenges
 from cluster.state.challenges.challenges import ID_BYTES, is_portal
@@ -34,15 +34,15 @@ from cluster.state.challenges.commands import Asked, BeginChallenge, BeginFacts,
 from cluster.state.challenges.first_method import Screen, first_method
 from cluster.state.challenges.records import PROOF_OF, RANDOM_BYTES, SESSION_BYTES, Challenge, Expected
 from cluster.state.core.records import AccessContext, Role
-from cluster.state.core.results import Code, Decision, Reason, Result
+from cluster.state.core.results import Decision, Reason, Result
 from cluster.state.rules import enforcement
 from cluster.state.rules.enforcement import place_of
 from cluster.state.rules.records import Rule
 from cluster.state.sessions.commands import TryOwnPhone
-from cluster.state.sign_in import reads as sign_in_reads
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.commands import Exempt
 from cluster.state.sign_in.exemptions import REMEMBERED_MS_MAX, was_exempted
+from cluster.state.sign_in.records import Pin, PinHash
 from cluster.state.tokens import reads as token_reads
 from cluster.state.users.reads import get_details
 from cluster.state.users.records import Method
@@ -56,7 +56,6 @@ from watchword.v1 import people_pb2
 
 Context: TypeAlias = aio.ServicerContext[Any, Any]
 
-TRIES_MAX: Final = 3
 _encode: Final = msgspec.msgpack.Encoder().encode
 _ADVICE: Final = {
     Reason.NO_CONNECTOR: authentication.ADVICE_OTHER_METHOD,
@@ -94,27 +93,21 @@ class Beginner:
         pin: str = "",
     ) -> Result:
         """Propose a command that begins a challenge, and return its result. `numbers()` lists the callable numbers."""
-        result = Result(Code.STALE)
-        loop = asyncio.get_running_loop()
         random = self._random_bytes(RANDOM_BYTES)
-        for _ in range(TRIES_MAX):
+
+        async def decide(_: Pin | None, current: PinHash | None) -> Result:
             countries = tuple((number, country_of(number)) for number in numbers())
             facts = BeginFacts(random, countries)
             if pin:
-                kept = sign_in_reads.pin(self._gateway.state, user_id)
-                current = kept.current if kept else None
-                is_right = await self.is_pin(pin, current, origin)
-                facts = BeginFacts(random, countries, current.salt if current else b"", is_right)
-            left_s = origin.deadline - loop.time()
-            result = await self._gateway.answer(
+                facts = BeginFacts(random, countries, version(current), await self.is_pin(pin, current, origin))
+            left_s = origin.deadline - asyncio.get_running_loop().time()
+            return await self._gateway.answer(
                 command, origin.request_id, origin.client, left_s, _encode(facts), origin.access
             )
-            if result.code is not Code.STALE:
-                break
-        check(result)
-        return result
 
-    async def is_pin(self, typed: str, current: Any, origin: Origin) -> bool:
+        return await until_settled(self._gateway, user_id, decide)
+
+    async def is_pin(self, typed: str, current: PinHash | None, origin: Origin) -> bool:
         """Return whether the text is the PIN. It takes the same time if the user has no PIN."""
         split = Split(typed, "", LETTERED)
         try:

@@ -10,15 +10,14 @@ import msgspec
 from grpc import aio
 
 from cluster.services import limits
-from cluster.services.challenges.challenges import TRIES_MAX, Beginner, challenge_id
+from cluster.services.challenges.challenges import Beginner, challenge_id
 from cluster.services.challenges.waiting_room import WaitingRoom, Watch
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
-from cluster.services.core.refusals import check
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.sign_in.authentication import origin_of
-from cluster.services.sign_in.sign_ins import Origin
+from cluster.services.sign_in.sign_ins import Origin, until_settled, version
 from cluster.services.users.user_details import held_lease
 from cluster.state.app.commands import ForgetPush
 from cluster.state.app.records import PUSH_ADDRESS_CHARACTERS_MAX, is_listed
@@ -27,13 +26,12 @@ from cluster.state.challenges import reads as challenges
 from cluster.state.challenges.commands import ReportFacts, ReportJob
 from cluster.state.challenges.records import CHALLENGES, LEASE_OF, Challenge, Expected
 from cluster.state.clients.reads import get_lease
-from cluster.state.core.results import Code, Result
-from cluster.state.sign_in import reads as sign_in_reads
+from cluster.state.core.results import Result
+from cluster.state.sign_in.records import Pin, PinHash
 from cluster.state.tokens import reads as token_reads
 from cluster.state.tokens.records import TokenStatus
 from cluster.state.users.records import Method
 from factors.challenge import TYPED, Outcome
-from factors.challenge import State as ChallengeState
 from factors.passcode import normalise
 from watchword.v1 import errands_pb2 as messages
 from watchword.v1 import errands_pb2_grpc, people_pb2
@@ -159,22 +157,21 @@ class ErrandsService(errands_pb2_grpc.ErrandsServicer):
         if self._gateway.state.read(CHALLENGES, key) is None:
             await self._gateway.fresh(context)
         origin = origin_of(request.request_id, context)
-        result = Result(Code.STALE)
-        for _ in range(TRIES_MAX):
-            facts = await self._facts(key, normalise(digits), command.outcome, origin)
+        challenge = self._gateway.state.read(CHALLENGES, key)
+
+        async def decide(_: Pin | None, current: PinHash | None) -> Result:
+            facts = ReportFacts()
+            if challenge is not None and command.outcome in TYPED:
+                facts = await self._facts(challenge, normalise(digits), current, origin)
             left_s = origin.deadline - asyncio.get_running_loop().time()
-            result = await self._gateway.answer(command, origin.request_id, origin.client, left_s, _encode(facts))
-            if result.code is not Code.STALE:
-                break
-        check(result)
+            return await self._gateway.answer(command, origin.request_id, origin.client, left_s, _encode(facts))
+
+        result = await until_settled(self._gateway, challenge.user_id if challenge else "", decide)
         return messages.ReportResponse(next=messages.Next.ValueType(command.ANSWER.of(result)))
 
-    async def _facts(self, key: bytes, digits: str, outcome: Outcome, origin: Origin) -> ReportFacts:
+    async def _facts(self, challenge: Challenge, digits: str, current: PinHash | None, origin: Origin) -> ReportFacts:
         """Check the digits that the user entered. The PIN follows the digit or number, and never enters the log."""
-        challenge = self._gateway.state.read(CHALLENGES, key)
-        if challenge is None or outcome not in TYPED:
-            return ReportFacts()
-        if challenge.state is ChallengeState.TEXTED:
+        if challenge.method is Method.TEXT_MESSAGE:
             answer, pin = _split_reply(digits, challenge)
         else:
             length = len(challenge.answer)
@@ -182,10 +179,7 @@ class ErrandsService(errands_pb2_grpc.ErrandsServicer):
         is_right = compare_digest(answer.encode(), challenge.answer.encode())
         if not challenge.pin:
             return ReportFacts(is_right and not pin)
-        kept = sign_in_reads.pin(self._gateway.state, challenge.user_id)
-        current = kept.current if kept else None
-        is_pin = await self._beginner.is_pin(pin, current, origin)
-        return ReportFacts(is_right, current.salt if current else b"", is_pin)
+        return ReportFacts(is_right, version(current), await self._beginner.is_pin(pin, current, origin))
 
 
 def push_addresses(state: State, user_id: str) -> Iterator[messages.PushAddress]:

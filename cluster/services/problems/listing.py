@@ -7,7 +7,7 @@ node's `Problems`, or yielded in `agent/problems.py`. If it explains other probl
 from collections.abc import Generator, Iterable
 
 from cluster.services.members.trials import unexpected
-from cluster.services.problems import backups, comparisons, nodes, services, site
+from cluster.services.problems import backups, comparisons, long_locks, nodes, services, site
 from cluster.services.site import saml_certificates
 from cluster.state.api_keys.records import API_KEYS
 from cluster.state.apply import State
@@ -45,6 +45,7 @@ def all_problems(
     ]
     yield
     found += services.of_state(state, now_ms)
+    found += yield from long_locks.problems(state, now_ms)
     for key in tuple(state.keys(ROLES)):
         yield
         found += services.of_client(state, key.decode(), now_ms)

@@ -1,6 +1,6 @@
 """The problems of users who are neither synchronized nor local. It is pure."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator
 from typing import Final
 
 from cluster.state.apply import State
@@ -24,10 +24,10 @@ def problems(state: State) -> Iterator[SiteProblem]:
     if ignored:
         is_on = state.settings.follow_disabled_accounts
         advice = "the next synchronization disables them" if is_on else "run `watchword tighten`, or delete them"
-        text = f"users can sign in although their directory accounts are disabled ({_listed(ignored)}): {advice}"
+        text = f"users can sign in although their directory accounts are disabled ({list_names(ignored)}): {advice}"
         yield warning("account_disabled", text, count=len(ignored), since_ms=max(ignored.values()))
     if overridden:
-        text = f"an operator has enabled users whose directory accounts are disabled ({_listed(overridden)})"
+        text = f"an operator has enabled users whose directory accounts are disabled ({list_names(overridden)})"
         yield notice("account_overridden", text, count=len(overridden), since_ms=max(overridden.values()))
     staff = {
         key: record.since_ms
@@ -36,12 +36,14 @@ def problems(state: State) -> Iterator[SiteProblem]:
     }
     if staff:
         text = (
-            f"staff are neither synchronized nor local ({_listed(staff)}): let the directory's items select them, run"
-            " `watchword user local USER` if they have no account, or remove their roles"
+            f"staff are neither synchronized nor local ({list_names(staff)}): let the directory's items select them,"
+            " run `watchword user local USER` if they have no account, or remove their roles"
         )
         yield warning("staff_unmatched", text, count=len(staff), since_ms=max(staff.values()))
 
 
-def _listed(users: Mapping[bytes, int]) -> str:
+def list_names(users: Collection[bytes]) -> str:
     more = len(users) - NAMES_SHOWN_MAX
-    return ", ".join(key.decode() for key in sorted(users)[:NAMES_SHOWN_MAX]) + f" and {more:,} more" * (more > 0)
+    return ", ".join(key.decode() for key in sorted(users)[:NAMES_SHOWN_MAX]) + (
+        f" and {more:,} more" if more > 0 else ""
+    )

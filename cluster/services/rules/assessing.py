@@ -16,12 +16,14 @@ from cluster.services.errors import invalid
 from cluster.services.sign_in.authentication import access_of, client_info
 from cluster.state.apply import State, client_prefix
 from cluster.state.core import features
+from cluster.state.core.results import Reason
 from cluster.state.rules import enforcement, requirements
 from cluster.state.rules.commands import Assess, AssessAccount
 from cluster.state.rules.deciding import NO_VERDICT, Verdict
 from cluster.state.rules.records import OWN_APPLICATIONS, Rule
 from cluster.state.rules.requirements import ANY_FACTOR, Outcome, Requirement
 from cluster.state.sessions.records import Proof
+from cluster.state.sign_in import long_locks
 from cluster.state.sign_in.proofs import method_used
 from cluster.state.sign_in.records import ATTEMPTS
 from cluster.state.users import blocks
@@ -82,6 +84,7 @@ async def assessed(
     decided = Outcome(number)
     if required.outcome is not decided:  # a later entry has changed something, and the log's decision counts
         required = ANY_FACTOR if decided is Outcome.SECOND_FACTOR else Requirement(decided, token_id=token_id)
+    required = with_long_lock(state, required, who.user_id.encode(), now_ms, after_failure=request.after_failure)
     message = requirement_message(state, required, verdict if access.password else NO_VERDICT, command.user_id)
     message.user_id = "" if who.user_id == named else who.user_id
     message.ambiguous = access.password and asks.only_by_rule and requirements.is_in_doubt(state, who, now_ms)
@@ -94,6 +97,26 @@ async def assessed(
     if decided is Outcome.SECOND_FACTOR and required is not ANY_FACTOR:
         message.last_method = authentication.Proof.ValueType(_last_method(state, command, required.methods))
     return message
+
+
+def with_long_lock(
+    state: State, required: Requirement, key: bytes, now_ms: int, *, after_failure: bool = False
+) -> Requirement:
+    """Lead a user with a long lock to the methods that work.
+
+    A user without such a method is told only after a refused code, since a remembered browser, a gateway's exemption or
+    a recovery code may still admit the user.
+    """
+    refused = long_locks.refused_methods(state, key, now_ms)
+    if required is ANY_FACTOR or not refused or required.outcome not in {Outcome.SECOND_FACTOR, Outcome.LOCKED}:
+        return required
+    left, until_ms = required.methods - refused, long_locks.streak_of(state, key).locked_until_ms
+    required = required._replace(locked_until_ms=max(until_ms, required.locked_until_ms))
+    if left - {Proof.RECOVERY_CODE, Proof.BYPASS}:
+        return required._replace(methods=left)
+    if after_failure and any(each.reason == Reason.LOCKED for each in (state.read(ATTEMPTS, key) or [])[-1:]):
+        return Requirement(Outcome.LOCKED, locked_until_ms=until_ms)
+    return required
 
 
 def _last_method(state: State, command: Assess, methods: frozenset[Proof]) -> Proof:

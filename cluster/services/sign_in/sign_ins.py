@@ -11,9 +11,10 @@ code may contain a PIN or a password, so only its slow hash goes into the log, t
 
 A node caches verified PINs (`pin_memory`). If the PIN is cached, and the local state would also accept the code, step 2
 needs no hash. Every other passcode is hashed first, whichever part of it is wrong, so neither the timing nor a refusal
-by a full queue reveals which part that is.
+by a full queue reveals which part that is. Such a passcode also removes the PIN from the cache. Otherwise a client
+could fill the queue or give up early, so that only its right guesses would reach the log.
 
-The cluster recognizes a retry by a digest of the command, which includes the results of step 2. After the PIN has
+The cluster recognizes the retry of an acceptance by the results of step 2 (see `retries`). After the PIN has
 changed (perhaps by the very request that is retried) these results differ, and the result is REQUEST_ID_REUSED. The
 request is then decided once more with the previous PIN.
 """
@@ -50,6 +51,7 @@ from cluster.state.sessions.commands import (
     SetOwnPin,
 )
 from cluster.state.settings.records import OathPin
+from cluster.state.sign_in import one_time_codes
 from cluster.state.sign_in import pins as pin_state
 from cluster.state.sign_in import reads as sign_in_reads
 from cluster.state.sign_in.authentication import passcode_salt
@@ -57,6 +59,7 @@ from cluster.state.sign_in.commands import (
     ChangePin,
     IdentifyByCode,
     IdentifyByPin,
+    LetteredGenerated,
     PinGenerated,
     PinSplit,
     RehashPin,
@@ -169,6 +172,7 @@ class SignIns:
             early = None if known is None else await self._decide(command, pin_splits, known, current, origin)
             if early is not None and early.decision is Decision.ACCEPT:
                 return early
+            self._memory.forget(command.user_id)
             checked = await self._hash(
                 lambda: hashing.check_splits(pin_splits, current), hashing.hashes_of(pin_splits), origin
             )
@@ -183,7 +187,7 @@ class SignIns:
                     self._memory.keep(command.user_id, typed, current)
             return result
 
-        return await self._until_settled(command.user_id, decide)
+        return await until_settled(self._gateway, command.user_id, decide)
 
     async def _rehash(self, user_id: str, typed: str, salt: bytes, origin: Origin) -> None:
         """Replace an imported hash with a cheaper one. If that fails, the next sign-in tries again."""
@@ -222,7 +226,8 @@ class SignIns:
         kind = _WITH_PIN[type(command)]
         split = loggable_splits(pin_splits, checked.right)
         made = kind(command.user_id, split, command.token_id, command.application, command.address)
-        return made, typed_generated(self._gateway.state, PinGenerated(version(current)), checked.whole)
+        state, generated = self._gateway.state, PinGenerated(version(current))
+        return made, typed_generated(state, generated, checked.whole, command.user_id, pin_splits[0].code)
 
     async def verify_code(self, command: OpenForPin, origin: Origin) -> Result:
         """Verify a code without a PIN, although PINs are required, for a user who has no PIN yet."""
@@ -279,10 +284,12 @@ class SignIns:
             lengths = pin_state.code_lengths(state, change.user_id, "")
             pin_splits = loggable_code(change.code, lengths, checked.right[0])
             command = ChangePin(change.user_id, pin_splits, "", change.application, change.address)
-            generated = typed_generated(state, PinGenerated(version(current), made, recent), checked.whole)
+            generated = typed_generated(
+                state, PinGenerated(version(current), made, recent), checked.whole, change.user_id, change.code
+            )
             return await self._answer(command, origin, generated)
 
-        return await self._until_settled(change.user_id, decide)
+        return await until_settled(self._gateway, change.user_id, decide)
 
     async def set_pin(self, user_id: str, new_pin: str, must_change: bool, origin: Origin) -> Result:
         self._check_rules("pin", new_pin, self._phone_numbers(user_id))
@@ -299,7 +306,7 @@ class SignIns:
             generated = PinGenerated(version(current), made, recent)
             return await self._answer(SetPin(user_id, must_change), origin, generated)
 
-        return await self._until_settled(user_id, decide, by_pin=False)
+        return await until_settled(self._gateway, user_id, decide)
 
     async def set_own_pin(self, session: bytes, user_id: str, old: str, new: str, origin: Origin) -> PinOutcome:
         """Set the PIN of a user who is signed in to the portal, and knows the old one if there is one."""
@@ -322,7 +329,7 @@ class SignIns:
             return await self._answer(SetOwnPin(session), origin, _encode(facts))
 
         try:
-            result = await self._until_settled(user_id, decide, by_pin=False)
+            result = await until_settled(self._gateway, user_id, decide)
         except CallError as error:
             if error.reason == ErrorKind.NEW_PIN.reason:
                 return PinOutcome.RECENT
@@ -339,35 +346,7 @@ class SignIns:
                 ConfirmByPin(session), origin, _encode(PinCheck(version(current), checked.right[0]))
             )
 
-        return await self._until_settled(user_id, decide, by_pin=False)
-
-    async def _until_settled(self, user_id: str, decide: Decide, *, by_pin: bool = True) -> Result:
-        """Repeat `decide` until the result is not STALE. `by_pin` says that the command depends on the current PIN."""
-        tried: set[bytes] = set()
-        result = Result(Code.STALE)
-        for _ in range(LOOKS_MAX):
-            pin = sign_in_reads.pin(self._gateway.state, user_id)
-            current = pin.current if pin else None
-            tried.add(version(current))
-            result = await decide(pin, current)
-            if by_pin and self.pin_required and result.code is Code.REQUEST_ID_REUSED:
-                result = await self._with_other_pins(user_id, decide, tried, result)
-            if result.code is not Code.STALE:
-                break
-        check(result)
-        return result
-
-    async def _with_other_pins(self, user_id: str, decide: Decide, tried: set[bytes], result: Result) -> Result:
-        """Return the result of a retry that was first decided with another PIN, or `result` if no other PIN matches."""
-        state = self._gateway.state
-        pin = sign_in_reads.pin(state, user_id)
-        for candidate in candidates(pin, state.position.stamp_ms):
-            if version(candidate) not in tried:
-                tried.add(version(candidate))
-                again = await decide(pin, candidate)
-                if again.code is not Code.REQUEST_ID_REUSED:
-                    return again
-        return result
+        return await until_settled(self._gateway, user_id, decide)
 
     def _phone_numbers(self, user_id: str) -> list[str]:
         phones = get_details(self._gateway.state, user_id).phones
@@ -405,10 +384,31 @@ class SignIns:
         return await self._gateway.answer(command, origin.request_id, origin.client, left_s, packed, origin.access)
 
 
-def typed_generated(state: State, generated: PinGenerated, whole: bytes) -> PinGenerated:
-    """Add `whole` to the generated part, unless some nodes may be too old to support it."""
+async def until_settled(gateway: StateGateway, user_id: str, decide: Decide) -> Result:
+    """Repeat `decide` until the result is not STALE. Raises CallError for a refusal."""
+    result = Result(Code.STALE)
+    for _ in range(LOOKS_MAX):
+        pin = sign_in_reads.pin(gateway.state, user_id)
+        current = pin.current if pin else None
+        result = await decide(pin, current)
+        if result.code is Code.REQUEST_ID_REUSED:  # it may be a retry that was first decided with another PIN
+            pin = sign_in_reads.pin(gateway.state, user_id)
+            for other in candidates(pin, gateway.state.position.stamp_ms):
+                if version(other) != version(current) and result.code is Code.REQUEST_ID_REUSED:
+                    result = await decide(pin, other)
+        if result.code is not Code.STALE:
+            break
+    check(result)
+    return result
+
+
+def typed_generated(state: State, generated: PinGenerated, whole: bytes, user_id: str, code: str) -> PinGenerated:
+    """Add what is known of the passcode to the generated part, unless some nodes may be too old to support it."""
     if state.identity.command_version < features.REPEATED_PASSCODES:
         return generated
+    if state.settings.long_locks and recovery.has_letter(code):
+        issued = one_time_codes.find(state, user_id.encode(), recovery.canonical(code), state.position.stamp_ms)
+        return LetteredGenerated(generated.version, generated.hash, generated.recent, whole, bool(issued.token_id))
     return TypedGenerated(generated.version, generated.hash, generated.recent, whole)
 
 

@@ -24,7 +24,6 @@ from cluster.state.users import blocks
 from cluster.state.users import reads as user_reads
 from cluster.state.users.reads import UserView
 from cluster.state.users.records import USERS, UserDetails
-from factors.lockout import is_locked
 from watchword.v1 import console_pb2 as console
 
 USERS_A_STEP: Final = 20
@@ -100,7 +99,7 @@ def _status(state: State, user: UserView, now_ms: int) -> str:
         return "disabled"
     if blocks.is_blocked(state, key, now_ms):
         return "blocked"
-    return "locked" if is_locked(attempts.lockout_of(state, key), now_ms) else "enabled"
+    return "locked" if attempts.locked_until_ms(state, key, now_ms) else "enabled"
 
 
 def _device(token: TokenView) -> str:

@@ -32,7 +32,7 @@ from cluster.state.rules.sourced_groups import LOCAL
 from cluster.state.sessions.records import LINKS, OWN_ACCESS
 from cluster.state.settings.records import OathPin
 from cluster.state.sign_in import attempts, working_factors
-from cluster.state.sign_in.records import ATTEMPTS, FAILURES, PINS, RECOVERY_CODES
+from cluster.state.sign_in.records import ATTEMPTS, FAILURES, PINS, RECOVERY_CODES, STREAKS
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens.records import ADDED_WITH, TOKENS, TokenStatus
 from cluster.state.users import blocks, former_users
@@ -48,7 +48,6 @@ from cluster.state.users.records import (
     Method,
     UserDetails,
 )
-from factors.lockout import is_locked
 from watchword.v1 import console_pb2 as console
 
 PARTS: Final = 1_024  # each part is searched without yielding
@@ -75,12 +74,12 @@ STATES: Final[tuple[int, ...]] = (
     *(LOCKED, BLOCKED, DISABLED, NO_FACTOR, NO_PIN),
     *(LINK_UNUSED, NEVER_SIGNED_IN, IS_STAFF),
 )
-# Few users are in these states. Each has its own table, but a row there does not always mean that the user is in the
+# Few users are in these states. Each has its own tables, but a row there does not always mean that the user is in the
 # state, so a predicate decides.
-_IS_IN: Final[Mapping[int, tuple[Table[Any], Callable[[State, bytes, int], bool]]]] = {
-    LOCKED: (FAILURES, lambda state, key, now_ms: is_locked(attempts.lockout_of(state, key), now_ms)),
-    BLOCKED: (BLOCKS, blocks.is_blocked),
-    IS_STAFF: (STAFF, lambda state, key, _now_ms: state.packed(STAFF, key) is not None),
+_IS_IN: Final[Mapping[int, tuple[tuple[Table[Any], ...], Callable[[State, bytes, int], bool]]]] = {
+    LOCKED: ((FAILURES, STREAKS), lambda state, key, now_ms: attempts.locked_until_ms(state, key, now_ms) > 0),
+    BLOCKED: ((BLOCKS,), blocks.is_blocked),
+    IS_STAFF: ((STAFF,), lambda state, key, _now_ms: state.packed(STAFF, key) is not None),
 }
 
 
@@ -457,11 +456,14 @@ class UserIndex:
 
 def _in_small_table(state: State, states: Sequence[int], now_ms: int) -> Generator[Sequence[bytes], None, None]:
     """Yield the keys of the users who are in all of these states, in batches."""
-    for piece in state.pieces(_IS_IN[states[0]][0]):
-        if piece:
+    seen: set[bytes] = set()
+    for table in _IS_IN[states[0]][0]:
+        for piece in filter(None, state.pieces(table)):
+            keys = [key for key in piece if key not in seen]
+            seen.update(keys)
             yield [
                 key
-                for key in piece
+                for key in keys
                 if all(_IS_IN[each][1](state, key, now_ms) for each in states) and state.packed(USERS, key) is not None
             ]
 

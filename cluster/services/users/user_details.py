@@ -46,7 +46,15 @@ from cluster.state.settings.records import OathPin
 from cluster.state.sign_in import working_factors
 from cluster.state.users import local_groups
 from cluster.state.users import reads as user_reads
-from cluster.state.users.commands import InitialPin, MoveUser, Presence, PutReviewedUser, PutUser, SetMembership
+from cluster.state.users.commands import (
+    ImportUser,
+    InitialPin,
+    MoveUser,
+    Presence,
+    PutReviewedUser,
+    PutUser,
+    SetMembership,
+)
 from cluster.state.users.details import changed_fields
 from cluster.state.users.fields import ALLOWED, FIELDS, GROUP_BYTES_MAX, PERSONAL_NAMES, PHONES
 from cluster.state.users.records import Method
@@ -80,11 +88,12 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         request_id = fields.visible_ascii("request_id", request.request_id, limits.USERS_REQUEST_ID_CHARACTERS_MAX)
         until = asyncio.get_running_loop().time() + budget_s(context.time_remaining)
         lease = lease_of(request)
-        is_reviewed = (
-            request.approves_disconnects and self._gateway.state.identity.command_version >= PutReviewedUser.SINCE
-        )
+        version = self._gateway.state.identity.command_version
+        kind = ImportUser if request.is_import and version >= ImportUser.SINCE else PutUser
+        if request.approves_disconnects and version >= PutReviewedUser.SINCE:
+            kind = PutReviewedUser
         answers = [
-            self._put(change, f"{request_id}.{place}", lease, until, is_reviewed=is_reviewed)
+            self._put(change, f"{request_id}.{place}", lease, until, kind)
             for place, change in enumerate(request.changes)
         ]
         return messages.PutPeopleResponse(results=await asyncio.gather(*answers))
@@ -145,13 +154,13 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
             await self._gateway.answer(TellFormerPhone(user_id), f"{request_id}t", client, left_s, facts)
 
     async def _put(
-        self, change: messages.PersonChange, request_id: str, lease: tuple[str, int], until: float, *, is_reviewed: bool
+        self, change: messages.PersonChange, request_id: str, lease: tuple[str, int], until: float, kind: type[PutUser]
     ) -> messages.PersonResult:
         """Apply one change and return its result."""
         try:
             command = self._command(change, lease)
-            if is_reviewed and not isinstance(command, MoveUser):
-                command = PutReviewedUser(*astuple(command))
+            if not isinstance(command, MoveUser):
+                command = kind(*astuple(command))
             before_ms = user_reads.get_details(self._gateway.state, command.user_id).phones_changed_ms
             result = Result(Code.STALE)
             for attempt in range(TRIES_MAX):

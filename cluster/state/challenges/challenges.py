@@ -68,13 +68,13 @@ from cluster.state.core.records import NO_ACCESS, AccessContext, PageAccess, Rol
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
 from cluster.state.core.store import Table, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.mail.lockouts import locked_out
 from cluster.state.rules import devices, enforcement
 from cluster.state.rules.deciding import Verdict
 from cluster.state.sessions import links, sessions
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import PhoneRules, Rules
-from cluster.state.sign_in import attempts, failure_budget, working_factors
+from cluster.state.sign_in import attempts, failure_budget, long_locks, working_factors
+from cluster.state.sign_in.failures import count_failure
 from cluster.state.sign_in.records import (
     ADDRESS_BYTES_MAX,
     APPLICATION_BYTES_MAX,
@@ -91,7 +91,7 @@ from cluster.state.users.fields import LANGUAGE_CHARACTERS_MAX, PHONE_CHARACTERS
 from cluster.state.users.group_methods import methods_of
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, Method, UserDetails
 from factors.challenge import State
-from factors.lockout import is_locked
+from factors.lockout import Guess, is_locked
 
 ID_BYTES: Final = 24
 END_TOLD_MS: Final = 10_000  # how long a result other than an acceptance is repeated to the same session
@@ -388,6 +388,12 @@ def _check_pin(
     If oath_pin is required, the PIN also precedes an SMS code that is typed at the screen, as it does any other code.
     """
     key = command.user_id.encode()
+    at_portal, counted = _is_of_portal(command, context), _counted_for(command.application, context)
+    has_password = context.now_ms < sessions.access_of(transaction, command.user_id).password_ms + PASSWORD_MS
+    after_password = has_password if at_portal else context.access.password
+    is_long_locked = long_locks.streak_of(transaction, key, counted).is_locked(
+        context.now_ms, after_password=after_password
+    )
     if isinstance(command, BeginByLink):
         if links.usable_for_pin(transaction, command.link, command.browser, command.user_id, context) is None:
             raise Rejected(Reason.NO_PIN)
@@ -399,30 +405,31 @@ def _check_pin(
     if not command.pin_given:
         if needed and (method is Method.APP or (method is Method.TEXT_MESSAGE and not context.rules.pin_required)):
             raise Rejected(Reason.PIN_MISSING)
+        if is_long_locked and (needed or method is Method.TEXT_MESSAGE):
+            raise Rejected(Reason.LOCKED)
         return needed
     if facts.pin_version != (b"" if pin is None else pin.version):
         raise Refused(Code.STALE, "pin")
     if pin is None:  # the PIN may be the front end's only first factor, so a missing one must never pass
         raise Rejected(Reason.NO_PIN)
-    at_portal = _is_of_portal(command, context)
-    has_password = context.now_ms < sessions.access_of(transaction, command.user_id).password_ms + PASSWORD_MS
     has_budget = at_portal and not has_password
     if has_budget and failure_budget.is_refused(transaction, key, command.application, command.address, context):
         raise Rejected(Reason.LIMITED)
-    if at_portal and is_locked(attempts.lockout_of(transaction, key, FAILED_CONFIRMATIONS), context.now_ms):
+    if is_long_locked or (
+        at_portal and attempts.refuses_guesses(transaction, key, FAILED_CONFIRMATIONS, context.now_ms)
+    ):
         raise Rejected(Reason.LOCKED)
     if not facts.pin_right:
         if at_portal:  # a sign-in with a code does not clear these: see `sessions.second_proof`
-            attempts.count_failure(transaction, key, context, FAILED_CONFIRMATIONS)
-        locked = attempts.count_failure(transaction, key, context, _counted_for(command.application, context))
+            count_failure(transaction, command.user_id, FAILED_CONFIRMATIONS, Guess(is_pin=True), context)
         latest = Attempt(context.now_ms, Reason.WRONG, "", context.client_short, command.application, command.address)
         attempts.remember(transaction, key, latest)
-        if not locked:
-            raise Rejected(Reason.WRONG)
-        after_password = has_password if at_portal else context.access.password
-        raise Rejected(Reason.WRONG, locked_out(transaction, command.user_id, context, after_password=after_password))
+        guess = Guess(is_pin=True, after_password=after_password)
+        raise Rejected(Reason.WRONG, *count_failure(transaction, command.user_id, counted, guess, context))
+    long_locks.take_back_pins(transaction, key, counted)
     if at_portal:
         transaction.delete(FAILED_CONFIRMATIONS, key)
+        long_locks.take_back_pins(transaction, key, FAILED_CONFIRMATIONS)
     return False
 
 

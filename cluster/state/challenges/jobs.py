@@ -23,15 +23,16 @@ from cluster.state.clients.records import LEASES
 from cluster.state.core import features
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Event, Next, Reason, Refused, Result
-from cluster.state.core.store import Transaction
+from cluster.state.core.store import Table, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.mail.lockouts import locked_out
-from cluster.state.sign_in import attempts, failure_budget, working_factors
-from cluster.state.sign_in.records import FAILURES, FAILURES_APART, PINS, Attempt
+from cluster.state.sign_in import attempts, failure_budget, long_locks, working_factors
+from cluster.state.sign_in.failures import count_failure
+from cluster.state.sign_in.records import FAILURES, FAILURES_APART, PINS, Attempt, Failures
 from cluster.state.users import blocks, fraud_reports
 from cluster.state.users.records import NOBODY, USER_DETAILS, Method
 from factors.challenge import TYPED, Effect, Impossible, Outcome, State, event_of, step
 from factors.challenge import Event as ChallengeEvent
+from factors.lockout import Guess
 
 BACKUP_MARK: Final = "backup phone: "  # in the stored note of an attempt, so it can never be reworded
 FRAUD: Final = "fraud reported by phone"
@@ -78,6 +79,9 @@ def report_job(transaction: Transaction, command: ReportJob, context: Context) -
     except Impossible:
         raise Refused(Code.INVALID_ARGUMENT, "outcome") from None
     reason = _objection(transaction, challenge, context) if event is ChallengeEvent.CONFIRMED else Reason.NONE
+    is_guess = command.outcome in TYPED and (challenge.pin or challenge.state is State.TEXTED)
+    if is_guess and context.command_version >= features.BLIND_ANSWERS:
+        reason = _objection_to_guess(transaction, challenge, context)
     if reason is not Reason.NONE:
         return _next(Next.REFUSED, challenge_ends.end(transaction, command.challenge_id, challenge, reason, context))
     return _stepped(transaction, command, challenge, event, facts, context)
@@ -108,6 +112,18 @@ def _objection(transaction: Transaction, challenge: Challenge, context: Context)
     return challenges.objection(transaction, challenge, context)
 
 
+def _objection_to_guess(transaction: Transaction, challenge: Challenge, context: Context) -> Reason:
+    """Return why a PIN or a code from the phone is not examined, or NONE."""
+    key, counted = challenge.user_id.encode(), _counted_for(challenge)
+    if attempts.refuses_guesses(transaction, key, counted, context.now_ms, after_password=challenge.place.password):
+        return Reason.LOCKED
+    return _objection(transaction, challenge, context)
+
+
+def _counted_for(challenge: Challenge) -> Table[Failures]:
+    return FAILURES_APART if challenge.apart else FAILURES
+
+
 def _stepped(
     transaction: Transaction,
     command: ReportJob,
@@ -124,9 +140,9 @@ def _stepped(
         after, events = _next_phone(transaction, before, after, context)
     is_code = before.state is State.TEXTED or (before.pin and not facts.pin_right)
     if Effect.FAILURE in effect and is_code:  # a wrong digit is a typing error, not a guess
-        key = before.user_id.encode()
-        if attempts.count_failure(transaction, key, context, FAILURES_APART if before.apart else FAILURES):
-            events.append(locked_out(transaction, before.user_id, context, after_password=before.place.password))
+        guess = Guess(is_pin=before.pin and not facts.pin_right, after_password=before.place.password)
+        if locked := count_failure(transaction, before.user_id, _counted_for(before), guess, context):
+            events += locked
             after = replace(after, state=State.REFUSED)
     if not after.state.is_open:
         after = replace(after, ended_ms=context.now_ms, reason=REASONS[after.state])
@@ -175,6 +191,10 @@ def ended(
         return []
     if Effect.CLEAR in effect:
         transaction.delete(FAILURES, key)
+        if before.state is State.TEXTED:
+            long_locks.restart(transaction, key, _counted_for(before))
+        elif before.pin:
+            long_locks.take_back_pins(transaction, key, _counted_for(before))
     if is_accepted and context.command_version >= features.ENROLLMENT_BY_PHONE:
         working_factors.mark_enrolled(transaction, key)
         failure_budget.note_address(transaction, key, before.address, context)

@@ -13,6 +13,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.state.clients.leases import check_lease
+from cluster.state.core import features
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Event, Result
@@ -33,25 +34,29 @@ from cluster.state.disconnects.records import (
 )
 from cluster.state.rules import permitted
 from cluster.state.rules.commands import PutMemberships
-from cluster.state.rules.records import DIRECTORY_REPORTS, MEMBERSHIPS
+from cluster.state.rules.known_groups import ACCOUNT_TABLES
+from cluster.state.rules.records import DIRECTORY_REPORTS
 from cluster.state.settings.records import SETTINGS
 from cluster.state.site.records import HEAD, PERMISSIONS, Head
 from cluster.state.users.commands import PutReviewedUser, PutUser
-from cluster.state.users.records import FORMER_TIES, USER_DETAILS
+from cluster.state.users.records import LOCAL_USERS
 
 SWEPT_MAX: Final = 250  # users, by one command
 PAUSE_MS: Final = 4_000
 PERIOD_MS: Final = 10 * 60_000  # of the setting disconnects_max, so that a slow script is limited too
-_WATCHED: Final = frozenset({MEMBERSHIPS.name, USER_DETAILS.name, FORMER_TIES.name, PERMISSIONS.name})
+_WATCHED: Final = ACCOUNT_TABLES | {PERMISSIONS.name}
+_WATCHED_EARLIER: Final = _WATCHED - {LOCAL_USERS.name}
 
 
 def follow(before: Reads, transaction: Transaction, command: Command, context: Context) -> None:
-    if written := [place for place in transaction.writes if place[0] in _WATCHED]:
+    watched = _WATCHED if context.command_version >= features.UNDONE_DEPARTURES else _WATCHED_EARLIER
+    if written := [place for place in transaction.writes if place[0] in watched]:
         is_limited = bool(_limit(transaction)) and context.person is None and not isinstance(command, PutReviewedUser)
         if any(table == PERMISSIONS.name for table, _ in written):
             _follow_permitted(before, transaction, context, is_limited=is_limited)
         users = sorted({key for table, key in written if table != PERMISSIONS.name})
-        _follow_memberships(transaction, users, _directory_of(transaction, command) or OF_SITE * is_limited, context)
+        lease = _directory_of(transaction, command) or (OF_SITE if is_limited else "")
+        _follow_memberships(transaction, users, lease, context)
 
 
 def _limit(reads: Reads) -> int:
@@ -61,7 +66,8 @@ def _limit(reads: Reads) -> int:
 
 
 def _disconnect(transaction: Transaction, key: bytes, one: SignedIn, context: Context) -> None:
-    queue.put(transaction, key, signed_in.of(transaction, key), one, context)
+    is_departure = context.command_version >= features.UNDONE_DEPARTURES
+    queue.put(transaction, key, signed_in.of(transaction, key), one, context, is_departure=is_departure)
 
 
 def _directory_of(reads: Reads, command: Command) -> str:
@@ -73,6 +79,8 @@ def _directory_of(reads: Reads, command: Command) -> str:
 
 def _follow_memberships(transaction: Transaction, users: list[bytes], lease: str, context: Context) -> None:
     """`lease` is that of the hold, and empty if the change needs none."""
+    for key in users:
+        queue.cancel_departures(transaction, key, context)
     found = [
         (key, each, signed_in.has_left(transaction, each.application, key, context.now_ms))
         for key in users
@@ -228,6 +236,8 @@ def sweep(transaction: Transaction, application: str, start: bytes, context: Con
 
 def _check(transaction: Transaction, application: str, users: list[bytes], context: Context) -> None:
     """Disconnect those of the users who have left, unless a hold keeps them. Those who are back are no longer held."""
+    for key in users:
+        queue.cancel_departures(transaction, key, context)
     found = [
         (key, each, signed_in.has_left(transaction, application, key, context.now_ms))
         for key in users

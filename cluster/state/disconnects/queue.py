@@ -47,26 +47,67 @@ class InOrder(Protocol):
     def keys_from(self, table: Table[Any], key: bytes) -> Iterator[bytes]: ...
 
 
-def put(transaction: Transaction, key: bytes, own: UserSignedIn, one: SignedIn, context: Context) -> None:
+def put(
+    transaction: Transaction,
+    key: bytes,
+    own: UserSignedIn,
+    one: SignedIn,
+    context: Context,
+    *,
+    is_departure: bool = False,
+) -> None:
     """Queue a disconnect for one of a user's names. It takes over from an earlier one for that name."""
     is_exact = context.command_version >= features.EXACT_DISCONNECTS
     is_incomplete, has_indexes = is_exact and signed_in.is_incomplete(own, one), _has_indexes(one, context)
     one = signed_in.retire_standing(transaction, key, one)
     message = Disconnect(
-        one.application, one.name, one.places, key.decode(), context.now_ms, is_incomplete=is_incomplete
+        one.application,
+        one.name,
+        one.places,
+        key.decode(),
+        context.now_ms,
+        is_incomplete=is_incomplete,
+        is_departure=is_departure,
     )
     if is_exact and signed_in.is_shared(transaction, key, one):
-        _put_sign_outs(transaction, key.decode(), one, one.places if has_indexes else (), context)
+        _put_sign_outs(
+            transaction, key.decode(), one, one.places if has_indexes else (), context, is_departure=is_departure
+        )
         _put(transaction, replace(message, is_withheld=True), context)
+        one = signed_in.note_cause(transaction, key, one, is_departure=is_departure)
         signed_in.advance(transaction, key, one, Progress.SHARED_NAME, context)
         return
     for place in transaction.find_before(DISCONNECTS, name_term(one.application, one.name)):
         if is_exact and (earlier := transaction.read(DISCONNECTS, place)) and not earlier.is_repetition:
             places = tuple(dict.fromkeys((*message.places, *earlier.places)))[:MESSAGE_PLACES_MAX]
             message = replace(message, places=places, is_incomplete=is_incomplete or earlier.is_incomplete)
+            message = replace(message, is_departure=message.is_departure and earlier.is_departure)
         transaction.delete(DISCONNECTS, place)
     _put(transaction, message, context)
+    one = signed_in.note_cause(transaction, key, one, is_departure=message.is_departure)
     signed_in.advance(transaction, key, one, Progress.QUEUED, context)
+
+
+def cancel_departures(transaction: Transaction, key: bytes, context: Context) -> None:
+    """Cancel the disconnects of a user who is permitted again. The receipt of one that has succeeded stays."""
+    for one in signed_in.of(transaction, key).signed_in:
+        if one.is_departure and signed_in.is_permitted(transaction, one.application, key, context.now_ms):
+            for place in transaction.find_before(DISCONNECTS, name_term(one.application, one.name)):
+                if (message := transaction.read(DISCONNECTS, place)) and _is_undone(transaction, message, context):
+                    transaction.delete(DISCONNECTS, place)
+            returned = signed_in.note_cause(transaction, key, one, is_departure=False)
+            if one.progress not in DONE:
+                signed_in.advance(transaction, key, returned, Progress.NONE, context)
+
+
+def _is_undone(transaction: Transaction, message: Disconnect, context: Context) -> bool:
+    """Whether the message has no cause any longer. If it may be for several users, that must hold for all."""
+    users = [key for key, _ in _records_of(transaction, message)] if message.is_departure else []
+    return bool(users) and all(
+        signed_in.of(transaction, key).revoked_ms < message.created_ms
+        and signed_in.is_permitted(transaction, message.application, key, context.now_ms)
+        for key in users
+    )
 
 
 def _has_indexes(one: SignedIn, context: Context) -> bool:
@@ -101,12 +142,19 @@ def put_all_sign_outs(transaction: Transaction, user_id: str, context: Context) 
 
 
 def _put_sign_outs(
-    transaction: Transaction, user_id: str, one: SignedIn, indexes: tuple[bytes, ...], context: Context
+    transaction: Transaction,
+    user_id: str,
+    one: SignedIn,
+    indexes: tuple[bytes, ...],
+    context: Context,
+    *,
+    is_departure: bool = False,
 ) -> bool:
     """Returns whether the queue has room."""
     has_room = len(transaction.before(DISCONNECTS)) < SIGN_OUTS_MAX
     for each in indexes if has_room else ():
-        _put(transaction, Disconnect(one.application, one.name, (each,), user_id, context.now_ms, True), context)
+        message = Disconnect(one.application, one.name, (each,), user_id, context.now_ms, is_sign_out=True)
+        _put(transaction, replace(message, is_departure=is_departure), context)
     return has_room
 
 
@@ -139,7 +187,10 @@ def take(transaction: Transaction, application: str, context: Context) -> tuple[
     for key in keys:
         if (message := transaction.read(DISCONNECTS, key)) is not None:
             transaction.delete(DISCONNECTS, key)
-            if message.is_withheld:
+            if _is_undone(transaction, message, context):  # a sweep may not have reached its user yet
+                for user, _ in _records_of(transaction, message):
+                    cancel_departures(transaction, user, context)
+            elif message.is_withheld:
                 events.append(_event(message, message.user_id, Progress.SHARED_NAME, context))
             elif context.now_ms < message.created_ms + GIVEN_UP_MS:
                 _write(transaction, replace(message, taken_by=context.request_id), context.now_ms + TAKEN_MS)
@@ -190,7 +241,7 @@ def _record(transaction: Transaction, message: Disconnect, answer: Progress, con
         is_news = has_ended and before not in _ENDED
     else:
         is_news = answer is not Progress.NO_ANSWER or message.attempts == ATTEMPTS_UNTIL_ALERT
-    return [_event(message, user_id, Progress.ENDED if has_ended else answer, context)] * is_news
+    return [_event(message, user_id, Progress.ENDED if has_ended else answer, context)] if is_news else []
 
 
 def _event(message: Disconnect, user_id: str, answer: Progress, context: Context) -> Event:

@@ -47,6 +47,7 @@ class SignedIn(Record, frozen=True):
     - `was_full`: `places` has been full, so one may have been dropped.
     - `standing`: the session index (`sid`) that the user's sign-ins without a session share. It moves to `places` when
       its logout is sent.
+    - `is_departure`: as in its latest Disconnect.
     """
 
     application: str
@@ -60,6 +61,7 @@ class SignedIn(Record, frozen=True):
     is_passed_on: bool = False
     was_full: bool = False
     standing: bytes = b""
+    is_departure: bool = False
 
     @property
     def may_lack_places(self) -> bool:
@@ -85,6 +87,7 @@ class Disconnect(Record, frozen=True):
     - `is_incomplete`: a limit may have dropped a name or a place.
     - `spared`: the places where the name has signed in again since. They are not asked.
     - `is_withheld`: the name is also another user's, so the message only becomes an event.
+    - `is_departure`: its only cause is that the user has left the permitted groups, so a return cancels it.
     """
 
     application: str
@@ -99,6 +102,7 @@ class Disconnect(Record, frozen=True):
     is_incomplete: bool = False
     spared: tuple[bytes, ...] = ()
     is_withheld: bool = False
+    is_departure: bool = False
 
 
 class DisconnectHold(Record, frozen=True):
@@ -158,14 +162,14 @@ def _terms_of_message(_key: bytes, packed: bytes) -> list[bytes]:
 SIGNED_IN: Final[Table[UserSignedIn]] = Table(
     "signed_in",
     UserSignedIn,
-    later_inner_fields=4,
+    later_inner_fields=5,
     of_user=DISCARDED,
     revoked=KEPT,
     in_order=True,
     terms=_terms_of_user,
 )
 DISCONNECTS: Final[Table[Disconnect]] = Table(
-    "disconnects", Disconnect, later_fields=3, in_order=True, terms=_terms_of_message
+    "disconnects", Disconnect, later_fields=4, in_order=True, terms=_terms_of_message
 )
 HOLDS: Final = Table("disconnect_holds", DisconnectHold, later_fields=2)
 # By application: when the present period of `disconnects_max` began, and how many users it has let through.

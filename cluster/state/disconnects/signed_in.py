@@ -41,6 +41,11 @@ def has_left(reads: Reads, application: str, key: bytes, now_ms: int) -> bool:
     return permitted.exclusion_of(reads, application, key.decode(), now_ms) is permitted.NO_MEMBER
 
 
+def is_permitted(reads: Reads, application: str, key: bytes, now_ms: int) -> bool:
+    """Whether the permitted groups certainly admit the user."""
+    return permitted.exclusion_of(reads, application, key.decode(), now_ms) is None
+
+
 def is_shared(transaction: Transaction, key: bytes, one: SignedIn) -> bool:
     """Whether a disconnect by this name could end another user's session."""
     term = holder_term(one.application, one.name)
@@ -180,6 +185,12 @@ def advance(
     _replace(
         transaction, key, one, replace(one, progress=progress, changed_ms=context.now_ms if progress else 0, hold=hold)
     )
+
+
+def note_cause(transaction: Transaction, key: bytes, one: SignedIn, *, is_departure: bool) -> SignedIn:
+    """Record why a name is being disconnected. Returns the record."""
+    _replace(transaction, key, one, after := replace(one, is_departure=is_departure))
+    return after
 
 
 def retire_standing(transaction: Transaction, key: bytes, one: SignedIn) -> SignedIn:

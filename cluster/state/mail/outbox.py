@@ -15,7 +15,8 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from cluster.state.break_in import exposure
-from cluster.state.clients.leases import check_lease
+from cluster.state.clients.leases import MAIL, check_lease
+from cluster.state.clients.records import LEASES
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Event, Refused, Result
@@ -68,6 +69,8 @@ def put(
         raise Refused(Code.FAILED_PRECONDITION, "mails_max")
     # The id depends on the request, so it is the same on every node. It reveals nothing about the request.
     request = f"{context.client}\n{context.request_id}\n{kind}\n{to}".encode()
+    if context.command_version >= features.NEW_METHOD_NOTICES:  # one command can cause several notices
+        request += "".join((*changed, *device)).encode()
     number = blake2b(request, digest_size=_NUMBER_BYTES).digest()
     key = context.now_ms.to_bytes(_NUMBER_BYTES, "big") + number
     device = device if context.command_version >= features.MAIL_DETAILS else ()
@@ -137,9 +140,12 @@ def notify_of(
     changed: str,
     context: Context,
     device: tuple[str, ...] = (),
+    *,
+    also_at: str = "",
 ) -> tuple[Event, ...]:
-    """Notify a user of a change in the portal, even if the user has notifications turned off."""
-    return _notify(transaction, user_id, details, (details.mail,), (changed,), context, always=True, device=device)
+    """Notify a user of a change to the sign-in methods, even if the user has notifications turned off."""
+    addresses = (details.mail, also_at)
+    return _notify(transaction, user_id, details, addresses, (changed,), context, always=True, device=device)
 
 
 def _notify(
@@ -171,6 +177,11 @@ def _notify(
             device=device,
         )
     return ()
+
+
+def is_set_up(reads: Reads) -> bool:
+    """Whether a mail connector has ever run. Otherwise a notice would wait forever, and `status` would report it."""
+    return any(name.startswith(MAIL.encode()) for name in reads.keys(LEASES))
 
 
 def is_full(transaction: Transaction, user_id: str, more: int = 1) -> bool:

@@ -58,3 +58,4 @@ INVITED: Final = Table("invited", bool, of_user=RESTORED, revoked=KEPT)  # users
 AWAITED_MAILS: Final = Table("awaited_mails", bool, in_order=True)  # by id
 NOTICE_MAILS: Final = Table("notice_mails", bool, in_order=True)  # by id
 LOCKOUT_NOTICES: Final = Table("lockout_notices", int, of_user=DISCARDED, revoked=KEPT)  # when the last one was written
+LONG_LOCK_NOTICES: Final = Table("long_lock_notices", int, of_user=DISCARDED, revoked=KEPT)  # without a password

@@ -26,7 +26,7 @@ from cluster.state.rules.sourced_groups import BARE, LOCAL, SourcedGroup
 from cluster.state.settings.records import SETTINGS
 from cluster.state.site.records import NEEDS
 from cluster.state.users.fields import FOREIGN, POSSIBLY
-from cluster.state.users.records import FORMER_TIES, NOBODY, USER_DETAILS, group_term
+from cluster.state.users.records import FORMER_TIES, LOCAL_USERS, NOBODY, USER_DETAILS, group_term
 from cluster.state.users.resolver import is_local
 
 DIRECTORY: Final = "directory"  # the service, and the beginning of the leases of the site's directories
@@ -70,7 +70,11 @@ class Account(NamedTuple):
     former_groups: frozenset[str] = frozenset()  # local ones from before a deletion: see `former_ties`
 
 
+ACCOUNT_TABLES: Final = frozenset({USER_DETAILS.name, LOCAL_USERS.name, MEMBERSHIPS.name, FORMER_TIES.name})
+
+
 def account_of(reads: Reads, key: bytes) -> Account:
+    """Of the user's own records, it reads those in ACCOUNT_TABLES, whose changes can disconnect the user."""
     details = reads.read(USER_DETAILS, key) or NOBODY
     local = frozenset(map(folded, details.groups))
     if is_local(reads, key):

@@ -26,7 +26,8 @@ from cluster.state.sessions.commands import (
     TryOwnPhone,
 )
 from cluster.state.sessions.records import PHONE_TESTS, TEXT_TRIES, Session
-from cluster.state.sign_in import attempts, pins, working_factors
+from cluster.state.sign_in import attempts, long_locks, pins, working_factors
+from cluster.state.sign_in.failures import count_failure
 from cluster.state.sign_in.records import ATTEMPTS, FAILED_CONFIRMATIONS, FAILURES_APART, PINS, Attempt
 from cluster.state.tokens import provenance
 from cluster.state.users import details as user_details
@@ -36,7 +37,7 @@ from cluster.state.users.fraud_reports import REPORTED
 from cluster.state.users.group_methods import methods_of
 from cluster.state.users.records import NOBODY, USER_DETAILS, Method, UserDetails
 from factors.challenge import State
-from factors.lockout import is_locked
+from factors.lockout import Guess
 
 _facts: Final = msgspec.msgpack.Decoder(OwnPinFacts)
 
@@ -61,12 +62,12 @@ def set_own_pin(transaction: Transaction, command: SetOwnPin, context: Context) 
         raise Refused(Code.STALE, "pin")
     if not is_first:
         counted = FAILED_CONFIRMATIONS if context.command_version >= features.SECOND_PROOFS else FAILURES_APART
-        if is_locked(attempts.lockout_of(transaction, key, counted), context.now_ms):
+        if attempts.refuses_guesses(transaction, key, counted, context.now_ms):
             return Result(Code.OK, Reason.LOCKED)
         if not facts.right:
-            locked = attempts.count_failure(transaction, key, context, counted)
-            events = (context.event("user_locked", session.user_id),) if locked else ()
-            return Result(Code.OK, Reason.WRONG, events=events)
+            locked = count_failure(transaction, session.user_id, counted, Guess(is_pin=True), context)
+            return Result(Code.OK, Reason.WRONG, events=locked)
+        long_locks.take_back_pins(transaction, key, counted)
     if facts.recent:
         raise Refused(Code.FAILED_PRECONDITION, "new_pin")
     pins.write(transaction, session.user_id, facts.hash, context, must_change=False)

@@ -23,10 +23,10 @@ from cluster.state.sessions import sessions
 from cluster.state.sessions.commands import OfSession
 from cluster.state.sessions.records import LINKS
 from cluster.state.sign_in import working_factors
-from cluster.state.sign_in.records import PINS
+from cluster.state.sign_in.records import PINS, STREAKS
 from cluster.state.tokens.records import TOKENS, TokenStatus
 from cluster.state.users import deleted_users
-from cluster.state.users.records import NOBODY, USER_DETAILS
+from cluster.state.users.records import NOBODY, USER_DETAILS, USERS
 
 _ALWAYS: Final = frozenset({"user_disabled", "user_left", "user_blocked", "phone_lost", "secret_retired"})
 # These also delete unsent emails with links. A user who is only disabled keeps the welcome email, for the return.
@@ -47,6 +47,8 @@ def follow(before: Reads, transaction: Transaction, command: Command, result: Re
             if not isinstance(command, FinishMail):  # after a break-in, sending a link is what retires the old devices
                 _end_link(transaction, event.user_id)
             _erase(transaction, event, context)
+            if not isinstance(command, OfSession) and _resets_codes(before, transaction, event):
+                transaction.delete(STREAKS, event.user_id.encode())
             forgetting.forget_all(transaction, event.user_id, context)
             ended = _end_challenge(transaction, event.user_id, context)
             withheld = outbox.withhold_links(transaction, event.user_id, context) if event.kind in _OF_THEFT else ()
@@ -67,6 +69,17 @@ def _revokes(before: Reads, after: Reads, event: Event) -> bool:
     was, now = before.read(USER_DETAILS, key) or NOBODY, after.read(USER_DETAILS, key) or NOBODY
     keeps_phones = set(was.phones) <= set(now.phones) and working_factors.has_phone(after, now)
     return was.mail not in ("", now.mail) or (working_factors.has_phone(before, was) and not keeps_phones)
+
+
+def _resets_codes(before: Reads, after: Reads, event: Event) -> bool:
+    """Whether the user has lost the last token with codes. The guesses at it must not lock out its successor."""
+
+    def has_codes(reads: Reads) -> bool:
+        user = reads.read(USERS, event.user_id.encode())
+        tokens = (reads.read(TOKENS, each.encode()) for each in (user.token_ids if user else ()))
+        return any(each and each.type.has_codes and each.status is not TokenStatus.PENDING for each in tokens)
+
+    return has_codes(before) and not has_codes(after)
 
 
 def _erase(transaction: Transaction, event: Event, context: Context) -> None:

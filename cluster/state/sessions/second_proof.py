@@ -24,12 +24,13 @@ from cluster.state.mail.records import MailKind
 from cluster.state.sessions import sessions
 from cluster.state.sessions.commands import ConfirmByMail, ConfirmByPin, MailConfirmation, PinCheck
 from cluster.state.sessions.records import SESSIONS, Session
-from cluster.state.sign_in import attempts, pins, working_factors
+from cluster.state.sign_in import attempts, long_locks, pins, working_factors
+from cluster.state.sign_in.failures import count_failure
 from cluster.state.sign_in.records import FAILED_CONFIRMATIONS, PINS
 from cluster.state.staff import protection as staff_protection
 from cluster.state.tokens import device_trust
 from cluster.state.users.records import NOBODY, USER_DETAILS
-from factors.lockout import is_locked
+from factors.lockout import Guess
 
 RANDOM_BYTES: Final = 16  # drawn by the service for each emailed code
 CODE_DIGITS: Final = 8
@@ -116,11 +117,13 @@ def _decided(
     transaction: Transaction, key: bytes, session: Session, proof: SecondProof, context: Context, *, is_right: bool
 ) -> Result:
     user_key = session.user_id.encode()
-    if is_locked(attempts.lockout_of(transaction, user_key, FAILED_CONFIRMATIONS), context.now_ms):
+    if attempts.refuses_guesses(transaction, user_key, FAILED_CONFIRMATIONS, context.now_ms):
         return Result(Code.OK, Reason.LOCKED)
     if not is_right:
-        locked = attempts.count_failure(transaction, user_key, context, FAILED_CONFIRMATIONS)
-        return Result(Code.OK, Reason.WRONG, events=(context.event("user_locked", session.user_id),) if locked else ())
+        guess = Guess(is_pin=proof is SecondProof.PIN)
+        locked = count_failure(transaction, session.user_id, FAILED_CONFIRMATIONS, guess, context)
+        return Result(Code.OK, Reason.WRONG, events=locked)
+    long_locks.restart(transaction, user_key, FAILED_CONFIRMATIONS)
     transaction.delete(FAILED_CONFIRMATIONS, user_key)
     sessions.confirm(transaction, key, session)
     confirmed = context.change("session_confirmed", proof.name.lower(), session.user_id)

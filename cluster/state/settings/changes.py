@@ -12,6 +12,7 @@ from cluster.state.rules.sourced_groups import is_spelling
 from cluster.state.settings.commands import SetSettings
 from cluster.state.settings.declarations import NEEDING, SETTINGS_RANGES, SETTINGS_TEXTS, Needs, settings_out_of_range
 from cluster.state.settings.records import SETTINGS, Settings
+from cluster.state.sign_in import long_locks
 from cluster.state.tokens.records import PASSKEYS
 
 PASSKEYS_EXIST: Final = "passkeys_exist"
@@ -50,6 +51,8 @@ def set_settings(transaction: Transaction, command: SetSettings, context: Contex
     if after.passkey_domain != before.passkey_domain and transaction.count(PASSKEYS):
         # checked last, so that it is known to be the only obstacle
         raise Refused(Code.FAILED_PRECONDITION, PASSKEYS_EXIST)
+    if before.long_locks and not after.long_locks:
+        long_locks.end_all(transaction)
     transaction.write(SETTINGS, SINGLE, after)
     events = tuple(context.change("settings_changed", f"{name}={values[name]}") for name in sorted(values))
     return Result(Code.OK, events=events)

@@ -140,7 +140,7 @@ class Settings(Record, frozen=True):
         Group.LOCKOUT,
         Needs.PASSKEY,
         said("Lockout duration"),
-        meaning="How long a lockout lasts.",
+        meaning="How long an ordinary lockout lasts. The first long lock lasts twice as long.",
     )
     hotp_look_ahead: int = _declare(
         10,
@@ -445,7 +445,8 @@ class Settings(Record, frozen=True):
         Needs.PASSKEY,
         said("Get an email about these changes"),
         meaning="Whether users get an email when their devices, phones, PIN or recovery codes are changed in the"
-        " portal, or the Watchword app is activated on a phone.",
+        " portal, or the Watchword app is activated on a phone. Enrolled users also get one when staff or a program"
+        " add a token, a phone number, recovery codes or a bypass.",
         since=6,
     )
     self_link_ms: int = _declare(
@@ -828,6 +829,21 @@ class Settings(Record, frozen=True):
         affects="If a directory, or a script or import without --yes, takes more users out of an application's"
         " permitted groups, their disconnects wait for an approval. For these, departures_max no longer counts.",
         risk=said("a mistake in a script or an import can disconnect all users of an application"),
+        remedy="tighten",
+    )
+    long_locks: int = _declare(
+        0,
+        SWITCH,
+        Group.LOCKOUT,
+        Needs.PASSKEY,
+        said("Longer locks after many failed attempts in a row"),
+        meaning="Whether every fifth failure in a row, from the 15th on, starts a [long lock](everyday.md#long-locks)"
+        " of codes and PINs that lasts twice as long as the last. Turning it off ends these locks at once.",
+        since=12,
+        initial=1,
+        affects="After 15 wrong codes or PINs in a row, each lock of a user's codes and PINs lasts twice as long as"
+        " the last, until a code is accepted or staff unlock the user.",
+        risk=said("an attacker can go on guessing a user’s codes until one is right"),
         remedy="tighten",
     )
 

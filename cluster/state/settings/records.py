@@ -102,6 +102,7 @@ class Rules(NamedTuple):
     phones: PhoneRules
     own: OwnRules
     failure_budget_hour: int
+    long_locks: bool
 
     @classmethod
     def of(cls, settings: Settings) -> "Rules":
@@ -118,4 +119,5 @@ class Rules(NamedTuple):
             PhoneRules.of(settings),
             OwnRules.of(settings),
             settings.failure_budget_hour,
+            bool(settings.long_locks),
         )

@@ -9,7 +9,7 @@ from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ACCEPTANCES
 from cluster.state.core.store import Table, Transaction
-from cluster.state.sign_in import spraying
+from cluster.state.sign_in import long_locks, spraying
 from cluster.state.sign_in.records import (
     ATTEMPTS,
     ATTEMPTS_KEPT,
@@ -21,7 +21,7 @@ from cluster.state.sign_in.records import (
     Attempt,
     Failures,
 )
-from factors.lockout import CLEAR, Lockout, is_locked, record_failure
+from factors.lockout import CLEAR, Lockout, is_locked
 
 _encode: Final = msgspec.msgpack.Encoder().encode
 _raw_attempts: Final = msgspec.msgpack.Decoder(list[msgspec.Raw])
@@ -49,14 +49,21 @@ def lockout_of(reads: Reads, key: bytes, counted: Table[Failures] = FAILURES) ->
     return CLEAR if failures is None else Lockout(*astuple(failures))
 
 
-def locked_apart_until_ms(reads: Reads, key: bytes, now_ms: int) -> int:
-    """Until when the user is locked out of sign-ins without a password, or of second proofs; 0 if of neither."""
-    until_ms = max(lockout_of(reads, key, table).locked_until_ms for table in (FAILURES_APART, FAILED_CONFIRMATIONS))
+def locked_until_ms(reads: Reads, key: bytes, now_ms: int, counted: Table[Failures] = FAILURES) -> int:
+    """Until when this lockout refuses codes and PINs, with a long lock or an ordinary one; 0 if it doesn't."""
+    lockout, streak = lockout_of(reads, key, counted), long_locks.streak_of(reads, key, counted)
+    until_ms = max(lockout.locked_until_ms, streak.locked_until_ms)
     return until_ms if now_ms < until_ms else 0
 
 
-def count_failure(transaction: Transaction, key: bytes, context: Context, counted: Table[Failures] = FAILURES) -> bool:
-    """Count a failure. Returns whether the user is locked now."""
-    after = record_failure(lockout_of(transaction, key, counted), context.now_ms, context.rules.lockout)
-    transaction.write(counted, key, Failures(*after))
-    return is_locked(after, context.now_ms)
+def locked_apart_until_ms(reads: Reads, key: bytes, now_ms: int) -> int:
+    """Until when the user is locked out of sign-ins without a password, or of second proofs; 0 if of neither."""
+    return max(locked_until_ms(reads, key, now_ms, table) for table in (FAILURES_APART, FAILED_CONFIRMATIONS))
+
+
+def refuses_guesses(
+    reads: Reads, key: bytes, counted: Table[Failures], now_ms: int, *, after_password: bool = False
+) -> bool:
+    """Whether a short code or a PIN must be refused without being examined."""
+    streak = long_locks.streak_of(reads, key, counted)
+    return is_locked(lockout_of(reads, key, counted), now_ms) or streak.is_locked(now_ms, after_password=after_password)

@@ -6,7 +6,7 @@ from hmac import compare_digest
 from typing import Final
 
 import msgspec
-from msgspec.structs import astuple, replace
+from msgspec.structs import replace
 
 from cluster.state.challenges import challenge_ends
 from cluster.state.core import features
@@ -26,13 +26,20 @@ from cluster.state.core.results import (
 )
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Table, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.mail.lockouts import locked_out
 from cluster.state.rules import devices, enforcement
 from cluster.state.rules.deciding import Verdict as RuleVerdict
 from cluster.state.rules.records import Rule
 from cluster.state.sessions.commands import OpenForPin
 from cluster.state.sessions.records import Proof
-from cluster.state.sign_in import attempts, bound_codes, failure_budget, faultless, one_time_codes, working_factors
+from cluster.state.sign_in import (
+    attempts,
+    bound_codes,
+    failure_budget,
+    faultless,
+    long_locks,
+    one_time_codes,
+    working_factors,
+)
 from cluster.state.sign_in.commands import (
     IdentifyByCode,
     IdentifyByPin,
@@ -42,9 +49,11 @@ from cluster.state.sign_in.commands import (
     VerifyPinApart,
     WithPin,
 )
+from cluster.state.sign_in.failures import count_failure
 from cluster.state.sign_in.records import (
     ADDRESS_BYTES_MAX,
     APPLICATION_BYTES_MAX,
+    FAILED_CONFIRMATIONS,
     FAILURES,
     FAILURES_APART,
     Attempt,
@@ -56,7 +65,7 @@ from cluster.state.tokens import code_search
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users import blocks
 from cluster.state.users.records import USERS, User
-from factors.lockout import CLEAR, Lockout, is_locked, is_repeated, record_failure
+from factors.lockout import CLEAR, Guess, is_locked, is_repeated
 from factors.otp import DIGITS, Algorithm, Verdict
 from factors.passcode import PasscodeTooLong, normalise
 from factors.pin import SALT_BYTES
@@ -89,10 +98,15 @@ class TypedPasscode(Record, frozen=True):
     pin: Pin | None = None  # the user's PIN, if PINs are required
     pin_missing: bool = False  # PINs are required, and the user has none
     whole: bytes = b""  # identifies the whole passcode, to detect repeats; empty if unknown
+    has_issued_code: bool = False  # as in LetteredGenerated
 
     @property
     def code(self) -> str:
         return self.lettered or max(self.codes.values(), default="")
+
+    @property
+    def has_wrong_pin(self) -> bool:
+        return self.pin is not None and not self.code
 
 
 class _Found(Record, frozen=True):
@@ -161,40 +175,16 @@ def _attempt(transaction: Transaction, command: Verify | WithPin, context: Conte
             command, context, _Found(Reason.UNKNOWN_USER if user is None else Reason.LIMITED), verdict, spent
         )
     counted = FAILURES_APART if is_apart else FAILURES
-    lockout = _lockout_of(transaction, counted, key)
     identifies = isinstance(command, IdentifyByCode | IdentifyByPin)
-    found = _decide_by_rule(transaction, user, lockout, command, typed, context, None if identifies else verdict.rule)
-    passcode, repeated = b"", False
-    if lockout.passcodes or found.reason is not Reason.ACCEPTED:
-        passcode = _fingerprint(transaction, user, command, typed, context)
-        repeated = is_repeated(lockout, context.now_ms, context.rules.lockout, passcode)
-        if repeated and found.reason is Reason.ACCEPTED:
-            found = _Found(Reason.WRONG)  # otherwise one guess, repeated for long enough, would succeed
-    accepted = found.reason is Reason.ACCEPTED
-    if (accepted or found.reason in _FAILURES) and bound_codes.note(
-        transaction, key, context.access.key or command.application, typed.code, context, accepted=accepted
-    ):
-        found, repeated = _Found(Reason.REPLAYED), True
-    locked_now = False
+    found, more = _examine(transaction, user, counted, command, typed, context, None if identifies else verdict.rule)
     if found.reason is Reason.ACCEPTED:
         _spend(transaction, command, found, typed, context)
-        if lockout is not CLEAR:
-            transaction.delete(counted, key)
         if typed.pin is not None and is_due(typed.pin, context.now_ms, context.rules.pin_max_age_ms):
             found = replace(found, reason=Reason.PIN_DUE)
         if identifies and (refused := _refusal(transaction, verdict.rule, key, found.token_id)):
             found = _Found(refused, found.token_id)
-    elif found.reason in _FAILURES and not (
-        repeated or faultless.is_late(transaction, found.reason, found.token_id, context)
-    ):
-        after = record_failure(lockout, context.now_ms, context.rules.lockout, passcode)
-        transaction.write(counted, key, Failures(*after))
-        locked_now = is_locked(after, context.now_ms)
     note = enforcement.note_of(verdict) if found.reason in enforcement.REFUSALS else ""
     _record(transaction, key, command, context, replace(found, note=note) if note else found)
-    more: tuple[Event, ...] = ()
-    if locked_now:
-        more = (locked_out(transaction, command.user_id, context, after_password=context.access.password),)
     if found.reason in ACCEPTANCES:
         more = challenge_ends.end_by_code(transaction, key, context, texted=found.token_id == TEXT_MESSAGE)
         failure_budget.note_address(transaction, key, command.address, context)
@@ -203,6 +193,65 @@ def _attempt(transaction: Transaction, command: Verify | WithPin, context: Conte
     elif is_apart:  # every rejection counts, so that the budget does not reveal which users exist
         more += failure_budget.count(transaction, command.application, context)
     return _result(command, context, found, verdict, more)
+
+
+def _examine(
+    transaction: Transaction,
+    user: User,
+    counted: Table[Failures],
+    command: Verify | WithPin,
+    typed: TypedPasscode,
+    context: Context,
+    rule: Rule | None,
+) -> tuple[_Found, tuple[Event, ...]]:
+    """Decide a passcode within one lockout, and count or clear its failures. The event is that of a new lock.
+
+    Recovery codes and bypasses work during a long lock. A PIN before them is then examined only if the code is right,
+    and within the lockout of second proofs. Otherwise the holder of such a code could guess the PIN without end.
+    """
+    key, now_ms = command.user_id.encode(), context.now_ms
+    lockout, streak = attempts.lockout_of(transaction, key, counted), long_locks.streak_of(transaction, key, counted)
+    is_long = streak.is_locked(now_ms, after_password=context.access.password)
+    locked = is_locked(lockout, now_ms) or (is_long and typed.lettered is None)
+    if guards_pin := is_long and not locked and typed.pin is not None:
+        locked = attempts.refuses_guesses(transaction, key, FAILED_CONFIRMATIONS, now_ms)
+        typed = typed if typed.has_issued_code else replace(typed, lettered="")
+    found = _decide_by_rule(transaction, user, command, typed, context, rule, locked=locked)
+    passcode, repeated = b"", False
+    if lockout.passcodes or streak.guesses or found.reason is not Reason.ACCEPTED:
+        passcode = _fingerprint(transaction, user, command, typed, context)
+        repeated = is_repeated(lockout, now_ms, context.rules.lockout, passcode) or streak.has(passcode)
+        if repeated and _reveals_valid_code(found, context):
+            found = _Found(Reason.WRONG)  # otherwise one guess, repeated for long enough, would succeed
+    accepted = found.reason is Reason.ACCEPTED
+    if (accepted or found.reason in _FAILURES) and bound_codes.note(
+        transaction, key, context.access.key or command.application, typed.code, context, accepted=accepted
+    ):
+        return _Found(Reason.REPLAYED), ()
+    if accepted and lockout is not CLEAR:
+        transaction.delete(counted, key)
+    if accepted and typed.lettered is None:
+        long_locks.restart(transaction, key, counted)
+    elif accepted and typed.pin is not None:
+        long_locks.take_back_pins(transaction, key, counted)
+    if (
+        found.reason not in _FAILURES
+        or repeated
+        or faultless.is_late(transaction, found.reason, found.token_id, context)
+    ):
+        return found, ()
+    of_pin: tuple[Event, ...] = ()
+    if guards_pin and typed.has_issued_code:
+        of_pin = count_failure(transaction, command.user_id, FAILED_CONFIRMATIONS, Guess(is_pin=True), context)
+    guess = Guess(passcode, typed.has_wrong_pin, context.access.password)
+    return found, count_failure(transaction, command.user_id, counted, guess, context) or of_pin
+
+
+def _reveals_valid_code(found: _Found, context: Context) -> bool:
+    """Whether the decision says that the passcode works, here or under another rule."""
+    if found.reason is Reason.RULE_METHOD and found.token_id:
+        return context.command_version >= features.BLIND_ANSWERS
+    return found.reason is Reason.ACCEPTED
 
 
 def _is_over_budget(reads: Reads, command: Verify | WithPin, context: Context) -> bool:
@@ -256,11 +305,6 @@ def passcode_salt(reads: Reads, user_id: str) -> bytes:
     return blake2b(user_id.encode(), key=key.key, person=b"passcode salt", digest_size=SALT_BYTES).digest()
 
 
-def _lockout_of(transaction: Transaction, counted: Table[Failures], key: bytes) -> Lockout:
-    failures = transaction.read(counted, key)
-    return CLEAR if failures is None else Lockout(*astuple(failures))
-
-
 def _fingerprint(
     transaction: Transaction, user: User, command: Verify | WithPin, typed: TypedPasscode, context: Context
 ) -> bytes:
@@ -279,20 +323,21 @@ def _fingerprint(
 def _decide_by_rule(
     transaction: Transaction,
     user: User,
-    lockout: Lockout,
     command: Verify | WithPin,
     typed: TypedPasscode,
     context: Context,
     rule: Rule | None,
+    *,
+    locked: bool,
 ) -> _Found:
     """Decide a passcode under an access rule. It is not checked if the rule would refuse even a correct one."""
     if rule is None:
-        return _decide(transaction, user, lockout, command, typed, context)
+        return _decide(transaction, user, command, typed, context, locked=locked)
     possible = (Proof.CODE, Proof.TEXT_MESSAGE) if typed.lettered is None else (Proof.RECOVERY_CODE, Proof.BYPASS)
     if refused := enforcement.refusal(rule, *possible):
         _spend_equal_time(context)
         return _Found(refused)
-    found = _decide(transaction, user, lockout, command, typed, context)
+    found = _decide(transaction, user, command, typed, context, locked=locked)
     if found.reason is Reason.ACCEPTED and _refusal(transaction, rule, command.user_id.encode(), found.token_id):
         return _Found(Reason.RULE_METHOD, found.token_id)
     return found
@@ -307,13 +352,14 @@ def _refusal(reads: Reads, rule: Rule | None, key: bytes, token_id: str) -> Reas
 def _decide(
     transaction: Transaction,
     user: User,
-    lockout: Lockout,
     command: Verify | WithPin,
     typed: TypedPasscode,
     context: Context,
+    *,
+    locked: bool,
 ) -> _Found:
     key = command.user_id.encode()
-    reason, candidates = _candidates(transaction, user, lockout, command, context.now_ms)
+    reason, candidates = _candidates(transaction, user, command, context.now_ms, locked=locked)
     if reason in (Reason.NONE, Reason.NO_TOKEN):
         if typed.pin_missing:
             reason = Reason.NO_PIN
@@ -336,6 +382,9 @@ def _decide(
     found = _search(candidates, typed, context) if reason is Reason.NONE else _Found(reason)
     if found.reason not in faultless.ASKED or context.command_version < features.FAULTLESS_CODES:
         return found
+    can_be_guessed = typed.lettered is None or typed.pin is not None
+    if found.reason is Reason.NO_TOKEN and can_be_guessed and context.command_version >= features.BLIND_ANSWERS:
+        return found  # a wrong passcode doesn't count here, so a right one must look the same
     if typed.lettered is not None:
         right = faultless.of_one_time_code(transaction, command.user_id.encode(), typed.lettered)
     else:
@@ -344,14 +393,14 @@ def _decide(
 
 
 def _candidates(
-    transaction: Transaction, user: User, lockout: Lockout, command: Verify | WithPin, now_ms: int
+    transaction: Transaction, user: User, command: Verify | WithPin, now_ms: int, *, locked: bool
 ) -> tuple[Reason, list[tuple[str, Token]]]:
     """Return the tokens that may accept a code, or the reason why there are none."""
     if not user.enabled:
         return Reason.DISABLED, []
     if blocks.is_blocked(transaction, command.user_id.encode(), now_ms):
         return Reason.BLOCKED, []
-    if is_locked(lockout, now_ms):
+    if locked:
         return Reason.LOCKED, []
     candidates = []
     disabled = False

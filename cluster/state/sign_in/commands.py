@@ -147,6 +147,12 @@ class TypedGenerated(PinGenerated, frozen=True):
     whole: bytes = b""
 
 
+class LetteredGenerated(TypedGenerated, frozen=True):
+    """Since command version 12. `has_issued_code`: a valid recovery code or bypass follows the PIN, right or wrong."""
+
+    has_issued_code: bool = False
+
+
 class IssueRecoveryCodes(Command, frozen=True):
     """Replaces a user's recovery codes. `generated`: salt and fingerprints of the new codes (factors.recovery)."""
 

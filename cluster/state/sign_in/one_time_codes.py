@@ -42,12 +42,12 @@ class Match(NamedTuple):
     note: str = ""
 
 
-def find(transaction: Transaction, key: bytes, code: str, now_ms: int) -> Match:
+def find(reads: Reads, key: bytes, code: str, now_ms: int) -> Match:
     """Look for a code, in its canonical form, among those of a user. Changes nothing."""
-    bypass = transaction.read(BYPASSES, key)
+    bypass = reads.read(BYPASSES, key)
     if bypass is not None and now_ms >= bypass.expires_ms:
         bypass = None
-    codes = transaction.read(RECOVERY_CODES, key)
+    codes = reads.read(RECOVERY_CODES, key)
     possible = bypass is not None or codes is not None
     if bypass is not None and compare_digest(recovery.fingerprint(code, bypass.salt), bypass.fingerprint):
         return Match(results.BYPASS, possible, bypass.reason)

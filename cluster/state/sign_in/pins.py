@@ -23,9 +23,9 @@ from cluster.state.sign_in.commands import (
     ChangePin,
     IdentifyByPin,
     ImportPin,
+    LetteredGenerated,
     RehashPin,
     SetPin,
-    TypedGenerated,
     VerifyPin,
     VerifyPinApart,
     WithPin,
@@ -40,7 +40,7 @@ from factors.recovery import CHARACTERS, canonical
 
 SPLITS_MAX: Final = 2
 LENGTHS_UNKNOWN: Final = frozenset({6})  # the lengths of codes to expect if the user has no active token
-_generated: Final = msgspec.msgpack.Decoder(TypedGenerated)
+_generated: Final = msgspec.msgpack.Decoder(LetteredGenerated)
 _LENGTHS: Final = (LETTERED, 6, 8)
 
 
@@ -133,14 +133,14 @@ def version_of(pin: Pin | None) -> bytes:
     return b"" if pin is None else pin.version
 
 
-def _generated_of(context: Context) -> TypedGenerated:
+def _generated_of(context: Context) -> LetteredGenerated:
     try:
         return _generated.decode(context.generated)
     except (msgspec.DecodeError, UnicodeDecodeError):
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None
 
 
-def _looked_at(transaction: Transaction, command: WithPin, generated: TypedGenerated) -> TypedPasscode:
+def _looked_at(transaction: Transaction, command: WithPin, generated: LetteredGenerated) -> TypedPasscode:
     """The passcode without its PIN. Raises Refused: STALE if the service must start again, or INVALID_ARGUMENT."""
     pin = transaction.read(PINS, command.user_id.encode())
     if generated.version != version_of(pin):
@@ -152,7 +152,9 @@ def _looked_at(transaction: Transaction, command: WithPin, generated: TypedGener
         raise Refused(Code.INVALID_ARGUMENT, "splits")
     codes = {split.length: split.code if split.right and pin is not None else "" for split in command.splits}
     if LETTERED in codes:
-        return TypedPasscode({}, canonical(codes[LETTERED]), pin, pin is None, generated.whole)
+        return TypedPasscode(
+            {}, canonical(codes[LETTERED]), pin, pin is None, generated.whole, generated.has_issued_code
+        )
     if not code_lengths(transaction, command.user_id, command.token_id) <= codes.keys():
         raise Refused(Code.STALE, "token_id")
     return TypedPasscode(codes, None, pin, pin is None, generated.whole)

@@ -14,7 +14,7 @@ from cluster.state.break_in import exposure
 from cluster.state.break_in.records import Kind as Work
 from cluster.state.challenges import rate_limits
 from cluster.state.challenges.first_method import Screen, first_method
-from cluster.state.challenges.records import COUNTRIES, LEASE_OF, USER_CHALLENGES, UserChallenges
+from cluster.state.challenges.records import COUNTRIES, LEASE_OF, PROOF_OF, USER_CHALLENGES, UserChallenges
 from cluster.state.clients.records import LEASES, ROLES
 from cluster.state.core.records import AccessContext
 from cluster.state.core.results import ACCEPTANCES, BYPASS, RECOVERY_CODE, Reason
@@ -24,9 +24,17 @@ from cluster.state.mail.records import MAILS, MAILS_FAILED, USER_MAILS, MailKind
 from cluster.state.sessions import links, sessions
 from cluster.state.sessions.records import LINKS
 from cluster.state.settings.records import Rules
-from cluster.state.sign_in import attempts, one_time_codes, refusals, working_factors
+from cluster.state.sign_in import attempts, long_locks, one_time_codes, refusals, working_factors
 from cluster.state.sign_in.authentication import is_due
-from cluster.state.sign_in.records import ATTEMPTS, BYPASSES, PINS, Attempt
+from cluster.state.sign_in.records import (
+    ATTEMPTS,
+    BYPASSES,
+    FAILED_CONFIRMATIONS,
+    FAILURES,
+    FAILURES_APART,
+    PINS,
+    Attempt,
+)
 from cluster.state.staff.records import WAITING_CHANGES
 from cluster.state.tokens.code_search import used_up_until_ms
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
@@ -84,6 +92,7 @@ class Kind(IntEnum):
     PHONE_BARRED = 28
     LOCKED_APART = 30
     PIN_DUE = 31
+    LONG_LOCK = 32
     CODE_WRONG = 40
     CODE_REPEATED = 41
     TOKEN_OUT_OF_STEP = 42
@@ -207,10 +216,13 @@ def explain(
     of_methods = tuple(_of_methods(case, works))
     if not works and not _has_passkey(case):
         of_methods = tuple(map(_as_cause, of_methods))
+    locked = long_locks.refused_methods(state, key, now_ms)
+    works = tuple(each for each in works if PROOF_OF[each] not in locked)
+    long = _of_long_locks(case, is_total=not works and not _has_passkey(case))
     tried_ms, refused = case.tries[0].at_ms if case.tries else 0, tuple(_of_refusals(case))
     recent = (*(each for each in refused if each.since_ms >= tried_ms), *_recent(case), *refused)  # the latest first
     problems = tuple(
-        dict.fromkeys((*offline, *barred, *_of_deletion(case), *_of_allowance(case), *of_methods, *recent))
+        dict.fromkeys((*offline, *barred, *long, *_of_deletion(case), *_of_allowance(case), *of_methods, *recent))
     )
     seen_ms = max([tried_ms, *(each.latest.at_ms for each in refusals.of_user(state, key))])
     if not problems and seen_ms < now_ms - QUIET_MS:
@@ -263,6 +275,19 @@ def _barred(case: _Case) -> Iterator[Problem]:
     is_missing = is_missing and links.lacks_pin(state, key)  # an imported PIN may well work
     if is_missing and working_factors.methods(state, key, now_ms, slack_ms=working_factors.SET_UP_MS):
         yield from _without_pin(case)
+
+
+def _of_long_locks(case: _Case, *, is_total: bool) -> Iterator[Problem]:
+    """Yield the lock of sign-ins with a password, and the longest of the others. `is_total`: no other method works."""
+    streaks = long_locks.streaks_of(case.state, case.key)
+    wrong = next((each for each in case.failed if each.reason in {*_GUESSES, Reason.LOCKED}), None)
+    lock = Problem(Kind.LONG_LOCK, (Remedy.UNLOCK,), wrong.at_ms if wrong else 0, at=wrong)
+    if long_locks.refused_methods(case.state, case.key, case.now_ms):
+        own = streaks.pop(FAILURES.name)
+        yield lock._replace(until_ms=own.locked_until_ms, times=len(own.guesses), total=is_total)
+    other = max(streaks.values(), key=lambda each: each.locked_until_ms, default=None)
+    if other is not None and other.is_locked(case.now_ms):
+        yield lock._replace(until_ms=other.locked_until_ms, times=len(other.guesses), detail="without password")
 
 
 def _without_pin(case: _Case) -> Iterator[Problem]:
@@ -474,7 +499,8 @@ _SHOWN: Final = {
 
 
 def _recent(case: _Case) -> Iterator[Problem]:
-    if until_ms := attempts.locked_apart_until_ms(case.state, case.key, case.now_ms):
+    apart = (attempts.lockout_of(case.state, case.key, each) for each in (FAILURES_APART, FAILED_CONFIRMATIONS))
+    if case.now_ms < (until_ms := max(each.locked_until_ms for each in apart)):
         yield Problem(Kind.LOCKED_APART, (Remedy.UNLOCK, Remedy.TRY_AGAIN), until_ms=until_ms)
     pin = case.state.read(PINS, case.key)
     if case.rules.pin_required and pin is not None and is_due(pin, case.now_ms, case.rules.pin_max_age_ms):
@@ -482,7 +508,7 @@ def _recent(case: _Case) -> Iterator[Problem]:
     ahead = tuple(_of_clocks_ahead(case))
     yield from ahead
     is_explained = ahead and case.failed[0].reason in {Reason.WRONG, Reason.TOO_OLD}
-    if case.failed and not is_explained and not is_locked(attempts.lockout_of(case.state, case.key), case.now_ms):
+    if case.failed and not is_explained and not attempts.locked_until_ms(case.state, case.key, case.now_ms):
         yield from _of_latest(case, case.failed)
     reported = [each for each in case.tries if each.note == REPORTED]
     if reported:

@@ -6,6 +6,7 @@ from typing import Final
 from cluster.state.core.records import Record
 from cluster.state.core.store import DISCARDED, ERASED, ERASED_IF_LOST, KEPT, RESTORED, Table
 from factors import pin as pins
+from factors.lockout import Streak
 
 APPLICATION_BYTES_MAX: Final = 128
 ADDRESS_BYTES_MAX: Final = 64
@@ -28,6 +29,13 @@ class Failures(Record, frozen=True):
     failures_ms: tuple[int, ...]
     locked_until_ms: int
     passcodes: tuple[bytes, ...] = ()  # since command version 6
+
+
+class Streaks(Record, frozen=True):
+    """A user's streaks, by the name of each lockout's table. They count only while `epoch` is that of STREAK_EPOCH."""
+
+    epoch: int
+    by_lockout: tuple[tuple[str, Streak], ...]
 
 
 class Attempt(Record, frozen=True):
@@ -124,11 +132,21 @@ def _logon_names(_key: bytes, packed: bytes) -> list[bytes]:
     return [each.encode() for each in LOGON_NAMES.decode(packed)]
 
 
+def _terms_of_streaks(_key: bytes, packed: bytes) -> list[bytes]:
+    return [WAS_LOCKED] if any(each.locked_until_ms for _, each in STREAKS.decode(packed).by_lockout) else []
+
+
 FAILURES: Final = Table("failures", Failures, later_fields=1, of_user=RESTORED, revoked=KEPT)
 # For VerifyApart.
 FAILURES_APART: Final = Table("failures_apart", Failures, later_fields=1, of_user=RESTORED, revoked=KEPT)
 # See `second_proof`.
 FAILED_CONFIRMATIONS: Final = Table("failed_confirmations", Failures, of_user=RESTORED, revoked=KEPT)
+WAS_LOCKED: Final = b"locked"
+# See `long_locks`.
+STREAKS: Final[Table[Streaks]] = Table(
+    "streaks", Streaks, of_user=RESTORED, revoked=ERASED_IF_LOST, terms=_terms_of_streaks
+)
+STREAK_EPOCH: Final = Table("streak_epoch", int)  # at most one record: how often `long_locks` was turned off
 FAILURE_BUDGETS: Final = Table("failure_budgets", int)  # failures without a password, by hour and application
 # See `failure_budget`.
 RECENT_ADDRESSES: Final = Table("recent_addresses", tuple[bytes, ...], of_user=RESTORED, revoked=ERASED)

@@ -107,6 +107,14 @@ class ImportToken(PutToken, frozen=True):
     ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.ALWAYS, effect=Effect.FACTORS)
 
 
+class AddNumberedToken(PutToken, frozen=True):
+    """PutToken for a single token that is not part of an import, so that its user is told."""
+
+    KIND = 1460
+    SINCE = 12
+    ACCESS = PutToken.ACCESS
+
+
 class AssignToken(Command, frozen=True):
     """Gives an unassigned token to a user."""
 

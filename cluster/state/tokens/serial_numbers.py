@@ -15,14 +15,14 @@ from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in import one_time_codes
-from cluster.state.tokens.commands import AssignToken, ImportToken, PutToken, UnassignToken
+from cluster.state.tokens.commands import AddNumberedToken, AssignToken, ImportToken, PutToken, UnassignToken
 from cluster.state.tokens.lifecycle import check_last_use, give, new_token, take
 from cluster.state.tokens.records import NUMBERED_TOKENS_MAX, SERIAL_NUMBERS, TOKENS, Token, TokenType
 from cluster.state.users import deleted_users
 from cluster.state.users.records import USERS
 
 
-@handles(PutToken, ImportToken)
+@handles(PutToken, ImportToken, AddNumberedToken)
 def put_token(transaction: Transaction, command: PutToken, context: Context) -> Result:
     """Add a token, or its missing serial number or user. The result has an event only if something changed."""
     if command.type is TokenType.TOTP:

@@ -113,6 +113,14 @@ class PutReviewedUser(PutUser, frozen=True):
     ACCESS = allow(Role.OPERATOR, key=True, effect=Effect.ACCOUNT)
 
 
+class ImportUser(PutUser, frozen=True):
+    """As PutUser, for a row of an import. A phone number that it adds causes no notice of a new method."""
+
+    KIND = 1461
+    SINCE = 12
+    ACCESS = PutUser.ACCESS
+
+
 class InitialPin(Record, frozen=True):
     """The `generated` part of PutUser. It is used only if the user needs a PIN."""
 

@@ -7,7 +7,7 @@ from typing import Final
 from cluster.state.apply import State
 from cluster.state.settings.records import Rules
 from cluster.state.sign_in import working_factors
-from cluster.state.sign_in.attempts import locked_apart_until_ms
+from cluster.state.sign_in.attempts import locked_apart_until_ms, locked_until_ms
 from cluster.state.sign_in.authentication import is_due
 from cluster.state.sign_in.records import BYPASSES, FAILURES, PINS, RECOVERY_CODES
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, User, UserDetails
@@ -118,7 +118,7 @@ def _user_view(state: State, user_id: str, user: User, now_ms: int) -> UserView:
         user_id,
         user.enabled,
         user.created_ms,
-        left.locked_until_ms,
+        locked_until_ms(state, key, now_ms),
         len(left.failures_ms),
         len(user.token_ids),
         None if pin is None else pin.changed_ms,

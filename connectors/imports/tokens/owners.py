@@ -50,7 +50,7 @@ class OwnerCalls(Status, Protocol):
     async def get_user(self, user_id: str) -> GetUserResponse: ...
 
     async def put_people(
-        self, changes: Sequence[PersonChange], *, request_id: str
+        self, changes: Sequence[PersonChange], *, request_id: str, is_import: bool
     ) -> Sequence[WatchwordError | None]: ...
 
     async def import_pin(self, user_id: str, hashed: PinHash, *, request_id: str) -> None: ...
@@ -137,7 +137,9 @@ class Owners:
         pace = Pace(cluster)
         for first in range(0, len(self._changes), CHANGED_MAX):
             begun_s, batch = time.monotonic(), self._changes[first : first + CHANGED_MAX]
-            put = partial(cluster.put_people, [change for _, change in batch], request_id=f"{run}.u{first}")
+            put = partial(
+                cluster.put_people, [change for _, change in batch], request_id=f"{run}.u{first}", is_import=True
+            )
             for (line, _), error in zip(batch, await with_retries(put), strict=True):
                 if error is not None:
                     self._fail(line, error)

@@ -44,7 +44,13 @@ class Cluster(Users, Protocol):
     ) -> Sequence[PlannedChange]: ...
 
     async def put_people(
-        self, changes: Sequence[PersonChange], *, lease: HeldLease | None, request_id: str, approves_disconnects: bool
+        self,
+        changes: Sequence[PersonChange],
+        *,
+        lease: HeldLease | None,
+        request_id: str,
+        approves_disconnects: bool,
+        is_import: bool,
     ) -> Sequence[WatchwordError | None]: ...
 
 
@@ -227,7 +233,12 @@ class UserImport:
             # The cluster remembers a refusal by its request id, so each further attempt needs another id.
             this = f"{request_id}.{attempt}" if attempt else request_id
             put = partial(
-                cluster.put_people, changes, lease=lease, request_id=this, approves_disconnects=self.is_approved
+                cluster.put_people,
+                changes,
+                lease=lease,
+                request_id=this,
+                approves_disconnects=self.is_approved,
+                is_import=True,
             )
             errors = await with_retries(put, self._sleep)
             failed = [(row, error) for row, error in zip(users, errors, strict=True) if error is not None]

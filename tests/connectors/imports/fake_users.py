@@ -43,6 +43,7 @@ class Cluster:
         lease: HeldLease | None,
         request_id: str,
         approves_disconnects: bool = False,
+        is_import: bool,
     ) -> list[WatchwordError | None]:
         if len(self.calls) == self.calls_max:
             self.unanswered.append(request_id)
