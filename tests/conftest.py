@@ -19,6 +19,7 @@ import pytest
 from cryptography.hazmat.primitives import serialization
 from hypothesis import HealthCheck, settings
 
+import tools  # noqa: F401 - it configures gRPC as for the server, whose code runs in this process
 from tests.parts import is_quick_part
 
 MACHINE = "machine:"

@@ -4,6 +4,7 @@ import gc
 import os
 import sys
 import time
+import warnings
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -15,6 +16,8 @@ from watchword import errors
 
 THREAD_NAMES: Final = ("grpc", "event_engine", "lifeguard")  # how the names of gRPC's own threads begin
 ENDING_S: Final = 5.0  # if they run longer, the program has channels of its own
+# gRPC reads this once for the whole process. The program's other calls may need it, so the library leaves it alone.
+FORK_SUPPORT: Final = "GRPC_ENABLE_FORK_SUPPORT"
 
 
 class _Use:
@@ -43,6 +46,13 @@ class _Use:
             while (is_running := _has_threads()) and time.monotonic() < self._wait_until_s:
                 time.sleep(0.001)
             self._may_run = is_running
+        if self._channels and os.environ.get(FORK_SUPPORT, "").lower() not in {"0", "false"}:
+            warnings.warn(
+                "a Watchword client is in use at this fork, so gRPC can abort the child process; make the first call"
+                f" after the fork, or start the program with {FORK_SUPPORT}=0 if its children don't use gRPC",
+                RuntimeWarning,
+                stacklevel=2,
+            )
 
     def in_child(self) -> None:
         self._inherited += self._channels

@@ -55,5 +55,16 @@ def test_a_call_works_or_names_the_way_out(fake_cluster, before: str, call: str,
     (node,) = fake_cluster.start(1)
     node.answers["Verify"] = [authentication.VerifyResponse(decision=authentication.DECISION_ACCEPT)]
     command = [sys.executable, "-c", PROGRAM.format(before=before, call=call), fake_cluster.profile_path()]
-    done = subprocess.run(command, env={}, capture_output=True, text=True, timeout=100, check=False)
+    environment = {"GRPC_ENABLE_FORK_SUPPORT": "0"} if said == FORKED else {}
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=100, check=False)
     assert (done.returncode, done.stdout[: len(said)]) == (0, said), done.stdout + done.stderr
+    assert "RuntimeWarning" not in done.stderr
+
+
+def test_a_fork_with_a_used_client_names_the_variable(fake_cluster) -> None:
+    (node,) = fake_cluster.start(1)
+    node.answers["Verify"] = [authentication.VerifyResponse(decision=authentication.DECISION_ACCEPT)]
+    before = f"{OLD}; os.kill(os.fork() or os.getpid(), signal.SIGKILL)"
+    command = [sys.executable, "-c", PROGRAM.format(before=before, call=OLD), fake_cluster.profile_path()]
+    done = subprocess.run(command, env={}, capture_output=True, text=True, timeout=100, check=True)
+    assert "GRPC_ENABLE_FORK_SUPPORT=0" in done.stderr
