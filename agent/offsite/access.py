@@ -14,7 +14,7 @@ TRANSFERS: Final = 8  # downloads at a time
 DETAIL_CHARACTERS_MAX: Final = 400
 REFUSED: Final = "the server does not permit this; check the account's permissions"
 # Both have messages with times and request IDs. A problem that is reported to the cluster must stay the same.
-_CAUSES: Final = (
+_LASTING_CAUSES: Final = (
     ("knownhosts", "its host key is not in host_keys; list all of the server's host keys there"),
     ("private key", "the secret is not an SSH private key without a passphrase"),
     ("unable to authenticate|InvalidAccessKeyId|SignatureDoesNotMatch", "it refuses the account; check its secret"),
@@ -24,6 +24,10 @@ _CAUSES: Final = (
     ("AccessDenied|Forbidden|permission denied", REFUSED),
     ("NoSuchBucket|directory not found", "the bucket or folder does not exist"),
     ("x509|CERTIFICATE_VERIFY_FAILED", "its certificate is not trusted; check ca_file"),
+    ("InvalidObjectState", "a copy is in an offline storage class; have the provider bring it back first"),
+)
+_CAUSES: Final = (
+    *_LASTING_CAUSES,
     ("no such host", "its name can't be resolved"),
     ("connection refused", "connection refused"),
     ("timeout|deadline exceeded", "no answer within the timeout"),
@@ -31,9 +35,13 @@ _CAUSES: Final = (
 
 
 class StoreFailed(ServerFailed):
-    """A request to the storage has failed. `detail` is the end of the original message."""
+    """A request to the storage has failed. `detail` is the end of the original message.
 
-    def __init__(self, detail: str) -> None:
+    `is_lasting`: the server has refused, so that repeating the request is useless.
+    """
+
+    def __init__(self, detail: str, *, is_lasting: bool = False) -> None:
+        self.is_lasting = is_lasting or any(re.search(pattern, detail) for pattern, _ in _LASTING_CAUSES)
         causes = (cause for pattern, cause in _CAUSES if re.search(pattern, detail))
         super().__init__(next(causes, "rclone has failed; `watchword site check` shows its message"))
         self.detail = "".join(each if each.isprintable() else " " for each in detail[-DETAIL_CHARACTERS_MAX:]).strip()

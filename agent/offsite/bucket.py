@@ -5,32 +5,36 @@ Only the given endpoint and credentials are used. The variables and files that c
 
 import os
 import ssl
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from datetime import datetime
+from functools import partial
+from http import HTTPStatus
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 from urllib.parse import urlsplit
 
 from botocore.config import Config
-from botocore.exceptions import (
-    BotoCoreError,
-    ClientError,
-    IncompleteReadError,
-    ReadTimeoutError,
-    ResponseStreamingError,
-)
+from botocore.exceptions import BotoCoreError, ClientError
+from botocore.httpsession import URLLib3Session
 from botocore.parsers import ResponseParserError
 from botocore.session import Session
-from botocore.utils import parse_timestamp
+from botocore.utils import get_environ_proxies, parse_timestamp
 from urllib3.exceptions import HTTPError
 
 from agent.offsite.access import TRANSFERS, Access, Stored, StoreFailed
+from agent.offsite.patience import Patience
+from connectors.configuration import client_context
 from connectors.outgoing import NO_PROXY
+from watchword.pem_files import pem_of
 
 PAGES_MAX: Final = 50_000  # of 1,000 files; three busy machines fill about 520 in a month
-_ATTEMPTS: Final = 3
+T = TypeVar("T")
 _CHUNK_BYTES: Final = 1 << 20
+
+
+class _NotOffered(StoreFailed):
+    """The provider lacks this part of S3, as Cloudflare R2 lacks versions."""
 
 
 class Bucket:
@@ -39,27 +43,36 @@ class Bucket:
     `lacks_versions` becomes true when a listing has had to leave out the files that were overwritten or hidden.
     """
 
-    def __init__(self, access: Access, ca_file: str | None) -> None:
+    def __init__(self, access: Access, ca_file: str | None, patience: Patience) -> None:
         _, self._name, *folders = access.options.path.parts
         self._folder = "".join(f"{each}/" for each in folders)
-        self.lacks_versions = False
+        self.lacks_versions, self._patience = False, patience
         with _failures():
-            self._client = _client_for(access, ca_file)
+            self._client, self._connections = _client_for(access), _Connections(access, ca_file)
+        self._client.meta.events.register("before-send.s3", lambda request, **_: self._connections.send(request))
 
     def close(self) -> None:
         self._client.close()
+        self._connections.close()
 
     def versions(self) -> Iterator[Stored]:
         """Every version of every file in the folder, also behind a delete marker."""
         with _failures():
-            place: dict[str, str] = {}
-            for page in self._pages(self._client.list_object_versions, place):
-                if page["IsTruncated"] and not page.get("NextKeyMarker"):  # as at Google Cloud Storage
-                    self.lacks_versions = True
-                    yield from self._current()
-                    return
-                yield from map(self._stored, page.get("Versions", ()))
-                place |= {each: page.get(f"Next{each}", "") for each in ("KeyMarker", "VersionIdMarker")}
+            try:
+                yield from self._all_versions()
+            except _NotOffered:
+                self.lacks_versions = True
+                yield from self._current()
+
+    def _all_versions(self) -> Iterator[Stored]:
+        place: dict[str, str] = {}
+        for page in self._pages(self._client.list_object_versions, place):
+            files = page.get("Versions", ())
+            has_ids = all(each.get("IsLatest", True) or "VersionId" in each for each in files)
+            if not has_ids or (page["IsTruncated"] and not page.get("NextKeyMarker")):  # as at Google Cloud Storage
+                raise _NotOffered("its versions have no IDs or markers")
+            yield from map(self._stored, files)
+            place |= {each: page.get(f"Next{each}", "") for each in ("KeyMarker", "VersionIdMarker")}
 
     def _current(self) -> Iterator[Stored]:
         place: dict[str, str] = {}
@@ -76,7 +89,9 @@ class Bucket:
             if (mark := hash(tuple(markers.values()))) in seen:
                 raise StoreFailed("the server repeats a page of its listing")
             seen.add(mark)
-            yield (page := call(Bucket=self._name, Prefix=self._folder, Delimiter="/", **markers))
+            yield (
+                page := self._request(partial(call, Bucket=self._name, Prefix=self._folder, Delimiter="/", **markers))
+            )
             if not page["IsTruncated"]:
                 return
         raise StoreFailed(f"the listing has more than {PAGES_MAX:,} pages; let old files expire")
@@ -87,15 +102,11 @@ class Bucket:
         return Stored(name, listed["Size"], int(listed["LastModified"].timestamp()), version)
 
     def download(self, stored: Stored, path: Path) -> None:
-        """The file gets the time at which it was stored. botocore repeats a request, but not a broken transfer."""
-        with _failures():
-            for attempts_left in reversed(range(_ATTEMPTS)):
-                try:
-                    return self._download(stored, path)
-                except (IncompleteReadError, ReadTimeoutError, ResponseStreamingError):
-                    if not attempts_left:
-                        raise
-        return None
+        """The file gets the time at which it was stored."""
+        self._request(partial(self._download, stored, path))
+
+    def _request(self, call: Callable[[], T]) -> T:
+        return self._patience.repeat(_failures()(call))
 
     def _download(self, stored: Stored, path: Path) -> None:
         version = {"VersionId": stored.version} if stored.version else {}
@@ -110,29 +121,39 @@ class Bucket:
             os.utime(file.fileno(), (answer["LastModified"].timestamp(),) * 2)
 
 
-def _client_for(access: Access, ca_file: str | None) -> Any:
+class _Connections(URLLib3Session):  # type: ignore[misc]  # botocore has no types
+    """Connects as the uploads do. botocore's own TLS context would refuse an issuing CA without its root."""
+
+    def __init__(self, access: Access, ca_file: str | None) -> None:
+        self._tls, options = client_context(pem_of(access.ca).decode() or None), access.options
+        # Only HTTPS goes through a proxy, and by default through that of the environment.
+        proxies = {"https": options.proxy} if options.proxy else get_environ_proxies(options.url)
+        super().__init__(
+            verify=ca_file or ssl.get_default_verify_paths().cafile or True,
+            proxies={} if options.proxy == NO_PROXY or options.url.startswith("http:") else proxies,
+            timeout=(10, 20),  # to connect, and to read
+            max_pool_connections=TRANSFERS,
+        )
+
+    def _get_ssl_context(self) -> ssl.SSLContext:
+        return self._tls
+
+
+def _client_for(access: Access) -> Any:
     options, url = access.options, urlsplit(access.options.url)
     defaults = {name: (None, None, *rest) for name, (_, _, *rest) in Session.SESSION_VARIABLES.items()}
     session = Session(defaults | dict.fromkeys(("config_file", "credentials_file"), (None, None, os.devnull, None)))
     session.get_component("response_parser_factory").set_parser_defaults(timestamp_parser=_time_in)
-    # As with uploads, only HTTPS goes through a proxy, and by default through that of the environment.
-    proxies = {"https": options.proxy} if options.proxy else None
-    system = ssl.get_default_verify_paths()
     return session.create_client(
         "s3",
         region_name=options.region or "us-east-1",
         endpoint_url=f"{url.scheme}://{url.netloc}",
         aws_access_key_id=options.account,
         aws_secret_access_key=access.secret,
-        verify=ca_file or system.cafile or True,
         config=Config(
             signature_version="s3v4",
             s3={"addressing_style": "path"},
-            proxies={} if options.proxy == NO_PROXY or url.scheme == "http" else proxies,
-            connect_timeout=10,
-            read_timeout=20,
-            retries={"mode": "standard", "total_max_attempts": _ATTEMPTS},
-            max_pool_connections=TRANSFERS,
+            retries={"mode": "standard", "total_max_attempts": 1},
             response_checksum_validation="when_required",  # a restore authenticates the contents
         ),
     )
@@ -147,7 +168,13 @@ def _time_in(text: str) -> datetime:
 def _failures() -> Iterator[None]:
     try:
         yield
-    except (BotoCoreError, ClientError, HTTPError) as error:
+    except ClientError as error:
+        status = error.response["ResponseMetadata"]["HTTPStatusCode"]
+        if status == HTTPStatus.NOT_IMPLEMENTED:
+            raise _NotOffered(str(error), is_lasting=True) from error
+        is_refusal = status < 500 and status not in {HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS}
+        raise StoreFailed(str(error), is_lasting=is_refusal) from error
+    except (BotoCoreError, HTTPError) as error:
         raise StoreFailed(str(error)) from error
     except (ResponseParserError, KeyError, ValueError) as error:
-        raise StoreFailed("its answer is not that of an S3 server; check url") from error
+        raise StoreFailed("its answer is not that of an S3 server; check url", is_lasting=True) from error

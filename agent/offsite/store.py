@@ -13,7 +13,7 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from datetime import UTC, datetime
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, Self
 from urllib.parse import urlsplit
@@ -21,6 +21,7 @@ from urllib.parse import urlsplit
 from agent.machine.accounts import as_account
 from agent.offsite.access import REFUSED, TRANSFERS, Access, Stored, StoreFailed
 from agent.offsite.names import described_by
+from agent.offsite.patience import Patience
 from connectors.outgoing import NO_PROXY
 from frontends.site.offsite import OffsiteOptions
 from watchword.errors import FailedPrecondition, InvalidArgument
@@ -72,6 +73,7 @@ class Store:
         path = self._options.path
         self._remote = f"offsite:{path if self._options.is_sftp else path.relative_to('/')}"
         self._closing = ExitStack()
+        self.patience = Patience()  # for listings and downloads
         self._environment = self._configuration()
 
     def __enter__(self) -> Self:
@@ -87,7 +89,7 @@ class Store:
     def _bucket(self) -> "Bucket":
         from agent.offsite.bucket import Bucket  # the service that only uploads saves botocore's memory
 
-        bucket = Bucket(self._access, self._environment.get("RCLONE_CA_CERT"))
+        bucket = Bucket(self._access, self._environment.get("RCLONE_CA_CERT"), self.patience)
         self._closing.callback(bucket.close)
         return bucket
 
@@ -112,8 +114,9 @@ class Store:
         if not self._options.is_sftp:
             yield from self._bucket.versions()
             return
-        with self._output("lsf", "--files-only", "--format=tsp", self._remote) as lines:
-            for line in lines:
+        listing = partial(self._output, "lsf", "--files-only", "--format=tsp", self._remote)
+        with ExitStack() as opened:
+            for line in self.patience.repeat(lambda: opened.enter_context(listing())):
                 with suppress(ValueError):  # a name with a line break
                     time, size, name = line.decode().rstrip("\n").split(";", 2)
                     yield Stored(name, int(size), int(datetime.fromisoformat(time).replace(tzinfo=UTC).timestamp()))
@@ -123,10 +126,15 @@ class Store:
         if self._options.is_sftp:
             flags = ("--files-from-raw=-", "--no-traverse", "--multi-thread-streams=0", "--low-level-retries=5")
             given = "\n".join(each.name for each in files)
-            self._run("copy", *flags, f"--transfers={TRANSFERS}", self._remote, str(folder), given=given)
+            words = ("copy", *flags, f"--transfers={TRANSFERS}", self._remote, str(folder))
+            self.patience.repeat(partial(self._run, *words, given=given))
         else:
             with ThreadPoolExecutor(TRANSFERS) as pool:
-                list(pool.map(self._bucket.download, files, (folder / each.local_name for each in files)))
+                try:
+                    list(pool.map(self._bucket.download, files, (folder / each.local_name for each in files)))
+                except BaseException:
+                    self.patience.ended.set()  # the pool waits for the other downloads
+                    raise
 
     def try_reading(self, cluster_id: str) -> bool:
         """Find and download one of the cluster's backups, as a restore would. Returns False if there is none."""

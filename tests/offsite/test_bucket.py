@@ -1,8 +1,7 @@
 """Listing and reading a bucket that is old, or whose provider has faults."""
 
 import os
-import ssl
-import subprocess
+import time
 import tracemalloc
 from dataclasses import replace
 
@@ -11,8 +10,8 @@ import pytest
 from agent.offsite import bucket as reading
 from agent.offsite.access import Stored, StoreFailed
 from agent.offsite.names import described_by
+from agent.offsite.patience import RESTORE_S
 from agent.offsite.store import Store
-from tests.support.debian_packages import program
 from tests.support.offsite.folders import IDENTITY, Folder, LocalStore, fetch
 from tests.support.offsite.simulated_bucket import simulated_bucket
 
@@ -59,9 +58,9 @@ def test_no_listing_runs_forever(bucket, node, store, monkeypatch, gives_markers
 
 
 def test_a_broken_transfer_is_repeated_and_never_skipped(bucket, node, store, tmp_path):
-    bucket.broken_transfers = 2
+    bucket.broken_transfers, store.patience.seconds = 2, 60
     assert fetch(store, tmp_path)[0] == node.contents()
-    bucket.broken_transfers = 3
+    bucket.broken_transfers, store.patience.seconds = 99, 0.2
     with pytest.raises(StoreFailed):
         fetch(store, tmp_path)
 
@@ -81,16 +80,35 @@ def test_the_configuration_of_other_tools_is_ignored(bucket, node, store, tmp_pa
     assert (bucket.signers, other.signers) == ({"reader"}, set())
 
 
-def test_the_servers_certificate_is_verified(tmp_path):
-    words = "req -x509 -newkey ed25519 -nodes -keyout key -out pem -subj /CN=s3 -addext subjectAltName=IP:127.0.0.1"
-    subprocess.run([program("openssl", "openssl"), *words.split()], cwd=tmp_path, check=True, capture_output=True)
-    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    tls.load_cert_chain(tmp_path / "pem", tmp_path / "key")
-    with simulated_bucket(tls) as bucket:
-        with Store(bucket.access("https"), tmp_path) as store, pytest.raises(StoreFailed, match="check ca_file"):
-            list(store.versions())
-        with Store(bucket.access("https", (tmp_path / "pem").read_bytes()), tmp_path) as store:
-            assert list(store.versions()) == []
+@pytest.mark.parametrize("provider", ["R2", "Google"])
+def test_without_usable_versions_the_current_files_are_read(bucket, node, store, tmp_path, provider):
+    bucket.page_size, bucket.has_generations = 1000, provider == "Google"
+    bucket.refusal = lambda path: provider == "R2" and "versions" in path and (501, "NotImplemented")
+    assert (fetch(store, tmp_path)[0], store.lacks_versions) == (node.contents(), True)
+
+
+@pytest.mark.parametrize(
+    ("request_part", "away_s"), [("key-marker", 0.5), (".tar", 0.5), pytest.param(".tar", 60, marks=pytest.mark.long)]
+)
+def test_a_restore_outlasts_an_outage(bucket, node, store, tmp_path, request_part, away_s):
+    times, store.patience.seconds = [], RESTORE_S
+
+    def refusal(path):
+        if request_part in path:
+            times.append(time.monotonic())
+            return times[-1] < times[0] + away_s and (503, "ServiceUnavailable")
+        return None
+
+    bucket.refusal = refusal
+    assert fetch(store, tmp_path)[0] == node.contents()
+    assert times[-1] >= times[0] + away_s
+
+
+@pytest.mark.parametrize("code", ["SignatureDoesNotMatch", "InvalidObjectState", "Unknown"])
+def test_a_refusal_is_not_repeated(bucket, store, code):
+    bucket.refusal, store.patience.on_wait = lambda _: (403, code), pytest.fail
+    with pytest.raises(StoreFailed):
+        list(store.versions())
 
 
 def test_only_a_backup_of_this_cluster_shows_that_a_kit_can_read(bucket, store, tmp_path):

@@ -4,10 +4,12 @@ import shutil
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import cache
 from pathlib import Path
 
 from agent.machine.host import Host
 from agent.offsite.access import StoreFailed
+from agent.offsite.patience import RESTORE_S, Patience
 from cluster.node.errors import DataRefusedError
 from datastore.recipients import OpeningKeys
 from tools.install import kit_offsite
@@ -27,6 +29,8 @@ def fetched(host: Host, kit: Kit, keys: OpeningKeys, wanted: Wanted, output: Out
     output.note(f"Fetching the copies from {url}.")
     with tempfile.TemporaryDirectory(prefix="watchword-restore-") as target:
         with kit_offsite.store_of(reader, host) as store:
+            waiting = f"The storage is unavailable. Each request is repeated for {RESTORE_S:.0f} seconds."
+            store.patience = Patience(RESTORE_S, cache(lambda: output.note(waiting)))
             incoming = store.new_folder()
             try:
                 result = Fetching(store, keys, wanted, incoming, Path(target)).fetch(reader.cluster_id)

@@ -17,11 +17,15 @@ class SimulatedBucket(ThreadingHTTPServer):
     gives_version_markers = True  # Google Cloud Storage gives none
     obeys_markers = True
     broken_transfers = 0
+    has_generations = False  # Google Cloud Storage has these in place of version IDs
     request_queue_size = 64
 
     def __init__(self):
         super().__init__(("127.0.0.1", 0), _Handler)
         self.names, self.contents, self.signers = [], {}, set()
+
+    def refusal(self, path):
+        """The status and the error code with which a request is refused, if it is."""
 
     def put(self, file, name, _timeout_s=0):
         self.contents[name] = file.read_bytes()
@@ -45,12 +49,30 @@ class SimulatedBucket(ThreadingHTTPServer):
             f"<Size>{len(self.contents.get(each, b''))}</Size></{row}>"
             for each in names
         )
+        if row == "Version" and self.has_generations:
+            parts = [each.replace("VersionId>", "Generation>") for each in parts]
+            parts.append(parts[-1].replace("Latest>true", "Latest>false"))
         return f"<{top}>{''.join(parts)}</{top}>".encode()
 
 
 class _Handler(BaseHTTPRequestHandler):
+    def answer(self, status, body):
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def do_PUT(self):
+        name = urlsplit(self.path).path[len("/bucket/") :]
+        self.server.contents[name] = self.rfile.read(int(self.headers["Content-Length"]))
+        insort(self.server.names, name)
+        self.answer(200, b"")
+
     def do_GET(self):
         bucket, url = self.server, urlsplit(self.path)
+        if refusal := bucket.refusal(self.path):
+            self.answer(refusal[0], f"<Error><Code>{refusal[1]}</Code></Error>".encode())
+            return
         bucket.signers.add(self.headers["Authorization"].partition("Credential=")[2].partition("/")[0])
         name = url.path[len("/bucket/") :]
         body = bucket.contents[name] if name else bucket.page(dict(parse_qsl(url.query, keep_blank_values=True)))

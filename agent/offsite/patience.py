@@ -1,0 +1,37 @@
+"""Repeats a request to the off-site storage while that storage is unavailable."""
+
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from threading import Event
+from typing import Final, TypeVar
+
+from agent.offsite.access import StoreFailed
+
+T = TypeVar("T")
+RESTORE_S: Final = 90.0  # a restore outlasts a restart of the storage, or of a proxy
+PAUSE_S_MIN: Final = 0.1
+PAUSE_S_MAX: Final = 5.0
+
+
+@dataclass(slots=True)
+class Patience:
+    """For how long after its first failure a request is repeated. Several threads may use it."""
+
+    seconds: float = 2.0
+    on_wait: Callable[[], None] = lambda: None
+    ended: Event = field(default_factory=Event)
+
+    def repeat(self, request: Callable[[], T]) -> T:
+        deadline, pause_s = None, PAUSE_S_MIN
+        while True:
+            try:
+                return request()
+            except StoreFailed as error:
+                deadline = deadline or time.monotonic() + self.seconds
+                if error.is_lasting or time.monotonic() >= deadline:
+                    raise
+                self.on_wait()
+                if self.ended.wait(pause_s):
+                    raise
+                pause_s = min(2 * pause_s, PAUSE_S_MAX)
