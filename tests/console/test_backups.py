@@ -30,6 +30,8 @@ def test_only_a_tested_copy_that_survives_is_called_recoverable(said, cluster, m
     assert "no drill has tested them yet" in said()
     site.last_drill.at_ms = NOW_MS
     assert READY in said()
+    site.kit.verified = False
+    assert "The backups restore. For a recovery, keep them and their key" in said()
     site.last_drill.failed_step = "verify"  # without a problem, as if that had been acknowledged
     assert DOUBTFUL in said(), "a failed drill counts as a test"
     status.node.archive.ClearField("surviving_recovery_point_ms")

@@ -42,7 +42,7 @@ def test_the_commands_work_and_the_verdicts_are_those_of_status(tmp_path):
         press(console, "Show the command")
         run_shown("--at")
         run_shown("drill")
-        both_say("OK", "You can recover this site")
+        both_say("OK", "The backups restore")
         examine(console, "console-backups-real")
         console.goto(urljoin(console.url, "/console/application?name=sample-program"))
         assert all(each in console.inner_text("main") for each in (*cluster.profile.endpoints, "sample.customer"))
@@ -60,7 +60,7 @@ def test_the_commands_work_and_the_verdicts_are_those_of_status(tmp_path):
         look(console, "console-backups-folder-gone")
         folder.unlink()
         moved.rename(folder)
-        both_say("OK", "You can recover this site")
+        both_say("OK", "The backups restore")
 
         press(demo, "Kill node-3")
         both_say("WARNING", "Nodes online: 2 of 3", "servers")

@@ -11,7 +11,7 @@ import pytest
 from fido2.server import Fido2Server
 from msgspec.structs import replace
 
-from cluster.node.backup import directory_check
+from cluster.node.restore import directory_check
 from cluster.node.scrub.detection import DamageDetector
 from cluster.raft.agreement import Agreement, Verdict
 from cluster.raft.dispatch import Dispatcher

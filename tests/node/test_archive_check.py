@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from cluster.node.backup.directory_check import CheckedIncarnation, FoundGap, check_directory
+from cluster.node.restore.directory_check import CheckedIncarnation, FoundGap, check_directory
 from datastore.archive import archive_name
 from datastore.archive_directory import list_archives, list_directory
 from datastore.errors import WrongKey
@@ -106,7 +106,7 @@ async def test_entries_of_another_history_are_found_by_the_digest(stage: Stage) 
     Node(stage, 2).archiver._directory.write_entries(stage.entries[last.first_index - 1 : last.last_index], b"\1" * 32)
     checked = check(stage)
     assert not checked.ok
-    assert "produce a state that differs" in checked.problems[0]
+    assert "different histories" in checked.problems[0]
 
 
 async def test_a_wrong_key_is_no_damage(stage: Stage) -> None:

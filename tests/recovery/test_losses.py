@@ -4,8 +4,8 @@ import shutil
 
 import pytest
 
-from cluster.node.backup.directory_check import check_directory
 from cluster.node.backup.sharing import Folder
+from cluster.node.restore.directory_check import check_directory
 from cluster.state.members.commands import RemoveMember, RequestBackup
 from cluster.state.members.membership import members_of
 from datastore.backup_files import BackupFiles

@@ -107,6 +107,9 @@ async def import_trails(session: Session, source: str, directory: Path) -> Impor
                     importer.take(FilePart(response.file_offset, response.file_data))
                     progress.count(importer.files)
         importer.finish()
+    if not importer.files and importer.warnings:
+        advice = "name an unchanged copy of a trail of this cluster; copying in text mode changes the line ends"
+        raise NotFound(f"nothing was imported from {source}: {importer.warnings[0]}", advice=advice)
     if not importer.files:
         advice = "run this on the machine that stays; for a node before release 0.7.0, name a copy of its directory"
         raise NotFound(f"{source} has supplied no audit trail of another node of this cluster", advice=advice)

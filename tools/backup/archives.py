@@ -13,7 +13,7 @@ from tools.times import moment
 from watchword.errors import InvalidArgument
 
 if TYPE_CHECKING:
-    from cluster.node.backup.directory_check import CheckedIncarnation
+    from cluster.node.restore.directory_check import CheckedIncarnation
 
 archives = group("archive", "List and verify the files of the continuous archive.")
 Directory = Annotated[
@@ -76,8 +76,8 @@ def verify(session: Session, directory: Directory, kek: KekOption = None) -> int
 
 def verify_directory(session: Session, directory: Path, kek: list[Path] | None) -> int:
     """Verify a directory, for both `archive verify` and `backup verify`."""
-    from cluster.node.backup.directory_check import check_directory
     from cluster.node.errors import NewerDataError
+    from cluster.node.restore.directory_check import check_directory
     from datastore.backup_files import BackupFiles
     from datastore.errors import DatastoreError, NewerFormat, WrongKey
     from tools.backup.verification import VerifyCode

@@ -12,7 +12,7 @@ from watchword.errors import InvalidArgument
 
 if TYPE_CHECKING:
     from datastore.backup_files import BackupFiles
-    from tools.backup.directory import Listed
+    from tools.backup.directory import Listed, Plan
 
 backups = group("backup", "Create, verify, list and prune backups.")
 
@@ -25,13 +25,16 @@ def register(app: typer.Typer) -> None:
 async def create(
     session: Session,
     target: Annotated[
-        str,
+        str | None,
         typer.Argument(
-            metavar="FILE|DIR",
-            help="A new file, an existing directory in which it is named automatically, or - for standard output.",
+            metavar="[FILE|DIR]",
+            help=(
+                "A new file, an existing directory in which it is named automatically, or - for standard output. "
+                "Default: the site's backup folder."
+            ),
             show_default=False,
         ),
-    ],
+    ] = None,
     recipient: Annotated[
         list[str] | None,
         typer.Option(
@@ -67,7 +70,7 @@ async def create(
 
     For example: watchword backup create /mnt/backups/ --recipient recovery.pub
     """
-    from tools.backup import creation
+    from tools.backup import creation, default_folder
     from tools.backup.receiving import target_of
     from tools.kek_source import found_keys
 
@@ -76,6 +79,8 @@ async def create(
     if target == "-" and (is_terminal() or session.output.as_json):
         what = "a backup can't be written to a terminal, or mixed with --json"
         raise InvalidArgument(what, field="FILE|DIR", advice="pipe it to a program without --json, or name a file")
+    if target is None:
+        target = f"{await default_folder.find_site_folder(session, endpoint)}/"
     place = None if target == "-" else target_of(target, replace=replace)
     recipients = creation.recipient_texts(recipient or [])
     keys = None if without_key else found_keys(session, kek)
@@ -154,7 +159,18 @@ CORE = ("FILE", "AGE", "VERIFIED")
 
 
 @command(backups, "list", has_table=True)
-def list_(session: Session, directory: DirectoryArgument = Path()) -> ExitCode:
+def list_(
+    session: Session,
+    directory: Annotated[
+        Path | None,
+        typer.Argument(
+            metavar="[DIR]",
+            readable=False,
+            show_default=False,
+            help="The backup directory. Default: the current directory if it has backups, or else the site's folder.",
+        ),
+    ] = None,
+) -> ExitCode:
     """List the backups in a directory, newest first.
 
     VERIFIED is "opened" if the backup was decrypted and all records were read, "compared" if it was compared with the
@@ -167,6 +183,10 @@ def list_(session: Session, directory: DirectoryArgument = Path()) -> ExitCode:
     from tools.backup.directory import list_backups
     from tools.times import duration, moment, now_ms
 
+    if directory is None:
+        from tools.backup.default_folder import find_for_listing
+
+        directory = find_for_listing(session)
     now = now_ms()
     found = list_backups(_files_of(directory), directory)
     if session.output.as_json:
@@ -187,7 +207,7 @@ def list_(session: Session, directory: DirectoryArgument = Path()) -> ExitCode:
         )
         for each in found
     ]
-    session.output.table(COLUMNS, rows, CORE, empty="no backups")
+    session.output.table(COLUMNS, rows, CORE, empty=f"no backups in {directory.absolute()}")
     print_archives(session, [each for each in listed(directory) if each["archives"]])
     return ExitCode.OK
 
@@ -238,7 +258,6 @@ def prune(
     With --json: {"directory", "dry_run", "kept": [FILE], "removed": [FILE], "newest_verified": [FILE], "unverified":
     [CLUSTER_ID], "archives_removed": [FILE], "reasons": {FILE: TEXT}}
     """
-    from datastore.archive_directory import BACKUP_SUFFIX
     from datastore.errors import DatastoreError
     from datastore.pruning import delete_planned
     from datastore.retention import KeepNumbers
@@ -253,10 +272,6 @@ def prune(
     files = _files_of(directory)
     listed = backup_directory.list_backups(files, directory)
     plan = backup_directory.plan_directory(files, directory, listed, keep, keys)
-    deleted = [path for path, reason in plan.reasons.items() if reason.deletes]
-    removed = [each for each in deleted if each.endswith(BACKUP_SUFFIX)]
-    archives = [each for each in deleted if not each.endswith(BACKUP_SUFFIX)]
-    kept = [each.path for each in listed if each.path not in removed]
     if not dry_run:
         try:
             delete_planned(files, str(directory), plan.reasons)
@@ -264,6 +279,17 @@ def prune(
                 files.remove(path)
         except DatastoreError as error:
             raise NotStored(str(error)) from error
+    _print_pruning(session, directory, listed, plan, dry_run=dry_run)
+    return ExitCode.OK
+
+
+def _print_pruning(session: Session, directory: Path, listed: "list[Listed]", plan: "Plan", *, dry_run: bool) -> None:
+    from datastore.archive_directory import BACKUP_SUFFIX
+
+    deleted = [path for path, reason in plan.reasons.items() if reason.deletes]
+    removed = [each for each in deleted if each.endswith(BACKUP_SUFFIX)]
+    archives = [each for each in deleted if not each.endswith(BACKUP_SUFFIX)]
+    kept = [each.path for each in listed if each.path not in removed]
     document = {
         "directory": str(directory),
         "dry_run": dry_run,
@@ -284,7 +310,6 @@ def prune(
             f"no backup of cluster {cluster_id} was removed, since none is known to be good: verify one with"
             " `watchword backup verify FILE`"
         )
-    return ExitCode.OK
 
 
 def _files_of(directory: Path) -> "BackupFiles":

@@ -169,7 +169,11 @@ class Receiving:
         remove_record(self._files, str(path))  # the record belongs to the file that is being replaced
         self._files.replace(self._path, str(path))
         self._named = True
-        self._files.sync_directory(str(self._target.directory))
+        try:
+            self._files.sync_directory(str(self._target.directory))
+        except DatastoreError as error:
+            what = f"{path} is complete, but may not survive a power outage ({error.problem})"
+            raise NotStored(what, advice="check the storage, or copy the file elsewhere") from error
         return path
 
     def close(self) -> None:

@@ -1,9 +1,8 @@
-"""Checks whether a cluster could be restored from a directory of backups and archive files. No node has to run.
+"""Checks every file in a directory of backups and archive files. No node has to run.
 
 1. Every backup and every archive file is verified.
 2. Archive files that overlap must hold equal entries.
-3. The entries after the newest good backup are applied to it. The running digest of each file must match: so they lead
-   to the cluster's own state.
+3. The restore's code applies the entries after each incarnation's newest good backup.
 """
 
 from __future__ import annotations
@@ -13,10 +12,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
-from cluster.node.backup.file_check import CheckedBackup, check_backup
 from cluster.node.errors import DataRefusedError
-from cluster.node.storage.replay import replay
-from datastore.archive import ArchiveReader, verify_archive
+from cluster.node.restore.archive_source import apply_archives
+from cluster.node.restore.state_copy import StateCopy, ignore, read_copy
+from cluster.node.storage.replay import EVERYTHING
+from datastore.archive import verify_archive
 from datastore.archive_directory import ArchiveFile, Gap, Holding, bridged_at, find_gaps, list_directory, read_entries
 from datastore.errors import ArchiveGap, ArchivesDiffer, Damaged, ForeignFile, NotFound, WrongKey
 from datastore.files import Files
@@ -112,7 +112,7 @@ class _Incarnation:
         wrong_key = next(filter(None, map(self._locked.get, needed)), None)
         if wrong_key is not None and is_latest:
             raise wrong_key
-        reach = self._follow(newest) if newest is not None and wrong_key is None else None
+        reach = self._apply_archives(newest) if newest is not None and wrong_key is None else None
         if newest is None and wrong_key is None:
             which = f"incarnation {holding.incarnation_counter}"
             self._problems.append(f"{self._directory} holds no good backup of {which}: make one, or copy one there")
@@ -137,13 +137,13 @@ class _Incarnation:
     def _found(self, gap: Gap) -> FoundGap:
         return FoundGap(gap.first_index, gap.last_index, bridged_at(gap, self._holding.backups))
 
-    def _check_backups(self) -> CheckedBackup | None:
+    def _check_backups(self) -> StateCopy | None:
         """Returns the newest good backup."""
         newest = None
         for backup in self._holding.backups:
             self._count()
             try:
-                newest = check_backup(self._files, backup.path, self._keys)
+                newest = read_copy(self._files, backup.path, self._keys, EVERYTHING, ignore)
             except NotFound:
                 continue  # a node has pruned it meanwhile
             except WrongKey as error:
@@ -191,25 +191,16 @@ class _Incarnation:
                 continue
         return None
 
-    def _follow(self, newest: CheckedBackup) -> int:
-        """Applies the archived entries after the newest backup. Returns the log index that is reached."""
-        state, identity = newest.state, newest.summary.identity
-
-        def ended(reader: ArchiveReader) -> None:
-            at = state.position
-            if at.index == reader.last_index and at.running_digest != reader.summary.running_digest:
-                raise Damaged(
-                    reader.path, 0, f"its entries produce a state that differs from the cluster's at {at.index}"
-                )
-
-        entries = read_entries(self._files, self._holding.archives, self._keys, identity, state.position.index, ended)
+    def _apply_archives(self, newest: StateCopy) -> int:
+        """Returns the log index that a restore reaches."""
         try:
-            replay(state, entries, self._directory)
-        except (ArchiveGap, NotFound):
-            return state.position.index  # the gap is reported by `find_gaps`
+            apply_archives(self._files, self._holding, newest, self._keys, self._directory, EVERYTHING)
+        except NotFound:
+            pass  # a node has merged the file meanwhile
         except NOT_GOOD as error:
-            self._add(error)
-        return state.position.index
+            if not self._problems and not isinstance(error.__cause__, ArchiveGap):  # both are reported already
+                self._add(error)
+        return newest.state.position.index
 
 
 def sections(archives: Sequence[ArchiveFile]) -> list[list[ArchiveFile]]:

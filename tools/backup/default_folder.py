@@ -1,0 +1,55 @@
+"""Finds the site's backup folder for `backup list` and `backup create`. Commands that delete never use it."""
+
+import asyncio
+import os
+from contextlib import suppress
+from pathlib import Path
+
+from cluster.node.backup.mounts import mounts_for
+from datastore.archive_directory import list_directory
+from datastore.backup_files import BackupFiles
+from datastore.errors import DatastoreError
+from datastore.folder_owner import is_folder
+from frontends.site import reading
+from tools.backup.directory import list_backups
+from tools.session import Session
+from watchword.client import Client
+from watchword.errors import InvalidArgument, WatchwordError
+
+
+def find_for_listing(session: Session) -> Path:
+    """The current directory if it has backups or if the site's folder can't be found, and otherwise that folder."""
+    with suppress(DatastoreError):
+        if list_backups(BackupFiles(), Path()) or list_directory(BackupFiles(), ".").holdings:
+            session.output.note("Listing the current directory.")
+            return Path()
+    try:
+        folder = asyncio.run(find_site_folder(session))
+    except WatchwordError as error:
+        session.output.note(f"Listing the current directory, because the site's folder was not found: {error}")
+        return Path()
+    session.output.note(f"Listing the site's backup folder, {folder}.")
+    return folder
+
+
+async def find_site_folder(session: Session, endpoint: str | None = None) -> Path:
+    """Raises WatchwordError. A node knows its folder even without a quorum or a site file."""
+    async with session.client(endpoint=endpoint) as client:
+        in_use = (await client.get_status()).node.archive.restorable.directory
+        folder = Path(in_use) if os.path.isabs(in_use) else await folder_in_site_file(client)
+    if folder is None:
+        raise InvalidArgument("the site has no backup folder", advice="name one, or run `watchword setup backups`")
+    return await asyncio.to_thread(_resolve_mounted, folder)
+
+
+async def folder_in_site_file(client: Client) -> Path | None:
+    named = reading.parsed((await client.get_site()).file).get("backups", {}).get("directory")
+    return Path(named) if named else None
+
+
+def _resolve_mounted(folder: Path) -> Path:
+    resolved = Path(os.path.realpath(folder))
+    if not is_folder(resolved) or mounts_for(resolved).missing_for(resolved):
+        what = f"the site's backup folder {folder} is not available on this machine"
+        raise InvalidArgument(what, advice="mount it, or name another folder")
+    return resolved
