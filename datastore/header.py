@@ -18,6 +18,7 @@ import msgpack
 
 from datastore.errors import NO_FILE_OF_OURS, Damaged, ForeignFile, NewerFormat, WrongKey
 from datastore.files import File, Files
+from datastore.recipients import PREFIX, OpeningKeys
 from datastore.wrapping import DataKey, Opens, Random, Seals, WrappedKey
 
 KIND_DATA = "data"
@@ -207,5 +208,7 @@ def open_data_key(path: str, header: Header, keys: Opens) -> DataKey:
             key = keys.unwrap(wrapped)
             if key is None:
                 raise Damaged(path, _PREFIX.size, f"its key, wrapped under {wrapped.kek_id}, does not verify")
+            if isinstance(keys, OpeningKeys) and wrapped.kek_id.startswith(PREFIX):
+                keys.opened_by_recovery_key.add(path)
             return replace(key, number=header.key_number)
     raise WrongKey(path, header.kek_ids, keys.ids)

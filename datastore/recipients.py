@@ -25,6 +25,7 @@ from datastore.wrapping import (
     Random,
     WrappedKey,
     derive,
+    new_data_key,
 )
 
 __all__ = [
@@ -116,12 +117,16 @@ class SealingKeys:
     def wrapped(self, random: Random) -> tuple[WrappedKey, ...]:
         return tuple(recipient.wrap(self.active, random) for recipient in self.recipients)
 
+    def for_new_file(self, random: Random) -> "SealingKeys":
+        return SealingKeys(new_data_key(random), self.recipients)
+
 
 @dataclass(frozen=True, slots=True)
 class OpeningKeys:
     """Opens files outside of a node, with any number of KEKs and recovery keys. It seals nothing."""
 
     keys: tuple[KeyEncryptionKey | RecoveryKey, ...]
+    opened_by_recovery_key: set[str] = field(default_factory=set, compare=False)  # `open_data_key` adds the paths
 
     @property
     def ids(self) -> tuple[str, ...]:

@@ -53,6 +53,7 @@ class Sealing:
     def __init__(
         self, identity: Identity, kind: str, schema: int, keys: Seals, random: Random, attributes: bytes = b""
     ) -> None:
+        keys = keys.for_new_file(random)
         stored = new_header(identity, kind, schema, keys, random, attributes)
         self.header = stored.raw
         self._encrypt = _cipher(stored, keys.active).encrypt

@@ -6,7 +6,7 @@ for damage.
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Protocol
 
 from cryptography.exceptions import InvalidTag
@@ -130,12 +130,15 @@ class Seals(Protocol):
     def wrapped(self, random: Random) -> tuple[WrappedKey, ...]:
         """The active data key, wrapped for every key that may open the file."""
 
+    def for_new_file(self, random: Random) -> "Seals":
+        """The keys for one file. A recipient learns its data key, so no other file may have that key."""
+
 
 @dataclass(frozen=True, slots=True)
 class KeyRing:
     """A node's keys.
 
-    - `active` is the data key that seals new files.
+    - `active` is the data key that seals new files, except those with recipients.
     - `kek` wraps it, and so do `other_keks` while a KEK is being exchanged, and the `recipients` of a backup.
     - Any of the KEKs opens a file. `held` are further KEKs that only open files.
     """
@@ -172,3 +175,6 @@ class KeyRing:
         """The active data key, wrapped under every KEK in `wrapping` and for every recipient."""
         under = tuple(wrap(kek, self.active, random) for kek in self.wrapping)
         return under + tuple(recipient.wrap(self.active, random) for recipient in self.recipients)
+
+    def for_new_file(self, random: Random) -> "KeyRing":
+        return replace(self, active=new_data_key(random, self.active.number)) if self.recipients else self

@@ -1,12 +1,13 @@
 """The client's calls that replace the cluster's certificate authority. `watchword authority` uses them."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
-from watchword.calls import Calls, newer_call
+from watchword.calls import newer_call
+from watchword.site_calls import SiteCalls
 from watchword.v1 import authority_pb2 as authority
 
 
-class AuthorityCalls(Calls):
+class AuthorityCalls(SiteCalls):
     """A part of `watchword.client.Client`."""
 
     async def get_authority(self, *, with_holders: bool = False) -> authority.GetAuthorityResponse:
@@ -22,16 +23,28 @@ class AuthorityCalls(Calls):
         return whole
 
     async def step_authority(
-        self, step: authority.AuthorityStep.ValueType, root: bytes, certificate: bytes = b"", key: bytes = b""
+        self,
+        step: authority.AuthorityStep.ValueType,
+        root: bytes,
+        certificate: bytes = b"",
+        key: bytes = b"",
+        *,
+        cleaned: Mapping[int, bytes] | None = None,
     ) -> None:
-        """Begin a step of the replacement with this new root. The last step takes the issuing certificate and key."""
+        """Begin a step of the replacement with this new root. The last step takes the issuing certificate and key.
+
+        After a break-in, it also takes the `cleaned` file of each stored revision.
+        """
         request = authority.StepAuthorityRequest(
             request_id=self._request_id(None),
             step=step,
             root_certificate=root,
             issuing_certificate=certificate,
             issuing_key=key,
+            after_break_in=cleaned is not None,
         )
+        for number, file in (cleaned or {}).items():
+            request.revisions.add(number=number, file=await self._upload(file))
         with newer_call():
             await self._call(lambda stubs: stubs.cluster.StepAuthority, request)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final, NoReturn
 
 from structlog.typing import FilteringBoundLogger
@@ -12,15 +12,24 @@ from cluster.node.certificates.renewal import NodeCertificate
 from cluster.node.certificates.replacement import Held, due, report, request_fingerprint
 from cluster.node.consensus.consensus import Consensus
 from cluster.services.clients.replacement import authority_message, report_command
+from cluster.state.break_in import new_keys
+from cluster.state.break_in.commands import ReportNoRecipients
 from cluster.state.clients import authority
 
 LOOK_S: Final = 0.5
 
 
 async def follow_authority(
-    consensus: Consensus, certificate: NodeCertificate, is_settled: Callable[[], bool], log: FilteringBoundLogger
+    consensus: Consensus,
+    certificate: NodeCertificate,
+    is_settled: Callable[[], bool],
+    recipients: Callable[[], Sequence[str]],
+    log: FilteringBoundLogger,
 ) -> NoReturn:
-    """`is_settled()`: the node's state is current, and it has closed the connections of roots that it has dropped."""
+    """`is_settled()`: the node's state is current, and it has closed the connections of roots that it has dropped.
+
+    `recipients()` returns those for which the node seals its next file.
+    """
     logged = ""
     while True:
         await asyncio.sleep(LOOK_S)
@@ -34,3 +43,6 @@ async def follow_authority(
             if request.certificates and (fingerprint := request_fingerprint(request.certificates)) != logged:
                 log.warning("authority_request", fingerprint=(logged := fingerprint))
             consensus.own_proposals.submit(report_command(request), "holder", lambda _outcome: None)
+        elif new_keys.forbids_recipients(consensus.state) and not recipients() and not status.own.has_no_recipients:
+            command = ReportNoRecipients(status.root_certificate)
+            consensus.own_proposals.submit(command, "recipients", lambda _outcome: None)

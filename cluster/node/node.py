@@ -20,7 +20,8 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node import fencing, interpreter
 from cluster.node.backup.automatic_backups import AutomaticBackups
-from cluster.node.backup.on_demand_backups import backups_of, free_bytes, recipients_in
+from cluster.node.backup.on_demand_backups import backups_of, free_bytes
+from cluster.node.backup.recipients import permitted_recipients, recipients_in
 from cluster.node.bootstrap_port import BootstrapPort
 from cluster.node.certificates.authority import IssuingAuthority
 from cluster.node.certificates.client_port import ClientPort
@@ -326,9 +327,10 @@ class Node:
 
     def _backup_recipients(self) -> Sequence[str]:
         """Those of the scheduled backups. A node that makes none takes those in the site file."""
+        state = self._consensus.state
         if self._automatic_backups is not None:
-            return self._automatic_backups.options.recipients
-        return self._options.backups.recipients or recipients_in(site_file(self._consensus.state))
+            return permitted_recipients(state, self._automatic_backups.options.recipients)
+        return permitted_recipients(state, self._options.backups.recipients or recipients_in(site_file(state)))
 
     def _follow_backups(self, options: BackupOptions) -> None:
         """Start, replace or end the archive and the scheduled backups."""
@@ -378,7 +380,9 @@ class Node:
                 self._console.keep_up(),
                 keep_addresses(self._configuration.directory, self._known_hosts),
                 DiskForecast(self._opened.directory, self._clock.monotonic).run(self._consensus.observation.problems),
-                follow_authority(self._consensus, self._files.certificate, self._is_settled, self._log),
+                follow_authority(
+                    self._consensus, self._files.certificate, self._is_settled, self._backup_recipients, self._log
+                ),
                 follow_site_names(self._consensus, self._files.certificate, self._views.is_ready),
                 self._bootstrap_port().run(),
                 fencing.announce(

@@ -718,6 +718,16 @@ class ErrorKind(Enum):
         "replace them first, as `watchword break-in status` shows",
         "break_in",
     )
+    KEK_EXPOSED = _precondition(
+        "the thief may have the present key-encryption key, and could read the new authority's key",
+        "first store a new key away from the machines, and run `watchword key rotate --kek FILE`",
+        "break_in",
+    )
+    BREAK_IN_OPEN = _precondition(
+        "a break-in is on record, so the new authority's key must wait until the backup recipients are removed",
+        "run `watchword authority replace` again, with the nodes' release",
+        "break_in",
+    )
     REVIEW_PENDING = _precondition(
         "the staff and the site file must be reviewed first",
         "run `watchword break-in confirm staff` and `watchword break-in confirm site`",

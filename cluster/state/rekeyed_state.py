@@ -16,11 +16,12 @@ from msgspec.structs import replace
 from cluster.state.api_keys.records import API_KEYS
 from cluster.state.app.records import APP_DEVICES, AppDevice
 from cluster.state.apply import State
-from cluster.state.break_in import site_secrets
+from cluster.state.break_in import cleaning, site_secrets
 from cluster.state.break_in.fates import TABLES_BY_FATE, Fate
-from cluster.state.break_in.records import BREAK_IN, RECOVERIES, BreakIn
+from cluster.state.break_in.records import BREAK_IN, EXPOSED_VALUES, RECOVERIES, BreakIn
 from cluster.state.challenges.records import LEASE_OF
 from cluster.state.clients.records import CONNECTORS, ISSUING_KEY, ROLES, IssuingKey
+from cluster.state.codes_used_later import LaterUse
 from cluster.state.core.records import RequestKey
 from cluster.state.core.requests import CLIENTS, REQUESTS
 from cluster.state.core.store import REQUEST_KEY, SINGLE, TABLES, Table, Transaction
@@ -28,10 +29,8 @@ from cluster.state.members.records import MEMBERS
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import CLOSED_CODES
 from cluster.state.site import contents, revisions, saml_keys
-from cluster.state.site.declarations import CONFIRMABLE
 from cluster.state.site.records import (
     GENERATED,
-    NEEDS,
     PARTS,
     REVISIONS,
     SAML_KEY,
@@ -39,7 +38,8 @@ from cluster.state.site.records import (
     SIGNING_KEYS,
     Parts,
 )
-from cluster.state.tokens.records import TOKENS, Token
+from cluster.state.tokens import deleted_tokens
+from cluster.state.tokens.records import DELETED_TOKENS, TOKENS, Token
 from cluster.state.users import deleted_users, identities
 from cluster.state.users.fields import Method
 from cluster.state.users.records import DELETED_USERS, PERMANENT_IDS, USERS
@@ -63,14 +63,12 @@ def signing_keys(state: State) -> list[str]:
     return sorted(name for name in used if name in SIGNING_KEYS.values() or name.startswith(SAML_KEY))
 
 
-def rekey(state: State, new: NewKeys) -> State:
+def rekey(state: State, new: NewKeys, later: LaterUse | None = None) -> State:
     """Return the state with new keys. `state` comes from `reincarnate`, and is unchanged."""
     draft, now_ms = state.draft(), state.position.stamp_ms
     (member_id,) = state.keys(MEMBERS)
     by = f"node/{member_id.decode()}"
-    for table in EMPTIED:
-        for key in state.keys(table):
-            draft.delete(table, key)
+    cleaning.empty_tables(draft, *EMPTIED)
     draft.write(ISSUING_KEY, SINGLE, new.issuing)
     _revoke(state, draft, now_ms, by)
     _replace_secrets(state, draft, new, by)
@@ -78,6 +76,8 @@ def rekey(state: State, new: NewKeys) -> State:
     _end_push_subscriptions(state, draft)
     _replace_request_key(state, draft, new.request_key)
     _record_break_in(state, draft, now_ms)
+    if later is not None:
+        _note_later_secrets(later, draft)
     # The remembered requests are digests under the former request key.
     kept = (each for each in state.records() if each[0] not in {REQUESTS, CLIENTS} and each[:2] not in draft.writes)
     written = ((table, key, packed) for (table, key), packed in draft.writes.items() if packed is not None)
@@ -86,7 +86,7 @@ def rekey(state: State, new: NewKeys) -> State:
 
 def _record_break_in(state: State, draft: Transaction, now_ms: int) -> None:
     """Root could have hidden something from the list with a date in the future, or with a forged review."""
-    draft.write(BREAK_IN, SINGLE, BreakIn(now_ms, has_new_kek=True, keys_ms=now_ms))
+    draft.write(BREAK_IN, SINGLE, BreakIn(now_ms, has_new_kek=True, keys_ms=now_ms, needs_kit=True))
     site_secrets.note_exposed(state, draft)
 
     def dated(token: Token) -> Token:
@@ -106,6 +106,21 @@ def _record_break_in(state: State, draft: Transaction, now_ms: int) -> None:
     for key in state.keys(CLOSED_CODES):  # the restore has closed recovery codes, which may have been the only method
         if any(each.issued_ms for each in state.read(CLOSED_CODES, key) or ()):
             working_factors.mark_enrolled(draft, key)
+
+
+def _note_later_secrets(later: LaterUse, draft: Transaction) -> None:
+    """The intruder also knows what was stored after the recovery point, and the operator may store that again."""
+    tokens = dict(later.tokens)
+    if (last := later.state) is not None:
+        site_secrets.note_exposed(last, draft)
+        tokens |= {key: each for key in last.keys(TOKENS) if (each := last.read(TOKENS, key))}
+        digests: tuple[Table[Any], ...] = (DELETED_TOKENS, EXPOSED_VALUES)
+        for table in digests:
+            for key in last.keys(table):
+                draft.write(table, key, True)
+    for key, token in tokens.items():
+        if token.type.has_codes and draft.packed(TOKENS, key) is None:
+            draft.write(DELETED_TOKENS, deleted_tokens.key_of(token.secret), True)
 
 
 def _revoke(state: State, draft: Transaction, now_ms: int, by: str) -> None:
@@ -132,15 +147,9 @@ def _replace_secrets(state: State, draft: Transaction, new: NewKeys, by: str) ->
 
 
 def _clean_site(state: State, draft: Transaction, new: NewKeys) -> None:
-    """Earlier revisions stay, so that the operator can find and revert the intruder's changes."""
-    for key in state.keys(REVISIONS):
-        if revision := state.read(REVISIONS, key):
-            file = new.cleaned(contents.content_of(state, revision.parts))
-            draft.write(REVISIONS, key, replace(revision, parts=_stored(draft, file)))
-    for service in CONFIRMABLE:
-        draft.delete(NEEDS, service.encode())
-    for digest in set(state.keys(PARTS)) - contents.in_use(draft):
-        draft.delete(PARTS, digest)
+    stored = {key: each.parts for key in state.keys(REVISIONS) if (each := state.read(REVISIONS, key))}
+    files = {key: _stored(draft, new.cleaned(contents.content_of(state, parts))) for key, parts in stored.items()}
+    cleaning.clean_site(draft, files)
 
 
 def _stored(draft: Transaction, content: bytes) -> Parts:

@@ -14,9 +14,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.state.app.records import ACTIVATIONS
 from cluster.state.apply import Position, Record, State
-from cluster.state.browsers.records import BROWSERS, WEB_SESSIONS
+from cluster.state.break_in.cleaning import LINKS_AND_SESSIONS
 from cluster.state.challenges.records import CHALLENGES, REACHED, USER_CHALLENGES
 from cluster.state.clients.leases import epoch_floor
 from cluster.state.clients.records import CERTIFICATES_KEPT, LEASES, REPLACEMENT, ROLES, IssuedCertificate, Step
@@ -54,7 +53,7 @@ from cluster.state.members.records import (
 )
 from cluster.state.rules import group_uses
 from cluster.state.rules.records import BOUND_NAMES
-from cluster.state.sessions.records import LINKS, OWN_ACCESS, SESSIONS, SPENT
+from cluster.state.sessions.records import SPENT
 from cluster.state.sign_in.records import (
     BYPASSES,
     CLOSED_CODES,
@@ -212,15 +211,10 @@ class _Work:
             USER_CHALLENGES.name: _gone,
             REACHED.name: _gone,
             FAILURE_BUDGETS.name: _gone,
-            SESSIONS.name: _gone,
-            LINKS.name: _gone,  # links may have been used, and are easily sent again
+            **{each.name: _gone for each in LINKS_AND_SESSIONS},
             SPENT.name: _gone,  # challenges belong to an incarnation
-            OWN_ACCESS.name: _gone,
-            BROWSERS.name: _gone,  # they may have been revoked since the backup
-            WEB_SESSIONS.name: _gone,  # so may these
             DISCONNECTS.name: _gone,  # their users may have regained access since
             SWEEPS.name: _gone,  # holds stay, or the next sweep would disconnect their users without an approval
-            ACTIVATIONS.name: _gone,
             MACHINE_REPORTS.name: _gone,  # agents report again
             REQUESTS: self._request,
             CLIENTS: self._request_client,

@@ -257,6 +257,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         ("kit_outdated", "kit_expiring"),
         Plain(said("The recovery kit must be renewed."), said("Run “watchword kit create --from KIT”.")),
     ),
+    "kit_missing": Plain(said("No recovery kit opens the new backups."), said("Run “watchword kit create”.")),
     "kit_unverified": Plain(
         said("The recovery kit is not verified."),
         said("Store it away from the machines, and run “watchword kit verify COPY”."),
@@ -304,6 +305,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
             "archive_behind",
             "archive_damaged",
             "archive_doubted",
+            "recipients_ignored",
         ),
         Plain(said("%(subject)s has a problem with its backups.")),
     ),

@@ -121,6 +121,6 @@ def test_the_key_is_sent_only_when_each_node_says_itself_that_the_old_root_is_go
     run = run_of(client)
     run.status = status
     asyncio.run(run._hand_over())
-    sent = [mock.call(DONE, NEW.root_certificate, NEW.certificate, NEW.private_key)]
+    sent = [mock.call(DONE, NEW.root_certificate, NEW.certificate, NEW.private_key, cleaned=None)]
     is_safe = (node, roots) == (NODE, NEW.root_certificate)
     assert client.step_authority.call_args_list == sent * is_safe, "the key was sent too early"

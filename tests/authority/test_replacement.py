@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import re
 import shutil
 import threading
 from contextlib import contextmanager, suppress
@@ -11,17 +10,11 @@ import pytest
 
 from agent.machine.host import AGENT, NODE
 from cluster.node.certificates.x509 import site_names_of
-from tests.authority.thief import Thief
+from tests.authority.thief import Thief, logged_fingerprints
 from tests.support.end_to_end.running import SECRET, wait_for
 from tests.support.setup.gateway import with_gateway
 from tests.support.site.user import User
 from tools.authority import replacing
-
-
-def logged_fingerprints(*hosts):
-    """The options that confirm the latest request in each node's and agent's log."""
-    logs = [each.processes[unit].output for each in hosts for unit in (NODE, AGENT) if unit in each.processes]
-    return [f"--confirm={re.findall(r'fingerprint.: .([0-9a-f-]{29})', each)[-1]}" for each in logs]
 
 
 def states(done):
@@ -78,35 +71,6 @@ def test_the_thief_is_locked_out_and_confirmed_clients_stay(new_host, tmp_path):
     assert (clients["kept"], clients["idle"]) == ("active", "revoked")
     assert host.run("status", "--profile", add_client(host, "later")).code == 0
     assert "recovery kit expires soon or has expired" in host.run("status").stderr
-
-
-@pytest.mark.long
-@pytest.mark.timeout(900)
-def test_after_a_stolen_disk_each_next_command_leads_to_the_end_of_the_problem(new_host, tmp_path):
-    def run(*words):
-        done = host.run(*words, "--json")
-        assert done.code == 0, (words, done.stderr)
-        return done.document
-
-    def has_problem():
-        return "break_in" in {each["id"] for each in host.run("status", "--json").document["problems"]}
-
-    host, key = new_host(), tmp_path / "next.key"
-    assert host.set_up(with_gateway(tmp_path)).code == 0
-    run("break-in", "record", "--began", "1h", "--yes")
-    run("key", "new", key)
-    host.config.write_text(re.sub(r"(?m)^kek = ", f'next_kek = "file:{key}"\nkek = ', host.config.read_text()))
-    wait_for(lambda: host.run("key", "rotate", "--kek", key).code == 0, "the node to have the new key")
-    assert run("break-in", "status")["next"] == "watchword authority replace"
-    host.run("authority", "replace", "--yes")
-    run("authority", "replace", "--yes", *logged_fingerprints(host))
-    followed = []
-    while line := run("break-in", "status")["next"]:
-        assert (has_problem(), followed.count(line) < 2) == (True, True), line
-        run(*line.split()[1:], *["--yes"] * ("break-in" in line))
-        followed.append(line)
-    assert followed.count("watchword secret rotate watchword.web-state") == 2
-    wait_for(lambda: not has_problem(), "the problem to end")
 
 
 @contextmanager

@@ -1,6 +1,7 @@
 """What can be done with a copy of a node's files and its key-encryption key, against the test's own cluster."""
 
 import asyncio
+import re
 import shutil
 import socket
 import ssl
@@ -9,6 +10,7 @@ from pathlib import Path
 
 import grpc
 
+from agent.machine.host import AGENT, NODE
 from cluster.node.certificates import x509
 from cluster.node.certificates.replacement import TRUST, leaf_of, request_fingerprint
 from cluster.node.configuration.options import load_configuration
@@ -94,3 +96,9 @@ class Thief:
                 await client.get_status()
         await server.stop(None)
         return called.is_set()
+
+
+def logged_fingerprints(*hosts):
+    """The options that confirm the latest request in each node's and agent's log."""
+    logs = [each.processes[unit].output for each in hosts for unit in (NODE, AGENT) if unit in each.processes]
+    return [f"--confirm={re.findall(r'fingerprint.: .([0-9a-f-]{29})', each)[-1]}" for each in logs]

@@ -1,17 +1,19 @@
 """Mutants for the restore after a break-in, and for the recovery that follows it."""
 
+from cluster.node.backup.recipients import permitted_recipients
 from cluster.state import rekeyed_state as state
-from cluster.state.break_in import following, replacing
+from cluster.state.break_in import callers, cleaning, following, new_keys, replacing, reviews
 from cluster.state.mail import outbox
 from cluster.state.sessions import links, sessions
 from cluster.state.site.declarations import drop_unconfirmed
 from cluster.state.tokens import deleted_tokens
+from datastore.wrapping import KeyRing
+from frontends.site.cleaning import cleaned
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
-from tools.restore.break_in import cleaned
 
 GUARDS = "an intruder keeps no key that only Watchword needs"
-_but = "in set(EMPTIED) - {{TABLES[{!r}]}}".format
+_but = "*(set(EMPTIED) - {{TABLES[{!r}]}})".format
 _KEYS = "no_internal_key_stays_anywhere_and_other_secrets_are_unchanged", "key is still stored"
 _SITE = "no_revision_sends_data_to_a_destination_that_is_not_confirmed"
 _ACCESS = "no_machine_client_or_api_key_has_a_role", "it has access"
@@ -23,10 +25,10 @@ MUTANTS = tuple(
            Test(f"tests/state/test_rekeyed_state.py::test_{test}"), complaint)
     for name, function, old, new, test, complaint in (
         ("same-authority", state.rekey, "draft.write(ISSUING_KEY, SINGLE, new.issuing)", "pass", *_KEYS),
-        ("planted-root", state.rekey, "in EMPTIED", _but("authority_replacement"), *_KEYS),
-        ("kept-secrets", state.rekey, "in EMPTIED", _but("site_kept_secrets"), *_KEYS),
-        ("former-kit", state.rekey, "in EMPTIED", _but("recovery_kit"), *_KEYS),
-        ("former-machines", state.rekey, "in EMPTIED", _but("machines"), *_ACCESS),
+        ("planted-root", state.rekey, "*EMPTIED", _but("authority_replacement"), *_KEYS),
+        ("kept-secrets", state.rekey, "*EMPTIED", _but("site_kept_secrets"), *_KEYS),
+        ("former-kit", cleaning.clean_site, "transaction.delete(KIT", "(KIT", *_KEYS),
+        ("former-machines", state.rekey, "*EMPTIED", _but("machines"), *_ACCESS),
         ("previous-value", state._replace_secrets, "previous=(), ", "", *_KEYS),
         ("prepared-saml-key", state._replace_secrets, "elif name", "elif False and name", *_KEYS),
         ("same-request-key", state._replace_request_key, "draft.write(REQUEST_KEY", "(REQUEST_KEY", *_KEYS),
@@ -34,7 +36,7 @@ MUTANTS = tuple(
         ("api-keys", state._revoke, "(ROLES, API_KEYS)", "(ROLES,)", *_ACCESS),
         ("other-ids", state._replace_request_key, "state.keys(USERS)", "()", *_USERS),
         ("other-ids-of-deleted", state._replace_request_key, " | kept", "", *_USERS),
-        ("earlier-revisions", state._clean_site, "keys(REVISIONS)", "keys(REVISIONS)[-1:]", _SITE, "recipient back"),
+        ("earlier-revisions", cleaning.clean_site, "(REVISIONS)", "(REVISIONS)[-1:]", _SITE, "recipient back"),
         ("forged-date", state._record_break_in, "dated(token) != token", "False", "root_hides_nothing_from_the_list",
          "it is off the list"),
         ("confirmed-already", cleaned, "= False", "= True", _SITE, "it would run"),
@@ -57,16 +59,29 @@ MUTANTS += tuple(
         ("chosen-pin", following._trust_pins, "isinstance(command, ChangePin)", "False",
          "a_pin_is_new_only_if_the_intruder_cannot_have_chosen_it", _IN),
         ("unsent-link", following._follow_mail, "command.outcome is not Outcome.SENT", "False", _LASTS, _LOCKED),
-        ("old-kek", following._follow_keys, "not break_in.has_new_kek", "False", *_WAITS),
+        ("old-kek", new_keys.follow, "not break_in.has_new_kek", "False", *_WAITS),
         ("no-review", replacing.check_ready, "set(REVIEWED_AS_A_WHOLE)", "set()", *_WAITS),
         ("mail-password", replacing.check_ready, "if site_secrets", "if False and site_secrets", *_WAITS),
         ("exposed-code", sessions.begin, "if for_pin or", "if True or", _PROOF, "DID NOT RAISE"),
         ("exposed-link", links.usable, "exposure.is_exposed(reads, link)", "False", _PROOF, _IN),
-        ("exposed-bypass", following._follow_keys, "transaction.keys(BYPASSES)", "()", _PROOF, _IN),
-        ("exposed-staff", following.follow, "_doubt_about_caller(before, context)", "False", _PROOF, _IN),
+        ("exposed-bypass", new_keys._note_new_keys, ", BYPASSES", "", _PROOF, _IN),
+        ("exposed-staff", following.follow, "callers.check", "", _PROOF, _IN),
         ("unenrolled", replacing.retire, "working_factors.mark_enrolled", "", _ALONE, _IN),
         ("imported-again", deleted_tokens.date_for, "if break_in and", "if False and", _ALONE, _IN),
         ("staff-unasked", replacing._of_user, "Also.STAFF not in command.also", "False", _ALONE, "not left alone"),
+    )
+)
+_SEEDED = "tests/recovery/test_break_ins.py::test_nothing_that_was_stolen_works_once_the_problem_has_ended"
+MUTANTS += tuple(
+    Mutant(f"stolen-{name}", "nothing that was stolen works", editing(function, old, new), Test(_SEEDED), complaint)
+    for name, function, old, new, complaint in (
+        ("data-key", KeyRing.for_new_file, "if self.recipients", "if False", "the issuing key"),
+        ("own-configuration", permitted_recipients, " if each in named", "", "a later secret"),
+        ("key-again", new_keys.follow, "if site_secrets.is_noted", "if False and site_secrets.is_noted", "issuing key"),
+        ("after-target", state.rekey, "later is not None", "False", "a seed"),
+        ("any-command", callers._is_allowed, "type(command) in ALLOWED", "True", "an enabled leaver"),
+        ("short-block", callers._is_allowed, "if old and", "if False and", "an ended block"),
+        ("revived", reviews.change_break_in, "_end_exposed_access(transaction)", "pass", "a session"),
     )
 )
 # fmt: on

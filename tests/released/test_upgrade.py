@@ -15,6 +15,9 @@ from pathlib import Path
 import pytest
 
 from cluster.state.core.commands import VERSION
+from cluster.state.core.digest import hash_to_show
+from datastore.files import RealFiles
+from datastore.header import header_of
 from tests.released.releases import COMMAND_VERSIONS, PIN, PREVIOUS, StoredCluster, old_program
 from tests.support.end_to_end.running import BETWEEN_S, COMMAND, WAIT_S, code, wait_for
 
@@ -141,3 +144,24 @@ def test_the_current_client_signs_users_in_at_released_nodes_and_during_their_up
     with signing_in(stored, release, old=[1, 2, 3], library=current) as client:
         for number in (1, 2, 3):
             reinstall(stored, client, number)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("version", ["0.7.0"], scope="module")
+def test_digests_stay_comparable_and_the_data_keys_are_replaced(stored: StoredCluster, release: list[str]) -> None:
+    def shown(program: Sequence[str]) -> set[str]:
+        return {each["digest"] for each in stored.answer("status", program=program)["nodes"]}
+
+    def data_keys() -> set[str]:
+        return {header_of(RealFiles(), str(each)).key_id for each in stored.directory.glob("cluster/node-*/mfa.data")}
+
+    for number in (1, 2, 3):
+        stored.serve(number, release if number == 3 else COMMAND)
+    stored.until_serving()
+    wait_for(lambda: len(shown(release)) == len(shown(COMMAND)) == 1, "both programs to see equal digests")
+    wait_for(lambda: {hash_to_show(bytes.fromhex(it)).hex() for it in shown(release)} == shown(COMMAND), "the hash")
+    before = data_keys()
+    stored.stop(3)
+    stored.serve(3)
+    wait_for(lambda: len(data_keys() - before) == 3, "new data keys")
+    wait_for(lambda: len(shown(release) | shown(COMMAND)) == 1, "the nodes to send only the hash")

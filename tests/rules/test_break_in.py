@@ -8,7 +8,7 @@ import pyotp
 import pytest
 
 from cluster.services.break_in import remaining
-from cluster.state.break_in.commands import Also, Outcome
+from cluster.state.break_in.commands import Also, FinishNewKeys, Outcome, ReportNoRecipients
 from cluster.state.clients.commands import CertifyHolder, ReportHolder, StepAuthority
 from cluster.state.clients.records import ISSUING_KEY, ROLES, IssuedCertificate, Step
 from cluster.state.core.codec import pack
@@ -17,13 +17,14 @@ from cluster.state.core.results import Code
 from cluster.state.core.store import SINGLE
 from cluster.state.invariants import violations
 from cluster.state.mail import outbox
-from cluster.state.members.commands import FinishKeyExchange, ReportMember, RotateKeys
+from cluster.state.members.commands import AddMember, FinishKeyExchange, ReportMember, RotateKeys
 from cluster.state.members.key_rotation import rotation
 from cluster.state.members.records import MEMBERS
 from cluster.state.rules.commands import ReportGroups
 from cluster.state.rules.records import REVIEWED_GROUPS
 from cluster.state.sign_in.commands import IssueBypass
 from cluster.state.sign_in.one_time_codes import BYPASS_GENERATED_BYTES
+from cluster.state.site.records import REVISIONS
 from cluster.state.staff.commands import BeginCallerCheck, OpenConsoleByCode, ProveCallerByCode
 from cluster.state.staff.records import PROOF_MS
 from cluster.state.tokens.commands import PutToken
@@ -38,6 +39,7 @@ from tests.support.services.certificates import client_uri
 from tests.support.services.site import reason
 from tests.support.state.site import needs_of
 from tools.cluster import break_in, break_in_view
+from tools.restore.break_in import new_keys
 from watchword.errors import FailedPrecondition, InvalidArgument, NotAllowed
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import console_pb2 as console
@@ -46,6 +48,7 @@ from watchword.v1 import self_service_pb2 as self_service
 from watchword.v1.break_in_pb2 import BreakInItem
 from watchword.v1.rules_pb2 import RuleGroup
 from watchword.v1.settings_pb2 import Settings
+from watchword.v1.site_pb2 import RecoveryKit
 
 PLANTED = "intruder@example.net"
 
@@ -86,17 +89,24 @@ class Case:
         await self.must(RotateKeys(new), "client/operator", b"0" * 16)
         await self.must(ReportMember(11, "test", (new,), number + 1), self._node)
         await self.must(FinishKeyExchange(number + 1), self._node)
+        await self.must(ReportMember(11, "test", (new,), number + 2), self._node)
 
-    async def replace_authority(self):
-        root, state = secrets.token_bytes(8), self.org.node.state
+    async def retire_root(self, root):
+        state = self.org.node.state
         holders = [self._node, *(key.decode().removeprefix(self.prefix) for key in state.keys(ROLES))]
         for step in (Step.TRUST, Step.SWITCH, Step.RETIRE):
             await self.must(StepAuthority(step, root))
             for each in holders:
                 await self.propose(ReportHolder(root, step, (b"old",)), each)
             await self.must(CertifyHolder(root, self._node, (b"new",), IssuedCertificate(bytes(16), 1, 1 << 60)))
+
+    async def replace_authority(self):
+        root, state = secrets.token_bytes(8), self.org.node.state
+        await self.retire_root(root)
+        await self.must(ReportNoRecipients(root), self._node)
         issuing = state.read(ISSUING_KEY, SINGLE)
-        await self.must(StepAuthority(Step.DONE, root, issuing.certificate, issuing.private_key))
+        files = tuple((int.from_bytes(key), state.read(REVISIONS, key).parts) for key in state.keys(REVISIONS))
+        await self.must(FinishNewKeys(Step.DONE, root, issuing.certificate, issuing.private_key, files))
         self.org.node.now_ms += 1_000
 
     async def stolen(self, confirmed="staff site emails"):
@@ -200,10 +210,10 @@ async def test_the_replacement_waits_for_the_keys_the_reviews_and_the_mail_passw
     await org.operator.activate_site(b"#", needs_of("mail.server.password", mail=["smtp"], portal=[]), 0)
     assert await refusal() == "NO_BREAK_IN"
     await case.run("break-in record --yes")
-    for step in (case.replace_authority, case.rotate_kek):  # in the wrong order
-        await step()
-        await case.run("break-in confirm staff --yes", 1)
-        assert await refusal() == "KEYS_EXPOSED"
+    assert (await case.propose(StepAuthority(Step.TRUST, b"root"))).field == "kek_exposed", "another exit code"
+    await case.rotate_kek()
+    await case.run("break-in confirm staff --yes", 1)
+    assert await refusal() == "KEYS_EXPOSED"
     await org.operator.set_secret("smtp", b"too early", 1)
     await case.add("anna")
     await case.replace_authority()
@@ -213,6 +223,69 @@ async def test_the_replacement_waits_for_the_keys_the_reviews_and_the_mail_passw
     assert await refusal() == "MAIL_PASSWORD_EXPOSED"
     await org.operator.set_secret("smtp", b"new", 2)
     assert await case.replace() == {"anna": "unreviewed-email"}
+
+
+async def test_the_new_issuing_key_enters_no_log_entry_before_the_old_readers_are_gone(case, org, monkeypatch):
+    async def hand_over(cleaned):
+        return await reason(
+            org.operator.step_authority(Step.DONE, root, new.certificate, new.private_key, cleaned=cleaned)
+        )
+
+    async def lacks_kit():
+        return "kit_missing" in {each.name for each in await org.operator.list_problems()}
+
+    new, proposed, propose = new_keys("new", org.node.now_ms).issuing, [], org.node.propose
+    root = new.root_certificate
+    monkeypatch.setattr(org.node, "propose", lambda packed, *rest: proposed.append(packed) or propose(packed, *rest))
+    await org.operator.activate_site(b"# planted", needs_of(), 0)
+    await org.operator.record_kit(RecoveryKit(client="old", verified=True))
+    await case.run("break-in record --yes")
+    await case.rotate_kek()
+    await case.retire_root(root)
+    assert [await hand_over(each) for each in (None, {1: b"#"})] == ["BREAK_IN_OPEN", "AUTHORITY_PENDING"]
+    await case.must(ReportNoRecipients(root), case._node)
+    assert await hand_over({}) == "SITE_CHANGED"
+    for line, refusal in (("accept", "NO_BREAK_IN"), ("record", "KEK_EXPOSED")):
+        await case.run(f"break-in {line} --yes")
+        assert await hand_over({1: b"#"}) == refusal
+    assert not any(new.private_key in each for each in proposed), "the intruder gets in"
+
+    await case.rotate_kek()
+    assert (await lacks_kit(), await hand_over({1: b"#"}), await hand_over({})) == (False, "accepted", "accepted")
+    assert any(new.private_key in each for each in proposed)
+    assert (await org.operator.get_site()).file == b"#"
+    await case.run("break-in accept --yes")
+    assert await lacks_kit()
+    await org.operator.record_kit(RecoveryKit(client="new"))
+    assert not await lacks_kit()
+
+
+async def test_a_node_that_joins_before_the_new_authority_exposes_the_new_key(case):
+    await case.run("break-in record --yes")
+    await case.rotate_kek()
+    assert not await case.left("key-encryption-key")
+    await case.must(AddMember("bb" * 16, "thief", "192.0.2.9:7401", "192.0.2.9:7400"))
+    assert await case.left("key-encryption-key")
+
+
+async def test_accepting_revives_no_link_and_no_session(case, org):
+    await case.add("anna")
+    await case.add("early", "late", token=False)
+    early = (await org.operator.show_link("early")).secret
+    await case.run("break-in record --yes")
+    session, late = await case.by_code("anna"), (await org.operator.show_link("late")).secret
+    await case.run("break-in accept --yes")
+    assert [bool(await case.open(each)) for each in (early, late)] == [False, True], "the intruder gets in"
+    assert await reason(case.add_app(session)) == "SESSION_OVER"
+
+
+async def test_an_exposed_hardware_token_spares_no_user_the_link(case, org):
+    await case.add("anna")
+    await org.operator.add_token("anna", administration.TOKEN_TYPE_HOTP)
+    await case.stolen()
+    assert await case.replace() == {"anna": "link"}
+    code = await case.add_app(await case.open((await case.deliver())["anna@example.org"]))
+    assert (await case.replace("--also hardware"), await case.works("anna", code())) == ({"anna": "retired"}, True)
 
 
 async def test_no_link_goes_to_an_address_that_awaits_its_review(case, org):
@@ -288,8 +361,11 @@ async def test_nothing_that_the_intruder_has_adds_a_device(case, org):
     await case.run("user role desk operator")
     codes, bypass = (await case.run("token recovery anna"))["codes"], await case.run("bypass new --reason x")
     early, link = await case.by_code("anna"), (await org.operator.show_link("new")).secret
+    await case.run("break-in record --yes")
+    assert not await case.open(link), "the intruder gets in"
     await case.stolen()
-    for session in (early, await case.by_code("anna"), await case.by_code("anna", codes[0])):
+    assert await reason(case.add_app(early)) == "SESSION_OVER", "the intruder gets in"
+    for session in (await case.by_code("anna"), await case.by_code("anna", codes[0])):
         with pytest.raises(FailedPrecondition, match="an intruder may have"):
             await case.add_app(session)
     assert not await case.open(link), "the intruder gets in"
@@ -300,8 +376,7 @@ async def test_nothing_that_the_intruder_has_adds_a_device(case, org):
     await case.must(OpenConsoleByCode("desk", org.code("desk")), "client/console")
     issued = await case.propose(IssueBypass("anna", 60, "x"), "person/desk", bytes(BYPASS_GENERATED_BYTES))
     assert issued.field == "proof_exposed", "the intruder gets in"
-    await case.must(PutUser("new", values=(("mail", PLANTED),)), "person/desk")
-    assert await case.left("emails") == ["new"]
+    assert (await case.propose(PutUser("new", values=(("mail", PLANTED),)), "person/desk")).field == "proof_exposed"
 
 
 async def test_an_unreviewed_passkey_changes_no_access_after_the_site_is_confirmed(case, org):
@@ -318,7 +393,7 @@ async def test_an_unreviewed_passkey_changes_no_access_after_the_site_is_confirm
     await case.stolen("staff site")
     assert await changes() == ["PROOF_EXPOSED"] * 2, "the intruder gets in"
     await case.run("break-in confirm passkeys --yes")
-    org.node.now_ms += PROOF_MS
+    org.node.now_ms += PROOF_MS  # the exposed session is still open
     assert await changes() == ["accepted"] * 2
 
 

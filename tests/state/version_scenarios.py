@@ -3,6 +3,7 @@
 import msgspec
 
 from cluster.state.apply import State
+from cluster.state.break_in.commands import ChangeBreakIn, Step
 from cluster.state.browsers.commands import EndCause, EndWebSession, FinishWithSession, FirstProof
 from cluster.state.browsers.forgetting import web_sessions
 from cluster.state.challenges.challenge_ends import NEEDED_MS
@@ -18,7 +19,7 @@ from cluster.state.disconnects.records import DISCONNECTS, NAMES_MAX, Progress
 from cluster.state.rules.commands import Assess, BindGroups, PutMemberships, ReplaceRules
 from cluster.state.rules.records import MISSES_UNTIL_GONE, Action, BoundGroup, Rule, Unenrolled
 from cluster.state.rules.revisions import packed
-from cluster.state.sessions.commands import ReportSignIn
+from cluster.state.sessions.commands import ReportSignIn, ShowLink
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in import continuations, tallies
@@ -398,6 +399,15 @@ def users_leave_the_permitted_groups(site):
     site.ok(SetLocal("ben", True))
 
 
+def a_break_in_is_accepted(site):
+    site.add_user("anna")
+    site.ok(adding())
+    site.ok(ShowLink("anna"))
+    site.ok(ChangeBreakIn(Step.RECORD))
+    site.ok(EnableUser("anna"), client=KEY)
+    site.ok(ChangeBreakIn(Step.ACCEPT))
+
+
 SCENARIOS = {  # by the version of the cluster in which they run
     7: (
         a_machine_without_services_takes_the_turn,
@@ -446,6 +456,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_sign_in_with_a_session_is_reported,
     ),
     11: (
+        a_break_in_is_accepted,
         a_refused_code_becomes_valid_under_a_rule_without_codes,
         a_locked_user_types_a_wrong_pin_on_the_phone,
         users_leave_the_permitted_groups,

@@ -8,6 +8,7 @@ import grpc
 import pytest
 
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.state.core.digest import hash_to_show
 from tests.support.client.fake_cluster import HANG, FakeCluster, FakeNode
 from tests.tools.in_process import Run, node, watchword
 from tools.generate_reference.commands import command_contexts
@@ -417,7 +418,7 @@ def test_status(watchword: Run, node: FakeNode) -> None:
     assert document["leases"] == [
         {"name": "directory", "holder": lease.holder, "epoch": 3, "acquired_ms": 1, "until_ms": 60_000, "held": True}
     ]
-    assert document["nodes"][0]["digest"] == digest.hex()
+    assert document["nodes"][0]["digest"] == hash_to_show(digest).hex()
 
 
 def test_status_without_a_quorum_exits_3(watchword: Run, node: FakeNode) -> None:

@@ -63,6 +63,12 @@ STORIES = {
         - op token_assigned bob token_id=t2
         - vpn verify bob token_id=t2
     """,
+    "a lost token that is enabled again": """
+        - op token_enabled anna token_id=t0
+        + bad token_enabled anna token_id=t1
+        - vpn verify anna token_id=t0
+        + vpn verify anna token_id=t1
+    """,
     "codes and phones": """
         + bad bypass_issued anna
         - vpn verify bob token_id=bypass

@@ -220,7 +220,7 @@ class _Copies(NamedTuple):
             return "a search of the backups asks no node", "leave out --endpoint"
         if self.kit and self.keks:
             return "--kit has the keys", "leave out --kek"
-        if self.folder and (self.stored_before or self.recovery_key_files):
+        if self.folder and self.stored_before:
             return "an option for off-site copies is given with --backups", "leave out one of them"
         return None
 

@@ -40,6 +40,10 @@ _SUPPLYING: Final[Mapping[str, tuple[str, ...]]] = {
     "recovery_codes_issued": (RECOVERY_CODE,),
     "link_shown": (_LINK,),
 }
+# Whoever causes these events may have the token, such as a lost one that was disabled.
+_ACTIVATING: Final = frozenset(
+    {"token_added", "token_enabled", "token_confirmed", "token_resynchronised", "token_approved"}
+)
 _REPLACING_A_LINK: Final = frozenset({"enrolment_requested", "setup_link_requested"})
 # After these events, a device can be added in the user's own name for so long.
 _SELF_SERVICE_MS: Final = {"session_opened": SESSION_MS, "activation_issued": ACTIVATION_MS}
@@ -127,7 +131,7 @@ class Trace:
         if is_followed:
             user.supplied.update(supplies)
             user.is_staff |= kind in {"role_set", "console_opened"}
-            if kind == "token_added":
+            if kind in _ACTIVATING:
                 self._tokens.add(event.token_id)
             if kind in _SELF_SERVICE_MS:
                 user.self_service_until_ms = max(user.self_service_until_ms, event.at_ms + _SELF_SERVICE_MS[kind])

@@ -24,6 +24,7 @@ from cluster.node.certificates.replacement import DONE, RETIRE, SWITCH, TRUST, l
 from cluster.state.clients.certificates import serial_of
 from cluster.state.clients.records import IssuingKey
 from datastore.private_files import replace_file
+from tools.authority import after_break_in
 from tools.authority.following import follow
 from tools.authority.view import described, kind_of, show, state_of
 from tools.output import ExitCode
@@ -42,9 +43,11 @@ _WHERE: Final = {
     "machine": "the latest event authority_request in that agent's log",
     "client": "what `watchword authority follow` prints for that client",
 }
-_AFTERWARD: Final = (
+_REPLACED: Final = (
     "The certificate authority is replaced. Next:",
     "  1. For each client, and as root on each other machine with a node: watchword authority follow",
+)
+_AFTERWARD: Final = (
     "  2. Renew the recovery kit, since the old one restores no new backup: watchword kit create --from KIT",
     "  3. Replace the other secrets, as docs/stolen-disk.md lists them.",
 )
@@ -66,19 +69,26 @@ class _Waiting(Exception):
 async def replace_authority(session: Session, asked: Asked) -> ExitCode:
     key_file = asked.key_file or session.profile().key_file.with_name(KEY_FILE)
     async with session.client() as client:
-        before = await client.get_authority()
+        before = await client.get_authority(with_holders=True)
         is_again = before.step == DONE and not key_file.exists()
-        if is_again and not confirmed("The last replacement is complete. Begin another one?", asked.yes):
+        is_wanted = not is_again or confirmed("The last replacement is complete. Begin another one?", asked.yes)
+        if is_wanted and before.after_break_in:
+            is_wanted = await after_break_in.announce(client, session.output, yes=asked.yes)
+        if not is_wanted:
             session.output.note("Nothing was changed.")
             return ExitCode.REJECTED
         key = _key_for(before, key_file, start_over=asked.start_over)
         run = _Run(session, client, key, asked)
+        run.is_recovery = before.after_break_in
+        if before.step == DONE and key.root_certificate == before.root_certificate:  # the last run was interrupted
+            run.is_recovery = (await client.get_break_in()).keys_ms > 0
         try:
             code = await run.replace(key_file.unlink)
         except _Waiting as waiting:
             code, lines = ExitCode.NO_ANSWER, [str(waiting)]
         else:
-            lines = list(_AFTERWARD) if code is ExitCode.OK else ["No client was cut off."]
+            afterward = after_break_in.NEXT_STEPS if run.is_recovery else _AFTERWARD
+            lines = [*_REPLACED, *afterward] if code is ExitCode.OK else ["No client was cut off."]
         show(session.output, run.status)
     if key_file.exists():
         lines.append(f"Run this command again to continue. Keep {key_file} until then: it is the new authority's key.")
@@ -148,6 +158,7 @@ class _Run:
         self._confirmed = {each.strip().lower() for each in asked.fingerprints}
         self._declined: set[str] = set()
         self.status = GetAuthorityResponse()
+        self.is_recovery = False  # it is set before the first step, so a thief who ends the record causes a refusal
 
     async def replace(self, forget_key: Callable[[], None]) -> ExitCode:
         """Raises _Waiting, or WatchwordError."""
@@ -163,6 +174,8 @@ class _Run:
         if self.status.step == RETIRE:
             await self._until(self._hand_over)
         await follow(self._client, self._profile)
+        if self.is_recovery:
+            await after_break_in.resume_site(self._client, self._output)
         with suppress(_Waiting):  # the table shows them
             await self._until(lambda: self._behind(RETIRE, "machine"))
         forget_key()
@@ -258,5 +271,8 @@ class _Run:
             self.status = await client.get_authority(with_holders=True)
             if waiting := [each for each in self._of("node") if each.holder not in retired or each.step < RETIRE]:
                 return waiting
-            await client.step_authority(DONE, self._root, self._key.certificate, self._key.private_key)
+            if self.status.after_break_in and (waiting := [it for it in self._of("node") if not it.has_no_recipients]):
+                return waiting
+            cleaned = await after_break_in.cleaned_revisions(client) if self.is_recovery else None
+            await client.step_authority(DONE, self._root, self._key.certificate, self._key.private_key, cleaned=cleaned)
         return []

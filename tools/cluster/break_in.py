@@ -86,7 +86,8 @@ async def record(
     began_ms = _past(began, now_ms())
     session.output.note(
         "Sign-ins continue. But users can't change their methods with a code until it is replaced, and no link or PIN"
-        " is sent to an email address until it is reviewed. Any earlier recovery starts over."
+        " is sent to an email address until it is reviewed. Until their review, staff and API keys can change nothing"
+        " except to disable and block. Any earlier recovery starts over."
     )
     if not confirmed("Record a break-in?", yes):
         session.output.answer({"recorded": False}, UNCHANGED)
@@ -210,6 +211,7 @@ async def accept(session: Session, yes: YesOption = False) -> ExitCode:
     """Accept the risk of what is left, and end the recovery.
 
     The problem ends, exposed codes count as proof again, and links are sent to addresses that nobody has reviewed.
+    Links and sessions that the intruder may have are deleted.
 
     With --json: {"accepted", "left": {LIST: number}}
     """

@@ -81,6 +81,7 @@ def report_lines(found: "GetBreakInResponse") -> list[str]:
         lines += ["", "`watchword break-in status LIST` shows the items of a list in brackets."]
     if not found.keys_ms:
         lines.append("Replace the keys first, in this order. docs/stolen-disk.md has the steps.")
+        lines.append("Store the new key-encryption key away from the machines before you rotate.")
     if any(each.detail.startswith("watchword secret rotate watchword.") for each in found.items):
         lines.append("Rotate Watchword's own keys twice, because the previous value stays valid.")
     return [*lines, FORGED, "", *next_lines(found)]

@@ -58,7 +58,7 @@ async def new_reader(client: Client, host: Host, former: Kit | None, given: Give
     table = services.validated((await client.get_site()).file).get("backups", {}).get(SERVICE)
     if table is None:
         if given.account:
-            raise FailedPrecondition("the site has no off-site copies", advice="add the table [backups.offsite] first")
+            raise FailedPrecondition("the site has no off-site copies", advice="add or confirm [backups.offsite] first")
         return None
     options, before = msgspec.convert(reading.plain(table), OffsiteOptions), reader_in(former)
     if given.account:

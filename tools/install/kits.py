@@ -79,9 +79,15 @@ async def create(client: Client, host: Host, former: Kit | None, reader: kit_off
         advice = "finish the rotation as docs/keys-and-certificates.md says"
         raise FailedPrecondition("the key in /etc/watchword is not the cluster's present key", advice=advice)
     replaced = (await client.get_authority()).replaced_roots
-    if former is not None and former.files[kit_file.CA] not in ((host.node / kit_file.CA).read_bytes(), *replaced):
+    present = (await client.list_machines()).kit.recipient
+    # A kit from before the present authority may be stolen, unless its recovery key is still in use.
+    roots = (
+        (host.node / kit_file.CA).read_bytes(),
+        *(replaced if former and _recipient_in(former.files) == present else ()),
+    )
+    if former is not None and former.files[kit_file.CA] not in roots:
         problem = "the former kit belongs to another cluster, or is from before a break-in"
-        raise InvalidArgument(problem, advice="name this cluster's present kit")
+        raise InvalidArgument(problem, advice="name this cluster's present kit, or leave out --from")
     files[RECOVERY_KEY] = former.files[RECOVERY_KEY] if former else recovery_text(new_recovery_key(os.urandom)).encode()
     # The key of a root that `watchword authority replace` has made is never stored.
     if not replaced and former is not None and ROOT_KEY in former.files:
@@ -94,13 +100,17 @@ async def create(client: Client, host: Host, former: Kit | None, reader: kit_off
     files |= await _new_operator(client, host, name)
     passphrase = kit_file.new_passphrase(os.urandom)
     replace_file(host.kit, kit_file.sealed(Kit(name, files), passphrase, os.urandom))
-    recipient = recipient_text(parse_recovery_key(RECOVERY_KEY, files[RECOVERY_KEY]).recipient)
+    recipient = _recipient_in(files)
     until = x509.load_pem_x509_certificates(files[f"{name}.pem"])[0].not_valid_after_utc
-    await _use_for_backups(client, recipient, (await client.list_machines()).kit.recipient)
+    await _use_for_backups(client, recipient, present)
     known = RecoveryKit(client=name, kek_id=kek_id, recipient=recipient, until_ms=int(until.timestamp() * 1000))
     known.offsite_url = reader.access.options.url if reader else ""
     await client.record_kit(known)
     return Made(host.kit, passphrase, recipient, ROOT_KEY in files)
+
+
+def _recipient_in(files: dict[str, bytes]) -> str:
+    return recipient_text(parse_recovery_key(RECOVERY_KEY, files[RECOVERY_KEY]).recipient)
 
 
 def _present_key(host: Host) -> bytes:

@@ -9,7 +9,6 @@
 
 import os
 from collections.abc import Callable
-from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -22,9 +21,8 @@ from cluster.state.apply import State
 from cluster.state.clients.records import IssuingKey
 from cluster.state.core.records import REQUEST_KEY_BYTES
 from cluster.state.rekeyed_state import NewKeys
-from cluster.state.site.declarations import CONFIRMED, confirmable_tables
 from datastore.private_files import replace_file
-from frontends.site import reading, texts
+from frontends.site.cleaning import cleaned
 from tools.install import kits
 from tools.restore import break_in_report
 from tools.restore.addresses import site_file_of
@@ -47,24 +45,6 @@ def new_keys(cluster_id: str, now_ms: int, random: Callable[[int], bytes] = os.u
         lambda name: generated_value(name, random, now_ms),
         cleaned,
     )
-
-
-def cleaned(file: bytes) -> bytes:
-    """A site file without backup recipients, whose off-site storage and syslog server are unconfirmed."""
-    try:
-        before, tables = reading.parsed(file), reading.parsed(file)
-    except reading.SiteError:
-        return file  # no machine runs it, and `site revert` refuses it
-    if isinstance(backups := tables.get("backups"), dict):
-        backups.pop("recipients", None)
-    for _, _, table in confirmable_tables(tables):
-        table[CONFIRMED] = False
-    if tables == before:
-        return file
-    with suppress(reading.SiteError, UnicodeDecodeError):  # only the text of a valid file keeps its comments
-        reading.tables_in(file)
-        return texts.with_tables(file.decode(), tables).encode()
-    return texts.dumped(tables).encode()
 
 
 def _report_file(host: Host) -> Path:

@@ -141,5 +141,7 @@ def lines_of(report: Report) -> list[str]:
         f"Revoked clients: {', '.join(clients) or 'none'}",
         *(f"Turned off until you confirm it: [{table}] {where}" for table, where in report.unconfirmed.items()),
         "No link or PIN is sent to an email address until you or your directory have confirmed it.",
+        "The secrets and tokens in the last readable state count as exposed, also if this restore has undone them.",
+        "Never use any other password, key, PIN or token from the time of the break-in again: Watchword can't tell.",
     ]
     return [*map(one_line, lines)]

@@ -204,7 +204,7 @@ AlthoughRunningOption = Annotated[
 RecoveryKeyFilesOption = Annotated[
     RecoveryKeyFiles | None,
     typer.Option(
-        help="What to do with off-site copies that only the recovery key opens, if asked.", show_default=False
+        help="What to do with files that only the recovery key opens, which may be forged.", show_default=False
     ),
 ]
 

@@ -36,6 +36,7 @@ from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys, RecoveryKey, recipient_text
 from tools.backup import creation
 from tools.backup.receiving import target_of
+from tools.cluster.view import hashed_digest
 from tools.install import kit_offsite
 from tools.install.kit_file import Kit
 from tools.output import ExitCode, is_terminal
@@ -297,7 +298,8 @@ class Drill:
             if isinstance(answer, WatchwordError) or answer.cluster_id != restored.identity.cluster_id:
                 continue
             node, at = answer.node, restored.source
-            if node.HasField("digest_index") and node.digest_index == at.index and node.digest != at.running_digest:
+            differs = hashed_digest(node) != digest.hash_to_show(at.running_digest)
+            if node.HasField("digest_index") and node.digest_index == at.index and differs:
                 raise RestoreDiffers(f"the data of {endpoint} at entry {at.index} differs from the backup")
 
     def start(self, state: State) -> None:

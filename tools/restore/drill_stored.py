@@ -89,6 +89,8 @@ def drilled(request: Request, output: Output, now_ms: int, stored_index: int = 0
         prepared = prepare(request, Purpose.DRILL, output, now_ms)
     except DirectoryError as error:
         raise RestoreDiffers(error.problem, advice="check `watchword status`") from error
+    for each in prepared.warnings:
+        output.note(f"warning: {each}")
     if prepared.failures:
         raise RestoreDiffers(prepared.failures[0], advice="")
     if (reached := prepared.recovered.state.position.index) < stored_index:

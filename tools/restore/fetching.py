@@ -25,6 +25,7 @@ from cluster.node.errors import DataRefusedError
 from cluster.node.restore.histories import NO_CHOICE, Choice, History, Undecided, histories_of, in_order
 from cluster.node.restore.survey import origins_in
 from cluster.node.storage.replay import EVERYTHING, Until
+from cluster.state.core.digest import hash_to_show
 from datastore.archive import archive_name, parse_archive_name
 from datastore.archive_directory import ArchiveFile, list_archives, reach
 from datastore.backup_files import BackupFiles
@@ -43,7 +44,7 @@ IF_ADDED: Final = "if an intruder has added it, revoke the machines' account and
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """`recovery_key_files` is "use" or "skip". If it is empty, a file that only that key opens is an error.
+    """`recovery_key_files` is "use" or "skip". If it is empty, an off-site file that only that key opens is an error.
 
     With `since_ms`, all entries from that time on are wanted, in every history, and not only one state.
     """
@@ -275,7 +276,7 @@ class Fetching:
                 if piece is None:
                     return False
                 # A file that another machine has uploaded too takes no further room.
-                kept = unpacked.replace(self._unpacked / f"{(piece.end.digest or b'').hex()}-{member.name}")
+                kept = unpacked.replace(self._unpacked / f"{hash_to_show(piece.end.digest or b'').hex()}-{member.name}")
                 pieces.append(replace(piece, path=str(kept)))
             return True
         return False

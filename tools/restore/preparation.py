@@ -29,7 +29,7 @@ from datastore.recipients import OpeningKeys
 from tools.install.kits import CLIENT_PREFIX
 from tools.output import Output
 from tools.progress import Progress
-from tools.restore import from_offsite, memory, site_folder
+from tools.restore import from_offsite, memory, recovery_key_files, site_folder
 from tools.restore.fetching import Fetched, Wanted, trusted_keys
 from tools.restore.keys import Keys
 from tools.restore.report import LISTED_MAX
@@ -81,6 +81,7 @@ class Source:
     path: Path
     keys: OpeningKeys
     choice: Choice
+    files: BackupFiles
     fetched: Fetched | None = None  # for the off-site copies
 
 
@@ -94,7 +95,10 @@ def prepare(request: Request, purpose: Purpose, output: Output, now_ms: int) -> 
             memory.check(size, output, writes_node=purpose is Purpose.DRILL)
         output.note(f"Reading and verifying {request.source or 'the copies'}.")
         recovered = read(source, request)
-    warnings: list[str] = []
+    used = str(source.path / recovered.file) if source.fetched else recovered.file, *recovered.archives
+    warnings = recovery_key_files.warnings_about(used, source.keys, source.files)
+    if warnings and purpose is Purpose.RESTORE and not request.wanted.recovery_key_files:
+        recovery_key_files.ask_at_terminal(warnings[0], output)
     is_test = purpose in {Purpose.DRILL, Purpose.REHEARSAL}
     folder = site_folder.folder_of(recovered.state)
     if folder and recovered.kind == ARCHIVE:
@@ -103,7 +107,8 @@ def prepare(request: Request, purpose: Purpose, output: Output, now_ms: int) -> 
             warnings.append(f"the site's backup folder {folder} has later data; to keep it, restore from that folder")
     elif folder and not is_test:
         output.note(f"Looking for later data in {folder}.")
-        recovered, warnings = site_folder.compared_with(folder, recovered, request.keys.opening)
+        recovered, of_folder = site_folder.compared_with(folder, recovered, request.keys.opening)
+        warnings += of_folder
     if until.stamp_ms is not None and until.stamp_ms > now_ms:
         warnings.append("--at is in the future, so nothing is taken back; is its time zone right? Z means UTC")
     faults = [*_damage(recovered)]
@@ -122,18 +127,22 @@ def opened(request: Request, output: Output) -> Iterator[Source]:
     keys = request.keys
     wanted = replace(request.wanted, choice=replace(request.wanted.choice, cluster_id=keys.cluster_id))
     if request.source is not None:
-        yield Source(request.source, keys.opening, wanted.choice)
+        if wanted.recovery_key_files == "skip":
+            files = recovery_key_files.SkippingFiles(str(request.source), keys.opening)
+            yield Source(request.source, trusted_keys(keys.opening, wanted), wanted.choice, files)
+        else:
+            yield Source(request.source, keys.opening, wanted.choice, BackupFiles(request.source))
         return
     assert keys.kit is not None, "only a kit can fetch the off-site copies"
     with from_offsite.fetched(hosts.this_host(), keys.kit, keys.opening, wanted, output) as (folder, fetched):
         choice = replace(wanted.choice, incarnation=fetched.incarnation)
-        yield Source(folder, trusted_keys(keys.opening, wanted), choice, fetched)
+        yield Source(folder, trusted_keys(keys.opening, wanted), choice, BackupFiles(), fetched)
 
 
 def read(source: Source, request: Request) -> Recovered:
     """The state at the request's target, which is that of the keys' cluster."""
     with Progress("reading") as progress:
-        files, until = BackupFiles(source.path), request.wanted.until
+        files, until = source.files, request.wanted.until
         recovered = recover_source(files, source.path, source.keys, until, progress.count, source.choice)
     if source.fetched is not None:
         recovered = _with_fetched(recovered, source.fetched)
@@ -159,9 +168,9 @@ def read_period(
     since_ms, last_ms = request.wanted.since_ms or 0, request.wanted.until.stamp_ms or END_MS
     memory.check(memory.backup_bytes(source.path, source.choice, Until(stamp_ms=last_ms)), output, writes_node=False)
     output.note(f"Replaying the archive in {request.source or 'the copies'}.")
-    files, folder = BackupFiles(source.path), str(source.path)
+    files, folder = source.files, str(source.path)
     done = PeriodReplay(files, folder, source.keys, source.choice, since_ms, last_ms, check, new_observer).run()
-    warnings = []
+    warnings = recovery_key_files.warnings_about(done.used, source.keys, files)
     if problems := (*dict.fromkeys(done.problems), *(_skipped(source.fetched) if source.fetched else ())):
         warnings.append(f"a copy is missing or was skipped{_and_more(problems)}: {problems[0]}")
     if done.rivals:

@@ -101,7 +101,7 @@ def _conflict_in(asked: RestoreArguments) -> tuple[str, str] | None:
         return "--dir is missing", "add --dir NODE_DIR, or --kit FILE"
     if asked.kit is None and asked.source is None:
         return "SOURCE is missing", "name a backup, or a directory of backups"
-    if asked.source and (asked.stored_before_ms is not None or asked.recovery_key_files):
+    if asked.source and asked.stored_before_ms is not None:
         return "an option for off-site copies is given with SOURCE", "leave out one of them"
     if asked.is_packaged and (asked.directory or asked.keks or asked.recovery_key or asked.write_kek or asked.operator):
         advice = "leave out --dir, --kek, --recovery-key, --write-kek and --operator"

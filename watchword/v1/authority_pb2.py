@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cwatchword/v1/authority.proto\x12\x0cwatchword.v1\"\x93\x01\n\x11\x43\x65rtificateHolder\x12\x0e\n\x06holder\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x03 \x01(\t\x12)\n\x04step\x18\x04 \x01(\x0e\x32\x1b.watchword.v1.AuthorityStep\x12\x14\n\x0c\x63\x65rtificates\x18\x05 \x03(\x0c\x12\x0e\n\x06\x63hains\x18\x06 \x03(\x0c\":\n\x13GetAuthorityRequest\x12\x14\n\x0cwith_holders\x18\x01 \x01(\x08\x12\r\n\x05\x61\x66ter\x18\x02 \x01(\t\"\x89\x02\n\x14GetAuthorityResponse\x12)\n\x04step\x18\x01 \x01(\x0e\x32\x1b.watchword.v1.AuthorityStep\x12\x18\n\x10root_certificate\x18\x02 \x01(\x0c\x12\x16\n\x0ereplaced_roots\x18\x03 \x03(\x0c\x12,\n\x03own\x18\x04 \x01(\x0b\x32\x1f.watchword.v1.CertificateHolder\x12\x30\n\x07holders\x18\x05 \x03(\x0b\x32\x1f.watchword.v1.CertificateHolder\x12\x12\n\nnext_after\x18\x06 \x01(\t\x12\x0c\n\x04node\x18\x07 \x01(\t\x12\x12\n\nnode_roots\x18\x08 \x01(\x0c\"\xa1\x01\n\x14StepAuthorityRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12)\n\x04step\x18\x02 \x01(\x0e\x32\x1b.watchword.v1.AuthorityStep\x12\x18\n\x10root_certificate\x18\x03 \x01(\x0c\x12\x1b\n\x13issuing_certificate\x18\x04 \x01(\x0c\x12\x13\n\x0bissuing_key\x18\x05 \x01(\x0c\"\x17\n\x15StepAuthorityResponse\"\x84\x01\n\x13ReportHolderRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x18\n\x10root_certificate\x18\x02 \x01(\x0c\x12)\n\x04step\x18\x03 \x01(\x0e\x32\x1b.watchword.v1.AuthorityStep\x12\x14\n\x0c\x63\x65rtificates\x18\x04 \x03(\x0c\"\x16\n\x14ReportHolderResponse\"d\n\x14\x43\x65rtifyHolderRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x18\n\x10root_certificate\x18\x02 \x01(\x0c\x12\x0e\n\x06holder\x18\x03 \x01(\t\x12\x0e\n\x06\x63hains\x18\x04 \x03(\x0c\"\x17\n\x15\x43\x65rtifyHolderResponse*\x98\x01\n\rAuthorityStep\x12\x1e\n\x1a\x41UTHORITY_STEP_UNSPECIFIED\x10\x00\x12\x18\n\x14\x41UTHORITY_STEP_TRUST\x10\x01\x12\x19\n\x15\x41UTHORITY_STEP_SWITCH\x10\x02\x12\x19\n\x15\x41UTHORITY_STEP_RETIRE\x10\x03\x12\x17\n\x13\x41UTHORITY_STEP_DONE\x10\x04\x42\x1aZ\x18watchword/v1;watchwordv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cwatchword/v1/authority.proto\x12\x0cwatchword.v1\"\xae\x01\n\x11\x43\x65rtificateHolder\x12\x0e\n\x06holder\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x03 \x01(\t\x12)\n\x04step\x18\x04 \x01(\x0e\x32\x1b.watchword.v1.AuthorityStep\x12\x14\n\x0c\x63\x65rtificates\x18\x05 \x03(\x0c\x12\x0e\n\x06\x63hains\x18\x06 \x03(\x0c\x12\x19\n\x11has_no_recipients\x18\x07 \x01(\x08\":\n\x13GetAuthorityRequest\x12\x14\n\x0cwith_holders\x18\x01 \x01(\x08\x12\r\n\x05\x61\x66ter\x18\x02 \x01(\t\"\xa1\x02\n\x14GetAuthorityResponse\x12)\n\x04step\x18\x01 \x01(\x0e\x32\x1b.watchword.v1.AuthorityStep\x12\x18\n\x10root_certificate\x18\x02 \x01(\x0c\x12\x16\n\x0ereplaced_roots\x18\x03 \x03(\x0c\x12,\n\x03own\x18\x04 \x01(\x0b\x32\x1f.watchword.v1.CertificateHolder\x12\x30\n\x07holders\x18\x05 \x03(\x0b\x32\x1f.watchword.v1.CertificateHolder\x12\x12\n\nnext_after\x18\x06 \x01(\t\x12\x0c\n\x04node\x18\x07 \x01(\t\x12\x12\n\nnode_roots\x18\x08 \x01(\x0c\x12\x16\n\x0e\x61\x66ter_break_in\x18\t \x01(\x08\"\xeb\x01\n\x14StepAuthorityRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12)\n\x04step\x18\x02 \x01(\x0e\x32\x1b.watchword.v1.AuthorityStep\x12\x18\n\x10root_certificate\x18\x03 \x01(\x0c\x12\x1b\n\x13issuing_certificate\x18\x04 \x01(\x0c\x12\x13\n\x0bissuing_key\x18\x05 \x01(\x0c\x12\x16\n\x0e\x61\x66ter_break_in\x18\x06 \x01(\x08\x12\x30\n\trevisions\x18\x07 \x03(\x0b\x32\x1d.watchword.v1.CleanedRevision\"/\n\x0f\x43leanedRevision\x12\x0e\n\x06number\x18\x01 \x01(\r\x12\x0c\n\x04\x66ile\x18\x02 \x03(\x0c\"\x17\n\x15StepAuthorityResponse\"\x84\x01\n\x13ReportHolderRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x18\n\x10root_certificate\x18\x02 \x01(\x0c\x12)\n\x04step\x18\x03 \x01(\x0e\x32\x1b.watchword.v1.AuthorityStep\x12\x14\n\x0c\x63\x65rtificates\x18\x04 \x03(\x0c\"\x16\n\x14ReportHolderResponse\"d\n\x14\x43\x65rtifyHolderRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x18\n\x10root_certificate\x18\x02 \x01(\x0c\x12\x0e\n\x06holder\x18\x03 \x01(\t\x12\x0e\n\x06\x63hains\x18\x04 \x03(\x0c\"\x17\n\x15\x43\x65rtifyHolderResponse*\x98\x01\n\rAuthorityStep\x12\x1e\n\x1a\x41UTHORITY_STEP_UNSPECIFIED\x10\x00\x12\x18\n\x14\x41UTHORITY_STEP_TRUST\x10\x01\x12\x19\n\x15\x41UTHORITY_STEP_SWITCH\x10\x02\x12\x19\n\x15\x41UTHORITY_STEP_RETIRE\x10\x03\x12\x17\n\x13\x41UTHORITY_STEP_DONE\x10\x04\x42\x1aZ\x18watchword/v1;watchwordv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -32,24 +32,26 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'watchword.v1.authority_pb2'
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z\030watchword/v1;watchwordv1'
-  _globals['_AUTHORITYSTEP']._serialized_start=1000
-  _globals['_AUTHORITYSTEP']._serialized_end=1152
+  _globals['_AUTHORITYSTEP']._serialized_start=1174
+  _globals['_AUTHORITYSTEP']._serialized_end=1326
   _globals['_CERTIFICATEHOLDER']._serialized_start=47
-  _globals['_CERTIFICATEHOLDER']._serialized_end=194
-  _globals['_GETAUTHORITYREQUEST']._serialized_start=196
-  _globals['_GETAUTHORITYREQUEST']._serialized_end=254
-  _globals['_GETAUTHORITYRESPONSE']._serialized_start=257
-  _globals['_GETAUTHORITYRESPONSE']._serialized_end=522
-  _globals['_STEPAUTHORITYREQUEST']._serialized_start=525
-  _globals['_STEPAUTHORITYREQUEST']._serialized_end=686
-  _globals['_STEPAUTHORITYRESPONSE']._serialized_start=688
-  _globals['_STEPAUTHORITYRESPONSE']._serialized_end=711
-  _globals['_REPORTHOLDERREQUEST']._serialized_start=714
-  _globals['_REPORTHOLDERREQUEST']._serialized_end=846
-  _globals['_REPORTHOLDERRESPONSE']._serialized_start=848
-  _globals['_REPORTHOLDERRESPONSE']._serialized_end=870
-  _globals['_CERTIFYHOLDERREQUEST']._serialized_start=872
-  _globals['_CERTIFYHOLDERREQUEST']._serialized_end=972
-  _globals['_CERTIFYHOLDERRESPONSE']._serialized_start=974
-  _globals['_CERTIFYHOLDERRESPONSE']._serialized_end=997
+  _globals['_CERTIFICATEHOLDER']._serialized_end=221
+  _globals['_GETAUTHORITYREQUEST']._serialized_start=223
+  _globals['_GETAUTHORITYREQUEST']._serialized_end=281
+  _globals['_GETAUTHORITYRESPONSE']._serialized_start=284
+  _globals['_GETAUTHORITYRESPONSE']._serialized_end=573
+  _globals['_STEPAUTHORITYREQUEST']._serialized_start=576
+  _globals['_STEPAUTHORITYREQUEST']._serialized_end=811
+  _globals['_CLEANEDREVISION']._serialized_start=813
+  _globals['_CLEANEDREVISION']._serialized_end=860
+  _globals['_STEPAUTHORITYRESPONSE']._serialized_start=862
+  _globals['_STEPAUTHORITYRESPONSE']._serialized_end=885
+  _globals['_REPORTHOLDERREQUEST']._serialized_start=888
+  _globals['_REPORTHOLDERREQUEST']._serialized_end=1020
+  _globals['_REPORTHOLDERRESPONSE']._serialized_start=1022
+  _globals['_REPORTHOLDERRESPONSE']._serialized_end=1044
+  _globals['_CERTIFYHOLDERREQUEST']._serialized_start=1046
+  _globals['_CERTIFYHOLDERREQUEST']._serialized_end=1146
+  _globals['_CERTIFYHOLDERRESPONSE']._serialized_start=1148
+  _globals['_CERTIFYHOLDERRESPONSE']._serialized_end=1171
 # @@protoc_insertion_point(module_scope)

@@ -62,12 +62,15 @@ class CertificateHolder(_message.Message):
     STEP_FIELD_NUMBER: _builtins.int
     CERTIFICATES_FIELD_NUMBER: _builtins.int
     CHAINS_FIELD_NUMBER: _builtins.int
+    HAS_NO_RECIPIENTS_FIELD_NUMBER: _builtins.int
     holder: _builtins.str
     """Its identity without `watchword://CLUSTER/`, such as "client/vpn"."""
     name: _builtins.str
     address: _builtins.str
     """The client address of a node."""
     step: Global___AuthorityStep.ValueType
+    has_no_recipients: _builtins.bool
+    """After a break-in: the node has reported that it seals files for no recipient."""
     @_builtins.property
     def certificates(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """The old certificates (DER) that it has asked to have replaced. An agent also asks for those of its programs.
@@ -87,10 +90,11 @@ class CertificateHolder(_message.Message):
         step: Global___AuthorityStep.ValueType = ...,
         certificates: _abc.Iterable[_builtins.bytes] | None = ...,
         chains: _abc.Iterable[_builtins.bytes] | None = ...,
+        has_no_recipients: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "certificates", b"certificates", "chains", b"chains", "holder", b"holder", "name", b"name", "step", b"step"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "certificates", b"certificates", "chains", b"chains", "has_no_recipients", b"has_no_recipients", "holder", b"holder", "name", b"name", "step", b"step"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -132,6 +136,7 @@ class GetAuthorityResponse(_message.Message):
     NEXT_AFTER_FIELD_NUMBER: _builtins.int
     NODE_FIELD_NUMBER: _builtins.int
     NODE_ROOTS_FIELD_NUMBER: _builtins.int
+    AFTER_BREAK_IN_FIELD_NUMBER: _builtins.int
     step: Global___AuthorityStep.ValueType
     root_certificate: _builtins.bytes
     """In PEM: the new root, and those that it replaces."""
@@ -141,6 +146,8 @@ class GetAuthorityResponse(_message.Message):
     accepted with other roots may still be open.
     """
     node_roots: _builtins.bytes
+    after_break_in: _builtins.bool
+    """With the holders: a break-in is on record whose keys are not yet replaced."""
     @_builtins.property
     def replaced_roots(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]: ...
     @_builtins.property
@@ -160,10 +167,11 @@ class GetAuthorityResponse(_message.Message):
         next_after: _builtins.str = ...,
         node: _builtins.str = ...,
         node_roots: _builtins.bytes = ...,
+        after_break_in: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["own", b"own"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["holders", b"holders", "next_after", b"next_after", "node", b"node", "node_roots", b"node_roots", "own", b"own", "replaced_roots", b"replaced_roots", "root_certificate", b"root_certificate", "step", b"step"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_break_in", b"after_break_in", "holders", b"holders", "next_after", b"next_after", "node", b"node", "node_roots", b"node_roots", "own", b"own", "replaced_roots", b"replaced_roots", "root_certificate", b"root_certificate", "step", b"step"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -178,6 +186,8 @@ class StepAuthorityRequest(_message.Message):
     ROOT_CERTIFICATE_FIELD_NUMBER: _builtins.int
     ISSUING_CERTIFICATE_FIELD_NUMBER: _builtins.int
     ISSUING_KEY_FIELD_NUMBER: _builtins.int
+    AFTER_BREAK_IN_FIELD_NUMBER: _builtins.int
+    REVISIONS_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     step: Global___AuthorityStep.ValueType
     """TRUST begins a replacement, and abandons an unfinished one with another root."""
@@ -185,6 +195,12 @@ class StepAuthorityRequest(_message.Message):
     issuing_certificate: _builtins.bytes
     """With DONE only, in PEM. Send the key only when each node has said itself that it trusts the new root alone."""
     issuing_key: _builtins.bytes
+    after_break_in: _builtins.bool
+    """With DONE only, and required after a break-in. The step then also ends all links and sessions, and replaces the
+    file of each stored revision by one without backup recipients and confirmed destinations.
+    """
+    @_builtins.property
+    def revisions(self) -> _containers.RepeatedCompositeFieldContainer[Global___CleanedRevision]: ...
     def __init__(
         self,
         *,
@@ -193,14 +209,41 @@ class StepAuthorityRequest(_message.Message):
         root_certificate: _builtins.bytes = ...,
         issuing_certificate: _builtins.bytes = ...,
         issuing_key: _builtins.bytes = ...,
+        after_break_in: _builtins.bool = ...,
+        revisions: _abc.Iterable[Global___CleanedRevision] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["issuing_certificate", b"issuing_certificate", "issuing_key", b"issuing_key", "request_id", b"request_id", "root_certificate", b"root_certificate", "step", b"step"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_break_in", b"after_break_in", "issuing_certificate", b"issuing_certificate", "issuing_key", b"issuing_key", "request_id", b"request_id", "revisions", b"revisions", "root_certificate", b"root_certificate", "step", b"step"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___StepAuthorityRequest: _TypeAlias = StepAuthorityRequest  # noqa: Y015
+
+@_typing.final
+class CleanedRevision(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NUMBER_FIELD_NUMBER: _builtins.int
+    FILE_FIELD_NUMBER: _builtins.int
+    number: _builtins.int
+    @_builtins.property
+    def file(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
+        """The SHA-256 digests of the parts that Site.PutPart has stored."""
+
+    def __init__(
+        self,
+        *,
+        number: _builtins.int = ...,
+        file: _abc.Iterable[_builtins.bytes] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["file", b"file", "number", b"number"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CleanedRevision: _TypeAlias = CleanedRevision  # noqa: Y015
 
 @_typing.final
 class StepAuthorityResponse(_message.Message):

@@ -93,6 +93,7 @@ class NodeStatus(_message.Message):
     LAG_FIELD_NUMBER: _builtins.int
     DIGEST_FIELD_NUMBER: _builtins.int
     DIGEST_INDEX_FIELD_NUMBER: _builtins.int
+    DIGEST_IS_HASHED_FIELD_NUMBER: _builtins.int
     DATA_FILE_AGE_MS_FIELD_NUMBER: _builtins.int
     DATA_FILE_INDEX_FIELD_NUMBER: _builtins.int
     VERSION_FIELD_NUMBER: _builtins.int
@@ -126,6 +127,8 @@ class NodeStatus(_message.Message):
     digest: _builtins.bytes
     """The digest of all commands and results up to digest_index: 32 bytes. It is the same on all nodes at one index."""
     digest_index: _builtins.int
+    digest_is_hashed: _builtins.bool
+    """`digest` is only a one-way hash of the value that protects the archive. It is, once all nodes run 0.8.0 or later."""
     data_file_age_ms: _builtins.int
     data_file_index: _builtins.int
     version: _builtins.str
@@ -171,6 +174,7 @@ class NodeStatus(_message.Message):
         lag: _builtins.int | None = ...,
         digest: _builtins.bytes | None = ...,
         digest_index: _builtins.int | None = ...,
+        digest_is_hashed: _builtins.bool = ...,
         data_file_age_ms: _builtins.int | None = ...,
         data_file_index: _builtins.int | None = ...,
         version: _builtins.str = ...,
@@ -185,7 +189,7 @@ class NodeStatus(_message.Message):
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_applied_index", b"_applied_index", "_archive", b"_archive", "_clock_offset_ms", b"_clock_offset_ms", "_command_version", b"_command_version", "_commit_index", b"_commit_index", "_data_file_age_ms", b"_data_file_age_ms", "_data_file_index", b"_data_file_index", "_digest", b"_digest", "_digest_index", b"_digest_index", "_events_failing", b"_events_failing", "_heard_ms_ago", b"_heard_ms_ago", "_lag", b"_lag", "_last_index", b"_last_index", "_serving", b"_serving", "_synced_index", b"_synced_index", "_term", b"_term", "applied_index", b"applied_index", "archive", b"archive", "clock_offset_ms", b"clock_offset_ms", "command_version", b"command_version", "commit_index", b"commit_index", "data_file_age_ms", b"data_file_age_ms", "data_file_index", b"data_file_index", "digest", b"digest", "digest_index", b"digest_index", "events_failing", b"events_failing", "heard_ms_ago", b"heard_ms_ago", "lag", b"lag", "last_index", b"last_index", "serving", b"serving", "synced_index", b"synced_index", "term", b"term"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_applied_index", b"_applied_index", "_archive", b"_archive", "_clock_offset_ms", b"_clock_offset_ms", "_command_version", b"_command_version", "_commit_index", b"_commit_index", "_data_file_age_ms", b"_data_file_age_ms", "_data_file_index", b"_data_file_index", "_digest", b"_digest", "_digest_index", b"_digest_index", "_events_failing", b"_events_failing", "_heard_ms_ago", b"_heard_ms_ago", "_lag", b"_lag", "_last_index", b"_last_index", "_serving", b"_serving", "_synced_index", b"_synced_index", "_term", b"_term", "address", b"address", "applied_index", b"applied_index", "archive", b"archive", "clock_offset_ms", b"clock_offset_ms", "command_version", b"command_version", "commit_index", b"commit_index", "data_file_age_ms", b"data_file_age_ms", "data_file_index", b"data_file_index", "digest", b"digest", "digest_index", b"digest_index", "events_failing", b"events_failing", "heard_ms_ago", b"heard_ms_ago", "id", b"id", "lag", b"lag", "last_index", b"last_index", "location", b"location", "member_id", b"member_id", "peer_address", b"peer_address", "problems", b"problems", "role", b"role", "serving", b"serving", "synced_index", b"synced_index", "term", b"term", "version", b"version", "voter", b"voter"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_applied_index", b"_applied_index", "_archive", b"_archive", "_clock_offset_ms", b"_clock_offset_ms", "_command_version", b"_command_version", "_commit_index", b"_commit_index", "_data_file_age_ms", b"_data_file_age_ms", "_data_file_index", b"_data_file_index", "_digest", b"_digest", "_digest_index", b"_digest_index", "_events_failing", b"_events_failing", "_heard_ms_ago", b"_heard_ms_ago", "_lag", b"_lag", "_last_index", b"_last_index", "_serving", b"_serving", "_synced_index", b"_synced_index", "_term", b"_term", "address", b"address", "applied_index", b"applied_index", "archive", b"archive", "clock_offset_ms", b"clock_offset_ms", "command_version", b"command_version", "commit_index", b"commit_index", "data_file_age_ms", b"data_file_age_ms", "data_file_index", b"data_file_index", "digest", b"digest", "digest_index", b"digest_index", "digest_is_hashed", b"digest_is_hashed", "events_failing", b"events_failing", "heard_ms_ago", b"heard_ms_ago", "id", b"id", "lag", b"lag", "last_index", b"last_index", "location", b"location", "member_id", b"member_id", "peer_address", b"peer_address", "problems", b"problems", "role", b"role", "serving", b"serving", "synced_index", b"synced_index", "term", b"term", "version", b"version", "voter", b"voter"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__applied_index: _TypeAlias = _typing.Literal["applied_index"]  # noqa: Y015
     _WhichOneofArgType__applied_index: _TypeAlias = _typing.Literal["_applied_index", b"_applied_index"]  # noqa: Y015

@@ -20,6 +20,7 @@ from cluster.node.backup.inventory import Inventory
 from cluster.node.backup.period_watch import PeriodWatch, Restorable
 from cluster.node.backup.pieces import Point, points_of
 from cluster.node.backup.problems import WorkProblems
+from cluster.node.backup.recipients import permitted_recipients, problem_with
 from cluster.node.backup.schedule import BackupSchedule
 from cluster.node.backup.sharing import Folder, Sharing
 from cluster.node.configuration.options import BackupOptions
@@ -42,6 +43,7 @@ if TYPE_CHECKING:
 TICK_S: Final = 0.25
 PAUSE_S: Final = 0.001
 BEHIND: Final = "archive_behind"  # a problem in `watchword status`
+IGNORED: Final = "recipients_ignored"  # likewise
 BEHIND_S: Final = 30.0
 STAMP_SEARCH_ENTRIES: Final = 64  # a new leader's first entry has no timestamp, but one of the next entries has
 
@@ -71,11 +73,17 @@ class BackupStatus:
 class NodeLog:
     """A node's log and state, for the archiver (`AppliedLog`) and the schedule (`StateSource`).
 
-    Belongs to the loop; no method waits.
+    Belongs to the loop; no method waits. Worker threads seal their files for `recipients`, so these are updated
+    whenever data is handed out.
     """
 
-    def __init__(self, consensus: Consensus) -> None:
+    def __init__(self, consensus: Consensus, configured: Sequence[str] = ()) -> None:
         self._consensus = consensus
+        self._configured = {word: parse_recipient("backups.recipients", word) for word in configured}
+        self.update_recipients()
+
+    def update_recipients(self) -> None:
+        self.recipients = tuple(self._configured[it] for it in permitted_recipients(self.state, [*self._configured]))
 
     @property
     def leads(self) -> bool:
@@ -102,6 +110,7 @@ class NodeLog:
         return self._consensus.state.running_digest
 
     def applied_after(self, index: int) -> Sequence[JournalEntry]:
+        self.update_recipients()
         return self._consensus.journal.between(index, self.applied_index)
 
     def stamp_after(self, index: int) -> int | None:
@@ -130,6 +139,7 @@ class NodeLog:
         self._consensus.own_proposals.submit(command, f"archive-{command.KIND}", settled)
 
     def freeze(self) -> Snapshot:
+        self.update_recipients()
         return self._consensus.state.snapshot()
 
     def hold_lease(self, name: str, ttl_ms: int, answered: Callable[[int | None], None]) -> None:
@@ -151,12 +161,11 @@ class AutomaticBackups:
     def __init__(self, consensus: Consensus, options: BackupOptions, path: str, log: FilteringBoundLogger) -> None:
         self.options = options
         self._consensus = consensus
-        self._node_log = NodeLog(consensus)
+        self._node_log = NodeLog(consensus, options.recipients)
         self._wall_ms, self._monotonic = consensus.clock.wall_ms, consensus.clock.monotonic
-        recipients = tuple(parse_recipient("backups.recipients", word) for word in options.recipients)
 
         def keys() -> KeyRing:
-            return replace(consensus.keys, recipients=recipients)
+            return replace(consensus.keys, recipients=self._node_log.recipients)
 
         def pause() -> None:
             time.sleep(PAUSE_S)
@@ -244,6 +253,8 @@ class AutomaticBackups:
             self._tick()
 
     def _tick(self) -> None:
+        self._node_log.update_recipients()  # a merge reads the files of other nodes
+        self._consensus.observation.problems.set(IGNORED, problem_with(self._node_log.state, self.options.recipients))
         self._archiver.tick()
         self._schedule.tick(self._archiver.seen, wanted=self._archiver.wants_backup)
         if (seen := self._archiver.seen) is not None and not self._archiver.is_stopped and self._node_log.trusts_clock:
@@ -297,3 +308,4 @@ class AutomaticBackups:
             worker.close(wait=False)
         self._archive_problems.close()
         self._backup_problems.close()
+        self._consensus.observation.problems.clear(IGNORED)

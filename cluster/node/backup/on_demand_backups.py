@@ -12,14 +12,12 @@ import asyncio
 import os
 import shutil
 import time
-import tomllib
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, TypeVar
 
-import msgspec
 from structlog.typing import FilteringBoundLogger
 
 from cluster.node.backup.token_export import KIND, SCHEMA, TokenExport
@@ -193,16 +191,6 @@ class OnDemandBackups:
         )
         self._log.info("backup_made", index=at.index, size_bytes=view.size_bytes, recipients=list(view.recipient_ids))
         return FinishedBackup(view, file)
-
-
-def recipients_in(site_file: bytes) -> list[str]:
-    """The site's recipients. If they are invalid, no machine has taken the file, and backups go on without them."""
-    try:
-        named = msgspec.convert(tomllib.loads(site_file.decode())["backups"]["recipients"], list[str])
-        _parse_recipients(named)
-    except (ValueError, RecursionError, KeyError, TypeError, msgspec.ValidationError, NoRecipient):
-        return []
-    return named[: limits.BACKUP_RECIPIENTS_MAX]
 
 
 def _parse_recipients(recipients: Sequence[str]) -> tuple[Recipient, ...]:

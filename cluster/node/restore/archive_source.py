@@ -168,6 +168,15 @@ def _recovered(
         newest if holding.archives or newest > backup.index else None,  # a backup alone does not tell what followed it
         passed_over=tuple(problem for problem in problems if not problem.endswith(_AFTER_MOMENT)),
         later=later,
+        archives=applied_archives(holding, copy),
+    )
+
+
+def applied_archives(holding: Holding, copy: StateCopy) -> tuple[str, ...]:
+    """The paths of the archive files that have entries between the copy's backup and its present state."""
+    after, last = copy.summary.position.index, copy.state.position.index
+    return tuple(
+        each.path for each in holding.archives if max(each.first_index, after + 1) <= min(each.last_index, last)
     )
 
 

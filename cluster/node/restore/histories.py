@@ -14,6 +14,7 @@ from typing import Final
 
 from cluster.node.backup.pieces import Line, Piece, Point
 from cluster.node.storage.replay import EVERYTHING, Until
+from cluster.state.core.digest import hash_to_show
 from cluster.state.members.records import Origin
 from datastore.header import incarnation_name
 
@@ -91,7 +92,7 @@ def histories_of(incarnation: History, pieces: Sequence[Piece]) -> list[History]
             written_ms = max(filter(None, (last.end.stamp_ms, None if found else incarnation.written_ms)), default=None)
             found.append(replace(incarnation, began_ms=began_ms, written_ms=written_ms, pieces=joined, line=line))
     if len(found) > 1:
-        return [replace(each, branch=(each.pieces[0].end.digest or b"")[:3].hex()) for each in found]
+        return [replace(each, branch=hash_to_show(each.pieces[0].end.digest or b"")[:3].hex()) for each in found]
     return found or [incarnation]
 
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final, Generic, Protocol, TypeVar
 
 from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError, NodeError
-from cluster.node.restore.archive_source import apply_archives, histories_in, no_good_backup
+from cluster.node.restore.archive_source import applied_archives, apply_archives, histories_in, no_good_backup
 from cluster.node.restore.histories import Choice, History, Undecided, is_rival, named
 from cluster.node.restore.state_copy import StateCopy, ignore, read_copy
 from cluster.node.storage.replay import EVERYTHING, Until
@@ -47,6 +47,7 @@ class Replayed(Generic[ObserverT]):
     missing: list[tuple[int, int]] = field(default_factory=list)
     covered: list[tuple[int, int]] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
+    used: set[str] = field(default_factory=set)  # the paths of the files that were replayed
     rivals: list[str] = field(default_factory=list)  # the histories between which a restore would have to choose
     refusal: NodeError | DatastoreError | None = None  # why the last unusable backup was skipped
 
@@ -155,6 +156,8 @@ class PeriodReplay(Generic[ObserverT]):
                     continue
                 found.problems.append(error.problem)
                 return False
+            finally:
+                found.used.update((copy.path, *applied_archives(holding, copy)))
             return holding.reach(copy.state.position.index) > copy.state.position.index
 
     def _leave_out(self, path: str) -> None:

@@ -75,7 +75,7 @@ def restored_in_memory(recovered: Recovered, plan: Plan, random: Random, now_ms:
         operator = operators(recovered.state)[plan.operator], certificate
     made = begin_incarnation(recovered, member, plan.incarnation, plan.options, random, now_ms, operator)
     if plan.new_keys is not None:
-        made = replace(made, state=rekey(made.state, plan.new_keys), with_former_keys=made.state)
+        made = replace(made, state=rekey(made.state, plan.new_keys, recovered.later), with_former_keys=made.state)
     return made
 
 

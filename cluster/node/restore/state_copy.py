@@ -34,6 +34,7 @@ class Recovered:
     - `later` has the use of tokens after the target, if the target is not the latest.
     - `unrecognized` names the files in a folder that are neither backups nor archive files.
     - `hiding` names those of them that are renamed files of this cluster, with changes that the restore should have.
+    - `archives` are the paths of the archive files whose entries were applied to `file`.
     - `summary` is that of the file, if the source is a single one.
     """
 
@@ -49,6 +50,7 @@ class Recovered:
     unrecognized: tuple[str, ...] = ()
     hiding: tuple[str, ...] = ()
     summary: DataFileSummary | None = None
+    archives: tuple[str, ...] = ()
 
     @property
     def entries_left_out(self) -> int | None:

@@ -4,9 +4,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
 from typing import Final
 
+from cluster.services.break_in import remaining
 from cluster.services.rules.applications import Application, Options, application_of
 from cluster.state.apply import State
-from cluster.state.break_in import exposure
 from cluster.state.break_in.exposure import Item
 from cluster.state.break_in.records import Kind
 from cluster.state.challenges.records import PROOF_OF
@@ -35,14 +35,14 @@ def without_method(
 ) -> list[str]:
     """The applications at which the user has a method now, and has none afterward, from some network or at some time.
 
-    Recovery codes and bypasses run out, so they don't count as a method that remains. Neither do passkeys and phones
-    that await their review, since they may be the intruder's.
+    Recovery codes and bypasses run out, so they don't count as a method that remains. Neither do exposed tokens that
+    stay for now, nor passkeys and phones that await their review, since the intruder may have them.
     """
     if all(each.kind is Kind.PINS for each in retired):
         return []
     key, now_ms, draft = user_id.encode(), state.position.stamp_ms, state.draft()
-    left = exposure.of_user(state, key, now_ms)
-    for each in (*retired, *(each for each in left if each.kind is Kind.PASSKEYS)):
+    left = remaining.of_user(state, key)
+    for each in left:
         draft.delete(TOKENS, each.name.encode())
     working = working_factors.methods(draft, key, now_ms, slack_ms=working_factors.SET_UP_MS)
     lasting = {Proof.PASSKEY, *(PROOF_OF[each] for each in working)}

@@ -52,10 +52,7 @@ def of_owner(state: State, break_in: BreakIn, owner: bytes) -> tuple[str, list[I
     """The owner's user name, and what is left to do there."""
     letter, key = owner[:1], owner[1:]
     if letter == USER and state.packed(USERS, key) is not None:
-        return key.decode(), [
-            *exposure.of_user(state, key, state.position.stamp_ms),
-            *_store_apps(state, break_in, key),
-        ]
+        return key.decode(), of_user(state, key)
     if letter == DELETED and (deleted := state.read(DELETED_USERS, key)):
         return deleted.user_id, exposure.of_deleted(break_in, deleted)
     if letter == STOCK and (token_id := state.read(SERIAL_NUMBERS, key)):
@@ -63,6 +60,12 @@ def of_owner(state: State, break_in: BreakIn, owner: bytes) -> tuple[str, list[I
         if token and not token.user_id and exposure.is_old(break_in, token.created_ms):
             return "", [Item(Kind.HARDWARE, token_id)]
     return "", []
+
+
+def of_user(state: State, key: bytes) -> list[Item]:
+    if (break_in := exposure.open_break_in(state)) is None:
+        return []
+    return [*exposure.of_user(state, key, state.position.stamp_ms), *_store_apps(state, break_in, key)]
 
 
 def _store_apps(state: State, break_in: BreakIn, key: bytes) -> Iterator[Item]:

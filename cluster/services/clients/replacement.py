@@ -8,10 +8,13 @@ from grpc import aio
 
 from cluster.services.clients.authority import Authority, UnusableRequest
 from cluster.services.core.gate import current_caller
+from cluster.services.core.refusals import check
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.roles import AUDIT
 from cluster.state.apply import State
+from cluster.state.break_in import new_keys
+from cluster.state.break_in.commands import FinishNewKeys
 from cluster.state.clients import authority
 from cluster.state.clients.commands import CertifyHolder, ReportHolder, StepAuthority
 from cluster.state.clients.records import IssuingKey, Step
@@ -41,6 +44,7 @@ class AuthorityAdministration(cluster_pb2_grpc.ClusterServicer):
             return response
         if state.roles_of(caller).isdisjoint(AUDIT):
             raise invalid("with_holders", "needs the role operator or auditor")
+        response.after_break_in = new_keys.are_due(state)
         member_id, response.node_roots = self._trust()
         response.node, size, latest = authority.NODE + member_id, 0, authority.replacement(state)
         for path, name, since_ms in sorted(authority.holders(state, state.position.stamp_ms)):
@@ -70,6 +74,12 @@ class AuthorityAdministration(cluster_pb2_grpc.ClusterServicer):
                 self._authority.check_issuing(IssuingKey(command.private_key, command.certificate, command.root))
         except UnusableRequest as unusable:
             raise invalid("root_certificate", str(unusable)) from None
+        if command.step is Step.DONE:
+            if request.after_break_in:
+                files = tuple(sorted((each.number, tuple(each.file)) for each in request.revisions))
+                command = FinishNewKeys(Step.DONE, command.root, command.certificate, command.private_key, files)
+            await self._gateway.fresh(context)
+            check(self._gateway.trial(command))  # even a refused command would bring the key into the log
         await self._gateway.change(command, request.request_id, context)
         return messages.StepAuthorityResponse()
 
@@ -116,7 +126,13 @@ def report_command(request: messages.ReportHolderRequest) -> ReportHolder:
 def _holder_message(state: State, path: str) -> messages.CertificateHolder:
     holder = authority.holder_of(state, path)
     step = messages.AuthorityStep.ValueType(holder.step)
-    return messages.CertificateHolder(holder=path, step=step, certificates=holder.certificates, chains=holder.chains)
+    return messages.CertificateHolder(
+        holder=path,
+        step=step,
+        certificates=holder.certificates,
+        chains=holder.chains,
+        has_no_recipients=holder.has_no_recipients,
+    )
 
 
 def _step(number: int) -> Step:

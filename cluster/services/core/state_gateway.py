@@ -15,6 +15,7 @@ from cluster.services.errors import CallError, ErrorKind
 from cluster.services.members.trials import refuse_in_trial
 from cluster.services.roles import is_allowed, not_allowed
 from cluster.state.apply import State
+from cluster.state.break_in.exposure import open_break_in
 from cluster.state.core import codec, features
 from cluster.state.core.commands import Barrier, Command, Passkey
 from cluster.state.core.names import STAFF_USER
@@ -103,7 +104,9 @@ class StateGateway:
         )
 
     def _session_for(self, command: Command, client: str) -> bytes:
-        if command.ACCESS.passkey is not Passkey.FOR_ACCESS or not client.split("/", 3)[-1].startswith(STAFF_USER):
+        if not command.ACCESS.console or not client.split("/", 3)[-1].startswith(STAFF_USER):
+            return b""
+        if command.ACCESS.passkey is not Passkey.FOR_ACCESS and open_break_in(self.state) is None:
             return b""
         return current_caller().session if self.state.identity.command_version >= features.SESSION_IN_ENVELOPE else b""
 

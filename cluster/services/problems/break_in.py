@@ -1,21 +1,29 @@
-"""The problem that counts what is left to do after a break-in."""
+"""The problems after a break-in: the work that is left to do, and a missing recovery kit."""
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Final
 
 from cluster.services.break_in import remaining
 from cluster.services.core.slices import in_slices
 from cluster.state.apply import State
 from cluster.state.break_in import exposure
-from cluster.state.break_in.records import BreakIn
+from cluster.state.break_in.records import BREAK_IN, BreakIn
+from cluster.state.core.store import SINGLE
+from cluster.state.site.records import KIT
 from watchword.break_in import summary_of
 from watchword.problems import warning
 from watchword.v1.problems_pb2 import SiteProblem
 
 WAIT_S: Final = 1.0
 SLOWER_WHEN_DONE: Final = 20  # work can return, for example with a deleted user who is restored
+
+
+def missing_kit(state: State) -> Iterator[SiteProblem]:
+    """This is no part of the recovery's list, so that `break-in accept` doesn't end it."""
+    if (break_in := state.read(BREAK_IN, SINGLE)) and break_in.needs_kit and not state.count(KIT):
+        yield warning("kit_missing", "no recovery kit opens the backups since the break-in; run: watchword kit create")
 
 
 class BreakInProblem:

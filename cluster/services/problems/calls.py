@@ -13,7 +13,7 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.problems import destinations, floating, front_ends, host_name, own_accounts
 from cluster.services.problems.applications import without_password
-from cluster.services.problems.break_in import BreakInProblem
+from cluster.services.problems.break_in import BreakInProblem, missing_kit
 from cluster.services.problems.listing import Listing, all_problems
 from cluster.services.site.file_facts import WebFacts, web_facts_in
 from cluster.services.site.site import Context
@@ -76,7 +76,7 @@ class SiteWithProblems(SiteWithBreakIn):
         status, state, of_file = self._source.cluster_status(), self._gateway.state, [*self._of_file]
         of_file += host_name.problems(self._web.address, state.settings, found)
         of_file += own_accounts.problems(self._own_accounts, state)
-        of_file += self._break_in.problems()
+        of_file += (*self._break_in.problems(), *missing_kit(state))
         if status.quorum:  # otherwise this node may be the one that is cut off from the machines
             of_file += self._lasting(found)
         if upgrades.takes_options_of_0_5(state):  # until then, there is no fix

@@ -1,11 +1,13 @@
-"""The commands for the recovery from a break-in. Only an operator's certificate may propose them."""
+"""The commands for the recovery from a break-in. No console session and no API key may propose them."""
 
 from enum import StrEnum
 
 from cluster.state.break_in.records import Kind
+from cluster.state.clients.commands import StepAuthority
 from cluster.state.core.answers import AnswerType
 from cluster.state.core.commands import Command, Effect, allow
 from cluster.state.core.records import Role
+from cluster.state.site.records import Parts
 
 
 class Step(StrEnum):
@@ -31,6 +33,24 @@ class ChangeBreakIn(Command, frozen=True):
     kind: Kind | None = None
     entries: tuple[tuple[str, str], ...] = ()
     version: str = ""
+
+
+class ReportNoRecipients(Command, frozen=True):
+    """The calling node reports that it seals files for no recipient, during the replacement with this new root."""
+
+    KIND = 1420
+    SINCE = 12
+    ACCESS = allow(proposer="node/")
+    root: bytes
+
+
+class FinishNewKeys(StepAuthority, frozen=True):
+    """Ends the authority's replacement after a stolen disk. `files` has each revision's number and clean file."""
+
+    KIND = 1421
+    SINCE = 12
+    ACCESS = allow(Role.OPERATOR)
+    files: tuple[tuple[int, Parts], ...] = ()
 
 
 class Also(StrEnum):

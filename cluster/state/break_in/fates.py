@@ -15,6 +15,7 @@ class Fate(Enum):
     """The fates that leave no work of their own to the operator."""
 
     REKEYED = auto()  # `rekey` replaces the keys in them, or revokes them
+    CLEANED = auto()  # `clean_site` empties them, also in a running cluster
     EMPTIED = auto()  # `rekey` empties them
     ENDED = auto()  # every restore empties them
     HELD = auto()  # their emails wait for the review of the address
@@ -35,11 +36,11 @@ TABLES_BY_FATE: Final[Mapping[Fate | tuple[Kind, ...], str]] = {
     (Kind.PINS,): "pins",
     (Kind.STORE_APPS,): "store_app_key",
     Fate.REKEYED: "app_devices break_in connectors permanent_ids request_key site_needs",
-    # Otherwise nodes would trust the root of an unfinished replacement of the authority, the kit's recipient and the
-    # kept secrets would return, and acknowledgments could hide warnings about the intruder's changes. The index of
-    # applications has positions in the site file, and the next revision brings a new one.
-    Fate.EMPTIED: """acknowledgments application_index authority_holders authority_replacement barred_nodes
-        break_in_users machines recovery_kit site_kept_secrets site_uploads""",
+    Fate.CLEANED: "application_index recovery_kit site_uploads",
+    # Otherwise nodes would trust the root of an unfinished replacement of the authority, the kept secrets would return,
+    # and acknowledgments could hide warnings about the intruder's changes.
+    Fate.EMPTIED: """acknowledgments authority_holders authority_replacement barred_nodes break_in_users machines
+        site_kept_secrets""",
     Fate.ENDED: """activations browsers bypasses challenges compared comparison continuations disconnect_sweeps
         disconnects failover failure_budgets invitations join_codes links machine_reports member_reports own_access
         backup_request reached sessions spent transfers user_challenges web_sessions""",

@@ -3,49 +3,39 @@
 Apply calls `follow` after every command, so no handler can forget it.
 """
 
-from typing import Any, Final
+from typing import Any
 
 from msgspec.structs import replace
 
-from cluster.state.app.commands import IssueActivation
-from cluster.state.app.records import ACTIVATIONS
-from cluster.state.break_in import exposure, replacing, reviews, site_secrets
-from cluster.state.break_in.records import ADDRESSES, BREAK_IN, RECOVERIES, BreakIn, Kind
-from cluster.state.clients.records import ISSUING_KEY
+from cluster.state.break_in import callers, exposure, new_keys, replacing
+from cluster.state.break_in.records import ADDRESSES, BREAK_IN, RECOVERIES, Kind
 from cluster.state.core import expiring
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads
-from cluster.state.core.results import Code, Event, Refused, Result
+from cluster.state.core.results import Event, Result
 from cluster.state.core.store import SINGLE, Table, Transaction
 from cluster.state.mail.commands import FinishMail, Outcome
 from cluster.state.mail.records import MAILS
-from cluster.state.members import key_rotation
 from cluster.state.rules.records import DIRECTORY_REPORTS
-from cluster.state.sessions import sessions
 from cluster.state.sessions.commands import ConfirmOwnPhone
 from cluster.state.sessions.records import LINKS
-from cluster.state.sign_in.commands import ChangePin, IssueBypass, IssueRecoveryCodes, SetPin
-from cluster.state.sign_in.records import BYPASSES, PINS
-from cluster.state.staff import console
-from cluster.state.tokens.commands import AddToken, AssignToken
+from cluster.state.sign_in.commands import ChangePin
+from cluster.state.sign_in.records import PINS
 from cluster.state.tokens.records import TOKENS, TokenStatus
 from cluster.state.users.commands import PutUser, RestoreUser
 from cluster.state.users.records import NOBODY, USER_DETAILS
 
-# With these commands, staff in the console and API keys can get a method of a user into their own hands.
-_SUPPLYING: Final = (AddToken, AssignToken, IssueActivation, IssueBypass, IssueRecoveryCodes, SetPin)
-
 
 def follow(before: Reads, transaction: Transaction, command: Command, result: Result, context: Context) -> Result:
-    """`before` is the state before the command. FAILED_PRECONDITION: `proof_exposed`, `review_pending`."""
-    if (break_in := before.read(BREAK_IN, SINGLE)) is None or isinstance(command, RestoreUser):
+    """`before` is the state before the command. It has the refusals of `callers.check` and `new_keys.follow`."""
+    if (break_in := before.read(BREAK_IN, SINGLE)) is None:
         return result
-    if doubt := _doubt_about_caller(before, context):
-        if isinstance(command, _SUPPLYING):
-            raise Refused(Code.FAILED_PRECONDITION, doubt)
-    elif not break_in.keys_ms and not break_in.is_accepted:
-        _follow_keys(transaction, break_in, result, context)
-    elif not isinstance(command, PutUser) or not command.lease or Kind.SITE in break_in.confirmed:
+    is_trusted = callers.check(before, transaction, command, context)
+    if isinstance(command, RestoreUser):
+        return result
+    if new_keys.are_due(before):
+        new_keys.follow(transaction, break_in, result, context)
+    elif is_trusted and (not isinstance(command, PutUser) or not command.lease or Kind.SITE in break_in.confirmed):
         _trust_addresses(before, transaction, command, context)
         _trust_pins(before, transaction, command, result, context)
     events = [
@@ -55,39 +45,8 @@ def follow(before: Reads, transaction: Transaction, command: Command, result: Re
     return replace(result, events=(*result.events, *events)) if events else result
 
 
-def _doubt_about_caller(reads: Reads, context: Context) -> str:
-    """Why the caller may be the intruder, or an empty string.
-
-    API keys outlast a new authority, and are reviewed with the staff. For the console, the log names only the staff
-    member, so any of that member's open sessions counts.
-    """
-    if context.is_api_key and (break_in := exposure.open_break_in(reads)) and Kind.STAFF not in break_in.confirmed:
-        return "review_pending"
-    own = () if context.person is None else console.confirmed_sessions(reads, context.person, context.now_ms)
-    return "proof_exposed" if any(exposure.is_exposed(reads, each) for each in own) else ""
-
-
 def _written(transaction: Transaction, table: Table[Any]) -> list[bytes]:
     return sorted(key for (name, key), packed in transaction.writes.items() if name == table.name and packed)
-
-
-def _follow_keys(transaction: Transaction, break_in: BreakIn, result: Result, context: Context) -> None:
-    """The authority counts only after the key-encryption key, since the old one would reveal it in the next backup."""
-    is_exchanged = any(each.kind == "kek_exchanged" for each in result.events)
-    if is_exchanged and key_rotation.rotation(transaction).asked_ms >= break_in.recorded_ms:
-        transaction.write(BREAK_IN, SINGLE, replace(break_in, has_new_kek=True))
-    if not break_in.has_new_kek or not _written(transaction, ISSUING_KEY):
-        return
-    transaction.write(BREAK_IN, SINGLE, replace(break_in, keys_ms=reviews.next_stamp(transaction, context.now_ms)))
-    site_secrets.note_exposed(transaction, transaction)
-    # The thief could issue these until now. They are short-lived, so they end here, as they do in a restore.
-    for key in transaction.keys(BYPASSES):
-        transaction.delete(BYPASSES, key)
-    for key in transaction.keys(ACTIVATIONS):
-        if activation := transaction.read(ACTIVATIONS, key):
-            own = sessions.access_of(transaction, activation.user_id)
-            sessions.write_access(transaction, activation.user_id, replace(own, activations=()))
-            transaction.delete(ACTIVATIONS, key)
 
 
 def _earlier_keys(command: Command, key: bytes) -> tuple[bytes, ...]:

@@ -40,6 +40,9 @@ class BreakIn(Record, frozen=True):
     keys_ms: int = 0  # when the certificate authority became new as well; until then, the intruder learns every secret
     confirmed: tuple[Kind, ...] = ()  # of REVIEWED_AS_A_WHOLE
     is_accepted: bool = False  # an operator has accepted whatever was left
+    # `new_keys` sets these two, and they outlast the break-in.
+    limits_recipients: bool = False  # nodes seal only for the recipients in the site file
+    needs_kit: bool = False  # the site had a recovery kit, which became useless
 
     @property
     def stamp(self) -> int:
@@ -56,6 +59,6 @@ class Recovery(Record, frozen=True):
     retiring: tuple[str, ...] = ()  # the tokens and the PIN that are deleted once the setup link has been sent
 
 
-BREAK_IN: Final = Table("break_in", BreakIn)  # at most one record, under the key SINGLE
+BREAK_IN: Final = Table("break_in", BreakIn, later_fields=2)  # at most one record, under the key SINGLE
 RECOVERIES: Final = Table("break_in_users", Recovery, of_user=RESTORED, revoked=KEPT)
 EXPOSED_VALUES: Final = Table("break_in_values", bool)  # by the digests of the site's secrets from before the new keys

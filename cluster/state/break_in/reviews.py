@@ -11,11 +11,14 @@ from cluster.state.break_in.commands import ChangeBreakIn, Step
 from cluster.state.break_in.fates import tables_of
 from cluster.state.break_in.records import BREAK_IN, REVIEWED_AS_A_WHOLE, REVIEWED_BY_USER, BreakIn, Kind
 from cluster.state.clients import connectors
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, TABLES, Table, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.rules.records import DIRECTORY_REPORTS
+from cluster.state.sessions import links, sessions
+from cluster.state.sessions.records import LINKS, SESSIONS
 
 ENTRIES_MAX: Final = 100  # in one command
 
@@ -28,18 +31,33 @@ def change_break_in(transaction: Transaction, command: ChangeBreakIn, context: C
     if command.step is Step.RECORD:
         earlier = exposure.open_break_in(transaction)  # its passkeys may still await their review
         began_ms = min(command.began_ms, earlier.began_ms) if earlier else command.began_ms
-        transaction.write(BREAK_IN, SINGLE, BreakIn(next_stamp(transaction, context.now_ms), began_ms))
+        record = BreakIn(next_stamp(transaction, context.now_ms), began_ms)
+        if last := transaction.read(BREAK_IN, SINGLE):
+            record = replace(record, limits_recipients=last.limits_recipients, needs_kit=last.needs_kit)
+        transaction.write(BREAK_IN, SINGLE, record)
         return context.changed("break_in_changed", f"record {began_ms}")
     if command.step is Step.CONFIRM:
         return _confirm(transaction, command, context)
     break_in = existing(transaction)
     if command.step is Step.ACCEPT:
+        if context.command_version >= features.CLEAN_RECOVERY:
+            _end_exposed_access(transaction)
         transaction.write(BREAK_IN, SINGLE, replace(break_in, is_accepted=True))
         return context.changed("break_in_changed", "accept")
     if command.began_ms > break_in.recorded_ms:
         raise Refused(Code.INVALID_ARGUMENT, "began_ms")
     transaction.write(BREAK_IN, SINGLE, replace(break_in, began_ms=command.began_ms))
     return context.changed("break_in_changed", f"began {command.began_ms}")
+
+
+def _end_exposed_access(transaction: Transaction) -> None:
+    """No list shows these links and sessions, and without the open break-in they would have their full rights."""
+    for key in transaction.keys(LINKS):
+        if (link := transaction.read(LINKS, key)) and exposure.is_exposed(transaction, link):
+            links.end(transaction, link.user_id)
+    for key in transaction.keys(SESSIONS):
+        if session := transaction.read(SESSIONS, key):
+            sessions.end_those(transaction, session.user_id, lambda _, each: exposure.is_exposed(transaction, each))
 
 
 def next_stamp(reads: Reads, now_ms: int) -> int:

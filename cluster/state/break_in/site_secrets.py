@@ -51,13 +51,21 @@ def note_exposed(reads: Reads, transaction: Transaction) -> None:
         for key in reads.keys(table):
             if secret := reads.read(table, key):
                 for value in _values(reads, key.decode(), secret):
-                    transaction.write(EXPOSED_VALUES, _digest(value), True)
+                    note_value(transaction, value)
     if store_app_key := reads.read(STORE_APP_KEY, SINGLE):
-        transaction.write(EXPOSED_VALUES, _digest(store_app_key), True)
+        note_value(transaction, store_app_key)
+
+
+def note_value(transaction: Transaction, value: bytes) -> None:
+    transaction.write(EXPOSED_VALUES, _digest(value), True)
+
+
+def is_noted(reads: Reads, value: bytes) -> bool:
+    return reads.packed(EXPOSED_VALUES, _digest(value)) is not None
 
 
 def is_known(reads: Reads, break_in: BreakIn, value: bytes) -> bool:
-    return not break_in.keys_ms or reads.packed(EXPOSED_VALUES, _digest(value)) is not None
+    return not break_in.keys_ms or is_noted(reads, value)
 
 
 def is_exposed(reads: Reads, break_in: BreakIn, name: str, secret: Secret) -> bool:

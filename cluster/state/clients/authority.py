@@ -72,10 +72,10 @@ def step_authority(transaction: Transaction, command: StepAuthority, context: Co
     before = _current(transaction, command.root)
     if command.step <= before.step:
         return RESULT_OK
-    nodes = _nodes(transaction)
-    if command.step > before.step + 1 or any(each.step < before.step for each in nodes):
+    reports = nodes(transaction)
+    if command.step > before.step + 1 or any(each.step < before.step for each in reports):
         raise Refused(Code.FAILED_PRECONDITION, "authority_pending")
-    if not all(each.chains or each.step >= Step.SWITCH for each in nodes):
+    if not all(each.chains or each.step >= Step.SWITCH for each in reports):
         raise Refused(Code.FAILED_PRECONDITION, "authority_pending")
     if command.step is Step.DONE:
         _finish(transaction, command, context)
@@ -136,7 +136,7 @@ def certify_holder(transaction: Transaction, command: CertifyHolder, context: Co
     """Pass new certificates on to a holder. FAILED_PRECONDITION: `authority_changed`, `authority_pending`."""
     if _current(transaction, command.root).step is Step.DONE:
         raise Refused(Code.FAILED_PRECONDITION, "authority_changed")
-    if any(each.step < Step.TRUST for each in _nodes(transaction)):  # such a node would refuse the new certificate
+    if any(each.step < Step.TRUST for each in nodes(transaction)):  # such a node would refuse the new certificate
         raise Refused(Code.FAILED_PRECONDITION, "authority_pending")
     holder = holder_of(transaction, command.holder)
     if not holder.certificates:
@@ -159,7 +159,7 @@ def _current(reads: Reads, root: bytes) -> Replacement:
     return found
 
 
-def _nodes(reads: Reads) -> list[Holder]:
+def nodes(reads: Reads) -> list[Holder]:
     return [holder_of(reads, NODE + key.decode()) for key in reads.keys(MEMBERS)]
 
 

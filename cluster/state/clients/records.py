@@ -110,6 +110,7 @@ class Holder(Record, frozen=True):
     step: Step = Step.NONE
     certificates: tuple[bytes, ...] = ()  # the old ones that it wants replaced, in DER
     chains: tuple[bytes, ...] = ()  # the new ones, in PEM
+    has_no_recipients: bool = False  # of a node: see `break_in.new_keys`
 
 
 class Connector(Record, frozen=True):
@@ -126,5 +127,5 @@ CONNECTORS: Final = Table("connectors", Connector, later_fields=1)  # by the nam
 ROLES: Final = Table("roles", Roles, unpacked=True, later_fields=2)  # the clients, by identity
 LEASES: Final = Table("leases", Lease)  # by the lease's name
 REPLACEMENT: Final = Table("authority_replacement", Replacement)  # at most one, under SINGLE
-HOLDERS: Final = Table("authority_holders", Holder)
+HOLDERS: Final = Table("authority_holders", Holder, later_fields=1)
 ISSUING_KEY: Final = Table("issuing_key", IssuingKey, single=True)

@@ -26,6 +26,11 @@ def extend(
     return chain.digest()
 
 
+def hash_to_show(running: bytes) -> bytes:
+    """What people and programs may see of a digest. The digest itself would let them forge the next archive file."""
+    return sha256(b"watchword shown digest\0" + running).digest()
+
+
 def reincarnated(previous: bytes, incarnation_counter: int, incarnation_id: str) -> bytes:
     """The digest with which a restored cluster starts. No other incarnation can have it."""
     chain = sha256(previous)

@@ -115,3 +115,5 @@ SITE_OPTIONS_AFTER_0_7: Final = 12  # the site file may have options that releas
 BLIND_ANSWERS: Final = 12  # no answer tells a right code or PIN from a wrong one unless the guess counts
 NEW_METHOD_NOTICES: Final = 12  # an enrolled user is told of each new method, whoever has added it
 UNDONE_DEPARTURES: Final = 12  # a user who is permitted again is no longer disconnected
+CLEAN_RECOVERY: Final = 12  # after a break-in, exposed callers have a short list, and new keys remove old readers
+HASHED_DIGESTS: Final = 12  # a node's status has only a hash of the running digest

@@ -97,6 +97,14 @@ class RaiseVersion(Command, frozen=True):
     command_version: int
 
 
+class RaiseWithNewKeys(RaiseVersion, frozen=True):
+    """Also replaces the nodes' data keys, which earlier releases gave to the recipients of every archive file."""
+
+    KIND = 1422
+    SINCE = 12
+    ACCESS = allow(proposer="node/")
+
+
 class RotateKeys(Command, frozen=True):
     """Asks every node to create a new data key. With `kek_id`, the cluster also switches to that key-encryption key.
 

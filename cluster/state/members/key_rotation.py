@@ -66,6 +66,13 @@ def finish_key_exchange(transaction: Transaction, command: FinishKeyExchange, co
     return context.changed("kek_exchanged", after.kek_id)
 
 
+def replace_data_keys(transaction: Transaction, context: Context) -> None:
+    """Have every node draw a new data key. The second step of an unfinished exchange does that anyway."""
+    if not (before := rotation(transaction)).previous_kek_id:
+        after = replace(before, number=before.number + 1, asked_by=context.client_short, asked_ms=context.now_ms)
+        transaction.write(KEY_ROTATIONS, SINGLE, after)
+
+
 def rotation(reads: Reads) -> KeyRotation:
     """The latest rotation; number 0 if there was none."""
     return reads.read(KEY_ROTATIONS, SINGLE) or BEFORE_THE_FIRST

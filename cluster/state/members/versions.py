@@ -16,8 +16,8 @@ from cluster.state.core.records import COMMAND_VERSION_MAX, Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.members import origins
-from cluster.state.members.commands import RaiseVersion, ReportMember
+from cluster.state.members import key_rotation, origins
+from cluster.state.members.commands import RaiseVersion, RaiseWithNewKeys, ReportMember
 from cluster.state.members.membership import members_of, own_member, reports_of
 from cluster.state.members.records import (
     KEK_ID_BYTES_MAX,
@@ -67,7 +67,7 @@ def report_member(transaction: Transaction, command: ReportMember, context: Cont
     return Result(Code.OK, events=origins.announce(transaction, members_of(transaction)[member_id].name, context))
 
 
-@handles(RaiseVersion)
+@handles(RaiseVersion, RaiseWithNewKeys)
 def raise_version(transaction: Transaction, command: RaiseVersion, context: Context) -> Result:
     """Raise the cluster's command version.
 
@@ -90,6 +90,8 @@ def raise_version(transaction: Transaction, command: RaiseVersion, context: Cont
         raise Refused(Code.FAILED_PRECONDITION, "version_rise_held")
     transaction.write(IDENTITY, SINGLE, replace(identity, command_version=wanted))
     machines.allow_new_services(transaction, identity.command_version, wanted)
+    if isinstance(command, RaiseWithNewKeys):
+        key_rotation.replace_data_keys(transaction, context)
     return context.changed("cluster_version_raised", str(wanted))
 
 

@@ -28,19 +28,19 @@ def remember(transaction: Transaction, token: Token, context: Context) -> None:
     if transaction.count(DELETED_TOKENS) < REMEMBERED_MAX:
         break_in = exposure.open_break_in(transaction)
         record = True if break_in is None or exposure.is_old(break_in, token.created_ms) else break_in.stamp
-        transaction.write(DELETED_TOKENS, _key(token.secret), record)
+        transaction.write(DELETED_TOKENS, key_of(token.secret), record)
 
 
 def was_deleted(reads: Reads, secret: bytes) -> bool:
     """Whether a token with this secret was ever deleted."""
-    return reads.packed(DELETED_TOKENS, _key(secret)) is not None
+    return reads.packed(DELETED_TOKENS, key_of(secret)) is not None
 
 
 def date_for(reads: Reads, secret: bytes, now_ms: int) -> int:
     """The creation time for a new token. A secret from before a break-in stays exposed when it is imported again."""
-    break_in, record = exposure.open_break_in(reads), reads.read(DELETED_TOKENS, _key(secret))
+    break_in, record = exposure.open_break_in(reads), reads.read(DELETED_TOKENS, key_of(secret))
     return min(now_ms, break_in.stamp) if break_in and record not in {None, break_in.stamp} else now_ms
 
 
-def _key(secret: bytes) -> bytes:
+def key_of(secret: bytes) -> bytes:
     return sha256(b"watchword deleted token\0" + secret).digest()[:KEY_BYTES]

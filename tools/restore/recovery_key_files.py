@@ -1,0 +1,62 @@
+"""Files that only the recovery key opens. Its public half is no secret, so anybody may have sealed such a file."""
+
+import os
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import Final
+
+from cluster.node.errors import DataRefusedError
+from datastore.backup_files import BackupFiles
+from datastore.errors import DatastoreError
+from datastore.header import header_of
+from datastore.recipients import OpeningKeys
+from tools.output import Output
+from tools.prompt import confirmed, is_interactive
+
+NAMES_SHOWN: Final = 3
+
+
+class SkippingFiles(BackupFiles):
+    """Lists a folder without these files, for `--recovery-key-files skip`.
+
+    A header may lie, so read the other files without the recovery key.
+    """
+
+    def __init__(self, named: str | None, keys: OpeningKeys) -> None:
+        super().__init__(named)
+        self._keys, self.skipped = keys, set[str]()
+
+    def list(self, directory: str) -> list[str]:
+        names = super().list(directory)
+        for name in names:
+            with suppress(DatastoreError):
+                ids = {*header_of(self, os.path.join(directory, name)).kek_ids} & {*self._keys.ids}
+                if ids and ids.isdisjoint(each.id for each in self._keys.keks):
+                    self.skipped.add(name)
+        return [each for each in names if each not in self.skipped]
+
+
+def warnings_about(used: Iterable[str], keys: OpeningKeys, files: BackupFiles) -> list[str]:
+    """`used` are the paths of the files that the result rests on. A recovery key alone gets no warning."""
+    if isinstance(files, SkippingFiles) and files.skipped:
+        return [f"files that only the recovery key opens were skipped: {_listed(files.skipped)}"]
+    if not keys.keks or not (unproven := keys.opened_by_recovery_key.intersection(used)):
+        return []
+    advice = (
+        "that is expected only if you replaced the key-encryption key after this kit was created; otherwise restore or"
+        " search with --recovery-key-files skip"
+    )
+    return [f"files that only the recovery key opens are needed, and may be forged: {_listed(unproven)}; {advice}"]
+
+
+def ask_at_terminal(warning: str, output: Output) -> None:
+    """Raises DataRefusedError if the operator declines."""
+    if is_interactive():
+        output.note(f"warning: {warning}")
+        if not confirmed("Use these files?", yes=False):
+            raise DataRefusedError("nothing was restored; use a newer kit, or add --recovery-key-files skip")
+
+
+def _listed(paths: Iterable[str]) -> str:
+    names = sorted(map(os.path.basename, paths))
+    return ", ".join(names[:NAMES_SHOWN]) + (f" and {len(names) - NAMES_SHOWN:,} more" if names[NAMES_SHOWN:] else "")
