@@ -6,6 +6,7 @@ a temporary file, and only those of the backups are in memory.
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import IO, NamedTuple
 
 import msgspec
@@ -34,6 +35,10 @@ class Copies:
     def bundles(self, after_index: int, or_after_s: float = float("inf")) -> list[Stored]:
         """The bundles whose names claim a later entry, or a later time."""
         return [it.stored for it in self._bundles() if it.said.last > after_index or it.said.created_s > or_after_s]
+
+    def ends(self) -> Iterator[tuple[int, int]]:
+        """The last entry and the time in milliseconds that each name claims."""
+        return ((each.said.last, each.said.created_s * 1000) for each in chain(self.backups, self._bundles()))
 
     def _bundles(self) -> Iterator[Copy]:
         self.spool.seek(0)

@@ -3,10 +3,11 @@
 from cluster.node.backup import periods
 from cluster.node.backup.readings import Readings
 from cluster.node.backup.schedule import BackupSchedule
+from cluster.node.restore import damage
 from datastore import archive_directory, retention
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
-from tools.restore import drill_stored, preparation
+from tools.restore import drill_stored
 
 TRUE = "what is said about backups, a restore delivers"
 _MONTHS = "months.py::test_months[2]"
@@ -49,7 +50,7 @@ _ROWS = (
     ),
     (
         "renamed_files_pass",
-        preparation._damage,
+        damage.describe_damage,
         "recovered.hiding",
         "()",
         "preparation.py::test_renamed_files_fail_the_tests_and_warn_a_restore",

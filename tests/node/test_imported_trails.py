@@ -18,12 +18,13 @@ from datastore.files import RealFiles
 from tests.support.node.trails import open_trail
 from tests.support.state.fixtures import CLUSTER_ID, START_MS, new_state
 from tests.support.state.restored import restore
-from tools.audit.importing import Importer
+from tools.audit.importing import Importer, import_trails
 from tools.cluster import history
 from tools.cluster.history import Found, joined
 from tools.nodes.last_trail import LastTrail, only_at
 from tools.output import Output
 from tools.restore.trails import carry_over
+from watchword.errors import NotFound
 from watchword.v1.events_pb2 import ReadEventsRequest
 
 STATE, LAST = new_state(), 40
@@ -168,3 +169,10 @@ async def test_a_trace_reads_more_events_than_one_answer_holds(tmp_path, monkeyp
     parts = [each async for each in history.in_parts(ask, node, request)]
     assert [event for each in parts for event in each.events] == (await ask(node, request)).events
     assert not any(each.missing for each in parts)
+
+
+async def test_a_refused_import_names_its_cause(tmp_path):
+    (file,) = (write(tmp_path / "b", [2, 3]) / "events").iterdir()
+    file.write_bytes(file.read_bytes().replace(b"\n", b"\r\n"))
+    with pytest.raises(NotFound, match="first line is damaged"):
+        await import_trails(None, str(tmp_path / "b"), write(tmp_path / "a", [4]))

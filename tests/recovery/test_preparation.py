@@ -7,9 +7,13 @@ import shutil
 import pytest
 
 from cluster.node.errors import DataRefusedError
+from cluster.node.restore.directory_check import check_directory
 from cluster.node.storage.replay import Until
+from cluster.state.restored_state import Options
+from datastore.backup_files import BackupFiles
 from datastore.files import RealFiles
-from datastore.keys import key_text, write_kek_file
+from datastore.keys import KeyRing, key_text, new_kek, write_kek_file
+from datastore.recipients import new_recovery_key
 from tests.recovery.aging_site import HOUR, AgingSite
 from tools.main import run
 from tools.output import Output
@@ -31,6 +35,10 @@ def prepared(site, purpose, source=None, **until):
     return prepare(request, purpose, Output(), site.now_ms)
 
 
+def is_verified(site):
+    return all(each.ok for each in check_directory(BackupFiles(), str(site.share), site.kits[0][1].opening))
+
+
 @pytest.mark.parametrize("is_encrypted", [False, True])
 def test_renamed_files_fail_the_tests_and_warn_a_restore(site, is_encrypted):
     for number, each in enumerate(site.files(".archive")[-2:]):
@@ -40,6 +48,7 @@ def test_renamed_files_fail_the_tests_and_warn_a_restore(site, is_encrypted):
             each.rename(site.share / f"FILE{number}.CHK")
     warnings = prepared(site, Purpose.RESTORE).warnings
     assert "were renamed" in "".join(warnings), "the renamed files are ignored"
+    assert not is_verified(site)
     for purpose in (Purpose.DRILL, Purpose.REHEARSAL):
         assert prepared(site, purpose).failures == warnings
     assert prepared(site, Purpose.REHEARSAL, stamp_ms=site.now_ms).failures == warnings
@@ -53,6 +62,7 @@ def test_other_files_fail_nothing(site):
     for name in ("router.backup", f"._{site.files('.backup')[-1].name}", f"{site.files('.archive')[-1].name}.sha256"):
         (site.share / name).write_bytes(bytes(99))
     assert not prepared(site, Purpose.DRILL).failures
+    assert is_verified(site)
 
 
 def test_an_old_recovery_point_fails_a_rehearsal_unless_it_was_asked_for(site):
@@ -60,8 +70,35 @@ def test_an_old_recovery_point_fails_a_rehearsal_unless_it_was_asked_for(site):
     assert not prepared(site, Purpose.REHEARSAL).failures
     site.clock.seconds += 10
     assert "2 h old" in "".join(prepared(site, Purpose.REHEARSAL).failures)
-    assert not prepared(site, Purpose.REHEARSAL, stamp_ms=site.now_ms).failures
+    assert not prepared(site, Purpose.REHEARSAL, stamp_ms=site.now_ms - 10_000).failures
     assert not prepared(site, Purpose.REHEARSAL, site.files(".backup")[0]).failures
+    assert is_verified(site)
+
+
+def test_a_missed_time_fails_a_rehearsal_unless_the_site_was_off(site):
+    at_ms = site.now_ms + 3000 * HOUR
+    assert not prepared(site, Purpose.REHEARSAL, stamp_ms=at_ms).failures, "the present is earlier"
+    site.wait(4 * HOUR)
+    assert not prepared(site, Purpose.REHEARSAL, stamp_ms=at_ms).failures
+    assert "the site was off" in prepared(site, Purpose.RESTORE, stamp_ms=at_ms).warnings[0]
+    for each in site.files(".archive"):
+        each.unlink()
+    (warning,) = prepared(site, Purpose.RESTORE, stamp_ms=at_ms).warnings
+    assert "before --at, although" in warning
+    assert prepared(site, Purpose.REHEARSAL, stamp_ms=at_ms).failures == (warning,)
+
+
+@pytest.mark.parametrize("is_last", [True, False])
+def test_a_backup_from_the_future_under_former_keys_blocks_no_restore(site, is_last):
+    site.nodes[0]._archiver._directory.write_backup(site.state.snapshot(), site.now_ms + 9000 * HOUR)
+    site.wait(0 if is_last else HOUR)
+    recovered = prepared(site, Purpose.RESTORE).recovered
+    site.ring, site.recovery_key = KeyRing.generate(new_kek(os.urandom), os.urandom), new_recovery_key(os.urandom)
+    site.begin_from(recovered, Options())
+    site.kits.clear()
+    site._make_kit()
+    site.wait(HOUR if is_last else 10 * HOUR)
+    assert prepared(site, Purpose.RESTORE).recovered.identity == site.identity
 
 
 def test_a_kit_of_a_former_authority_is_refused_by_all(site):

@@ -60,8 +60,8 @@ def print_archives(session: Session, found: list[dict[str, Any]]) -> None:
 def verify(session: Session, directory: Directory, kek: KekOption = None) -> int:
     """Check that the cluster can be restored from a directory.
 
-    Reads all files, checks for gaps between them, and applies the archives to the newest backup. Older files that
-    need a former key are only counted.
+    Reads all files, checks for gaps between them, and reads the latest state as a restore does. It fails on the damage
+    that fails a drill, and never on the files' age. Older files that need a former key are only counted.
 
     Exit codes: 0 if the files are intact and a backup covers any gap; 1 if a file is damaged or missing; 2 for a usage
     error; 3 for a wrong key; 4 if the files are from a newer release.

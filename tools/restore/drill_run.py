@@ -35,6 +35,7 @@ from datastore.datafile import DataFileSummary, Identity, state_digest
 from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys, RecoveryKey, recipient_text
 from tools.backup import creation
+from tools.backup.default_folder import folder_in_site_file
 from tools.backup.receiving import target_of
 from tools.cluster.view import hashed_digest
 from tools.install import kit_offsite
@@ -222,7 +223,7 @@ class Drill:
         async def ask() -> tuple[Path | None, bool, list[GetStatusResponse]]:
             async with self._session.client(endpoint=asked.endpoint) as client:
                 await drill_stored.check_own_history(client)
-                folder = asked.source or await drill_stored.site_folder(client)
+                folder = asked.source or await folder_in_site_file(client)
                 is_copy = asked.keys.kit is not None and await drill_stored.is_elsewhere(client, asked.source)
                 return folder, is_copy, await drill_stored.statuses_of(client)
 

@@ -15,7 +15,7 @@ from cluster.node.restore.histories import Choice
 from cluster.node.restore.state_copy import Recovered
 from cluster.services.problems.comparisons import AHEAD
 from datastore.header import incarnation_name
-from frontends.site import reading
+from tools.backup.default_folder import folder_in_site_file
 from tools.output import Output
 from tools.restore.drill_steps import RestoreDiffers
 from tools.restore.preparation import Purpose, Request, prepare
@@ -40,15 +40,9 @@ def running(incarnation: Incarnation) -> Choice:
     return Choice(incarnation_name(incarnation.counter, incarnation.id), is_running=True)
 
 
-async def site_folder(client: Client) -> Path | None:
-    """The site file's folder for backups; None if it names none."""
-    named = reading.parsed((await client.get_site()).file).get("backups", {}).get("directory")
-    return Path(named) if named else None
-
-
 async def is_elsewhere(client: Client, source: Path | None) -> bool:
     """Whether a folder was named that is not the site file's, such as a copy of it."""
-    own = source and await site_folder(client)
+    own = source and await folder_in_site_file(client)
     return source is not None and own is not None and await asyncio.to_thread(_differ, source, own)
 
 

@@ -22,7 +22,7 @@ from agent.offsite.listing import Copies, Copy, by_incarnation
 from agent.offsite.store import Store
 from cluster.node.backup.pieces import Piece, archive_piece, backup_piece
 from cluster.node.errors import DataRefusedError
-from cluster.node.restore.histories import NO_CHOICE, Choice, History, Undecided, histories_of, in_order
+from cluster.node.restore.histories import NO_CHOICE, Choice, History, Undecided, histories_of, in_order, last_named
 from cluster.node.restore.survey import origins_in
 from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.core.digest import hash_to_show
@@ -190,7 +190,10 @@ class Fetching:
         incarnation = History(self._cluster_id, said.counter, said.prefix)
         if (newest := self._newest(own)) is None:
             needs_key = any(each.stored in self._with_other_key for each in own.backups)
-            return [replace(incarnation, began_ms=own.first_ms, written_ms=own.last_ms, needs_key=needs_key)]
+            last = last_named(own.ends(), self._wanted.choice)
+            return [
+                replace(incarnation, began_ms=own.first_ms, written_ms=last[1] if last else None, needs_key=needs_key)
+            ]
         backups = [it.piece for it in (newest, *map(self._backup, _out_of_order(own))) if it is not None]
         if said.counter > 1:
             incarnation = replace(incarnation, origins=origins_in(self._files, backups, self._trusted))

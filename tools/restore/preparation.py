@@ -14,9 +14,10 @@ from cluster.node.certificates.checks import check_authority
 from cluster.node.configuration.options import BackupOptions
 from cluster.node.errors import CertificateError, DataRefusedError, DirectoryError
 from cluster.node.restore.archive_source import ARCHIVE
+from cluster.node.restore.damage import and_more, describe_damage
 from cluster.node.restore.histories import Choice
 from cluster.node.restore.period import END_MS, ObserverT, PeriodReplay, Replayed
-from cluster.node.restore.source import BACKUP, recover_source
+from cluster.node.restore.source import BACKUP, NODE, recover_source
 from cluster.node.restore.state_copy import Recovered, StateCopy
 from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.apply import State
@@ -87,8 +88,8 @@ class Source:
 
 def prepare(request: Request, purpose: Purpose, output: Output, now_ms: int) -> Prepared:
     """Read the source and judge it. Changes nothing. Raises NodeError, DatastoreError and WatchwordError."""
-    until = request.wanted.until
-    with opened(request, output) as source:
+    until, choice = request.wanted.until, replace(request.wanted.choice, now_ms=now_ms)
+    with opened(replace(request, wanted=replace(request.wanted, choice=choice)), output) as source:
         if purpose in {Purpose.DRY_RUN, Purpose.DRILL}:  # these run beside a node
             has_later_state = purpose is Purpose.DRY_RUN and (until != EVERYTHING or not is_folder(source.path))
             size = memory.backup_bytes(source.path, source.choice, until) * (1 + has_later_state)
@@ -111,9 +112,10 @@ def prepare(request: Request, purpose: Purpose, output: Output, now_ms: int) -> 
         warnings += of_folder
     if until.stamp_ms is not None and until.stamp_ms > now_ms:
         warnings.append("--at is in the future, so nothing is taken back; is its time zone right? Z means UTC")
-    faults = [*_damage(recovered)]
+    faults = [*describe_damage(recovered)]
     if purpose is not Purpose.DRILL:  # a drill compares the copies with the running cluster instead
-        faults += _outdated(recovered, request.wanted, now_ms)
+        was_off = recovered.has_next_entry or (recovered.kind == NODE and bool(recovered.entries_left_out))
+        (warnings if was_off else faults).extend(_check_age(recovered, request.wanted, now_ms, was_off=was_off))
     if is_test:
         return Prepared(recovered, tuple(warnings), tuple(faults))
     if not request.is_after_break_in:  # that restore ends the access of all kits
@@ -172,7 +174,7 @@ def read_period(
     done = PeriodReplay(files, folder, source.keys, source.choice, since_ms, last_ms, check, new_observer).run()
     warnings = recovery_key_files.warnings_about(done.used, source.keys, files)
     if problems := (*dict.fromkeys(done.problems), *(_skipped(source.fetched) if source.fetched else ())):
-        warnings.append(f"a copy is missing or was skipped{_and_more(problems)}: {problems[0]}")
+        warnings.append(f"a copy is missing or was skipped{and_more(problems)}: {problems[0]}")
     if done.rivals:
         warnings.append(f"{', '.join(done.rivals)} ran side by side; to see only one, add --from-incarnation ID")
     return done, warnings
@@ -211,33 +213,26 @@ def _with_fetched(recovered: Recovered, fetched: Fetched) -> Recovered:
     )
 
 
-def _damage(recovered: Recovered) -> Iterator[str]:
-    if skipped := recovered.passed_over:
-        yield (
-            f"a copy was skipped{_and_more(skipped)}: {skipped[0]}; check the storage and the keys, and replace"
-            " damaged files or move them elsewhere"
-        )
-    if hiding := recovered.hiding:
-        yield (
-            f"later changes are missing, because files of this cluster were renamed: {hiding[0]}{_and_more(hiding)};"
-            " find out what has renamed them, and bring them back under their own names"
-        )
+def _check_age(recovered: Recovered, wanted: Wanted, now_ms: int, *, was_off: bool) -> Iterator[str]:
+    """Compare the recovery point with --at, or with the present.
 
-
-def _and_more(items: tuple[str, ...]) -> str:
-    return f" (and {len(items) - 1:,} more)" if len(items) > 1 else ""
-
-
-def _outdated(recovered: Recovered, wanted: Wanted, now_ms: int) -> Iterator[str]:
-    """An operator who has named a time or a file expects old data."""
-    if wanted.until != EVERYTHING or wanted.stored_before_ms is not None or recovered.kind == BACKUP:
+    Without --at, an operator who has named a file, an entry or a time of storage expects old data.
+    """
+    at_ms, is_limited = wanted.until.stamp_ms, wanted.stored_before_ms is not None or recovered.kind == BACKUP
+    if wanted.until.index is not None or (at_ms is None and is_limited):
         return
     named = site_folder.backups_table(recovered.state).get("schedule_s")
     every_ms = 1000 * (named if isinstance(named, int) else BackupOptions().schedule_s)
-    if (age_ms := now_ms - recovered.state.position.stamp_ms) > SCHEDULES_MAX * every_ms:
+    target_ms = now_ms if at_ms is None else min(at_ms, now_ms)
+    if (age_ms := target_ms - recovered.state.position.stamp_ms) <= SCHEDULES_MAX * every_ms:
+        return
+    what = f"the recovery point is {duration(age_ms)} {'old' if target_ms == now_ms else 'before --at'}"
+    if was_off:
+        yield f"{what}, because the site was off in between; no change is missing"
+    else:
         yield (
-            f"the recovery point is {duration(age_ms)} old, although the site makes a backup every"
-            f" {duration(every_ms)}; if the site has run since then, this source lacks its latest copies"
+            f"{what}, although the site makes a backup every {duration(every_ms)}; if the site has run since then,"
+            " this source lacks its latest copies"
         )
 
 

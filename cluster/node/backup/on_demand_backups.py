@@ -20,6 +20,7 @@ from typing import Final, TypeVar
 
 from structlog.typing import FilteringBoundLogger
 
+from cluster.node.backup.directory import CLOCK_DIFFERENCE_MS_MAX
 from cluster.node.backup.token_export import KIND, SCHEMA, TokenExport
 from cluster.node.consensus.consensus import Consensus
 from cluster.node.offload import WorkerThread, run_in
@@ -160,6 +161,8 @@ class OnDemandBackups:
         keys = replace(ring, active=new_data_key(self._random, ring.active.number), recipients=recipients)
         path = self._generations.temporary_path(f"backup-{self._random(NAME_BYTES).hex()}")
         created_ms = self._wall_ms()
+        if abs(created_ms - at.stamp_ms) > CLOCK_DIFFERENCE_MS_MAX:  # the request has just added an entry
+            created_ms = at.stamp_ms
 
         def pause() -> None:
             self._pause(PAUSE_S)

@@ -130,7 +130,7 @@ def histories_in(
     files: Files, listing: Listing, keys: Opens, choice: Choice
 ) -> tuple[dict[History, Holding], list[str]]:
     """The cluster's histories with their files, and the problems of its unreadable backups. Raises Undecided."""
-    surveyed = survey(files, listing.holdings, keys)
+    surveyed = survey(files, listing.holdings, keys, choice)
     holdings = {each: surveyed[each] for each in of_cluster([*surveyed], choice)}
     return holdings, [error.problem for path, error in listing.unreadable if _may_belong(path, holdings)]
 
@@ -168,6 +168,7 @@ def _recovered(
         newest if holding.archives or newest > backup.index else None,  # a backup alone does not tell what followed it
         passed_over=tuple(problem for problem in problems if not problem.endswith(_AFTER_MOMENT)),
         later=later,
+        has_next_entry=holding.reach(copy.state.position.index) > copy.state.position.index,
         archives=applied_archives(holding, copy),
     )
 

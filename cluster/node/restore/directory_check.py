@@ -3,6 +3,7 @@
 1. Every backup and every archive file is verified.
 2. Archive files that overlap must hold equal entries.
 3. The restore's code applies the entries after each incarnation's newest good backup.
+4. If all that is in order, each cluster's latest state is read as a drill reads it, which also notices renamed files.
 """
 
 from __future__ import annotations
@@ -12,12 +13,15 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
-from cluster.node.errors import DataRefusedError
-from cluster.node.restore.archive_source import apply_archives
+from cluster.node.errors import DataRefusedError, DirectoryError
+from cluster.node.restore.archive_source import apply_archives, from_archive
+from cluster.node.restore.damage import describe_damage
+from cluster.node.restore.histories import Choice
 from cluster.node.restore.state_copy import StateCopy, ignore, read_copy
 from cluster.node.storage.replay import EVERYTHING
 from datastore.archive import verify_archive
 from datastore.archive_directory import ArchiveFile, Gap, Holding, bridged_at, find_gaps, list_directory, read_entries
+from datastore.backup_files import retry_if_removed
 from datastore.errors import ArchiveGap, ArchivesDiffer, Damaged, ForeignFile, NotFound, WrongKey
 from datastore.files import Files
 from datastore.header import Identity, header_of
@@ -89,7 +93,38 @@ def check_directory(
         return [CheckedIncarnation(0, "", 0, 0, None, None, None, None, None, (), unreadable)]
     if unreadable:
         checked[-1] = replace(checked[-1], problems=checked[-1].problems + unreadable)
+    if all(each.ok for each in checked):
+        identities = (_read_identity(files, each) for each in listing.holdings)
+        latest = {each.cluster_id: (place, each) for place, each in enumerate(identities) if each}
+        for place, identity in latest.values():
+            if checked[place].reach is not None:  # otherwise, it is another cluster with its own key
+                checked[place] = replace(checked[place], problems=_try_restore(files, directory, keys, identity))
     return checked
+
+
+def _try_restore(files: Files, directory: str, keys: Opens, latest: Identity) -> tuple[str, ...]:
+    """The damage that would fail a drill of this cluster."""
+
+    def damage_with(choice: Choice) -> tuple[str, ...]:
+        try:
+            return (*describe_damage(retry_if_removed(partial(from_archive, files, directory, keys, choice=choice))),)
+        except NOT_GOOD as error:
+            return (str(error),)
+
+    try:
+        return damage_with(Choice(cluster_id=latest.cluster_id))
+    except DirectoryError:  # it is no damage that an operator would have to choose the history
+        return damage_with(Choice(latest.name, latest.cluster_id, is_running=True))
+
+
+def _read_identity(files: Files, holding: Holding) -> Identity | None:
+    """Return the identity in the first readable header. All other files must have the same identity."""
+    for path in (*(one.path for one in holding.backups), *(one.path for one in holding.archives)):
+        try:
+            return header_of(files, path).identity
+        except (Damaged, NotFound):
+            continue
+    return None
 
 
 class _Incarnation:
@@ -154,7 +189,7 @@ class _Incarnation:
 
     def _check_archives(self) -> None:
         """Verifies each file alone, so that every damaged file is reported, and then compares files that overlap."""
-        identity = self._identity()
+        identity = _read_identity(self._files, self._holding)
         for archive in self._holding.archives:
             self._count()
             self._note(partial(verify_archive, self._files, archive.path, self._keys, identity))
@@ -180,16 +215,6 @@ class _Incarnation:
         problem = error.problem if isinstance(error, Damaged) else str(error)
         if problem not in self._problems:
             self._problems.append(problem)
-
-    def _identity(self) -> Identity | None:
-        """Return the identity in the first readable header. All other files must have the same identity."""
-        holding = self._holding
-        for path in (*(one.path for one in holding.backups), *(one.path for one in holding.archives)):
-            try:
-                return header_of(self._files, path).identity
-            except (Damaged, NotFound):
-                continue
-        return None
 
     def _apply_archives(self, newest: StateCopy) -> int:
         """Returns the log index that a restore reaches."""

@@ -7,11 +7,13 @@ highest number does not tell which one was in use, so `in_order` chooses only if
 
 from __future__ import annotations
 
+import math
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from cluster.node.backup.directory import CLOCK_DIFFERENCE_MS_MAX
 from cluster.node.backup.pieces import Line, Piece, Point
 from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.core.digest import hash_to_show
@@ -104,15 +106,26 @@ class Choice:
     - `cluster_id` is that of the recovery kit. Without it, the key selects the cluster.
     - `is_running`: the incarnation runs now, so its history is the one that was written last.
     - `through` is a point of the history.
+    - `now_ms` is the present, after which nothing can have been written.
     """
 
     incarnation: str = ""
     cluster_id: str = ""
     is_running: bool = False
     through: Point | None = None
+    now_ms: int | None = None
 
 
 NO_CHOICE: Final = Choice()
+
+
+def last_named(files: Iterable[tuple[int, int]], choice: Choice) -> tuple[int, int] | None:
+    """The index and the date of the last file in the log, by the files' names.
+
+    Up to release 0.7.0, one node's wrong clock could put any date into a name. So the latest date proves nothing.
+    """
+    until_ms = math.inf if choice.now_ms is None else choice.now_ms + CLOCK_DIFFERENCE_MS_MAX
+    return max(((index, at_ms) for index, at_ms in files if at_ms <= until_ms), default=None)
 
 
 class Undecided(Exception):

@@ -35,6 +35,7 @@ class Recovered:
     - `unrecognized` names the files in a folder that are neither backups nor archive files.
     - `hiding` names those of them that are renamed files of this cluster, with changes that the restore should have.
     - `archives` are the paths of the archive files whose entries were applied to `file`.
+    - `has_next_entry`: a folder has the entry after the recovery point, so none is missing before the target.
     - `summary` is that of the file, if the source is a single one.
     """
 
@@ -51,6 +52,7 @@ class Recovered:
     hiding: tuple[str, ...] = ()
     summary: DataFileSummary | None = None
     archives: tuple[str, ...] = ()
+    has_next_entry: bool = False
 
     @property
     def entries_left_out(self) -> int | None:

@@ -11,7 +11,7 @@ from functools import partial
 import msgspec
 
 from cluster.node.backup.pieces import UNREADABLE, Piece, archive_piece, backup_piece
-from cluster.node.restore.histories import History, histories_of
+from cluster.node.restore.histories import NO_CHOICE, Choice, History, histories_of, last_named
 from cluster.state.members.records import ORIGINS, Origin
 from datastore.archive_directory import ArchiveFile, Holding
 from datastore.backup_names import parse_backup_name
@@ -22,11 +22,13 @@ from datastore.header import Identity, header_of
 from datastore.wrapping import Opens
 
 
-def survey(files: Files, holdings: Iterable[Holding], keys: Opens) -> dict[History, Holding]:
+def survey(
+    files: Files, holdings: Iterable[Holding], keys: Opens, choice: Choice = NO_CHOICE
+) -> dict[History, Holding]:
     """The histories, each with its files. A file that can't be read stays with all histories of its incarnation."""
     found: dict[History, Holding] = {}
     for holding in holdings:
-        found |= _Incarnation(files, holding, keys).histories()
+        found |= _Incarnation(files, holding, keys).histories(choice)
     return found
 
 
@@ -46,20 +48,21 @@ class _Incarnation:
     keys: Opens
     has_other_key: bool = False
 
-    def histories(self) -> dict[History, Holding]:
+    def histories(self, choice: Choice) -> dict[History, Holding]:
         holding, identity = self.holding, self._identity()
         backups = self._read(partial(backup_piece, self.files, it.path, self.keys, identity) for it in holding.backups)
         from_index = min((each.end.index for each in backups[-2:]), default=0)
         pieces = backups + self._archives(_telling(holding.archives, from_index), identity)
         opened = {each.path for each in backups}
         names = (parse_backup_name(os.path.basename(it.path)) for it in holding.backups if it.path not in opened)
-        named_ms = [each.created_ms for each in names if each is not None]
+        named = [(each.index, each.created_ms) for each in names if each is not None]
+        last = last_named(named, choice)
         known = History(
             identity.cluster_id if identity else "",
             holding.incarnation_counter,
             holding.prefix,
-            min(named_ms, default=None),
-            max(named_ms, default=None),
+            min((at_ms for _, at_ms in named), default=None),
+            last[1] if last and all(each.end.index < last[0] for each in pieces) else None,
             origins_in(self.files, backups, self.keys) if holding.incarnation_counter > 1 else {},
             needs_key=self.has_other_key and not pieces,
         )
