@@ -111,6 +111,7 @@ nav:
           - rehearsal.md
           - restore.md
           - offsite.md
+          - failures.md
           - disaster-recovery.md
           - emergency-access.md
           - ransomware.md

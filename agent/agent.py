@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
+from datetime import UTC, datetime
 from functools import partial
 from ipaddress import ip_address
 from pathlib import Path
@@ -26,6 +27,7 @@ from agent.checks import Checks
 from agent.directory import Kept, load_kept, save_kept
 from agent.floating import Floating
 from agent.leases import holding
+from agent.machine.own_profiles import renew_if_expired
 from agent.maintenance import Maintenance, is_drained
 from agent.node_units import NodeUnits
 from agent.offsite.watch import OffsiteWatch
@@ -34,13 +36,16 @@ from agent.plans import Plan, fallback, plans_of
 from agent.processes import Launcher, Supervised, short
 from agent.renewal import Renewal
 from agent.trial.launching import Guarded
+from cluster.node.errors import NodeError
 from cluster.node.known_addresses import keep_addresses
 from cluster.state.site.records import TURN
+from datastore.errors import DatastoreError
 from frontends.site import offsite
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import SiteError
 from frontends.site.services import HAPROXY
 from watchword.client import Client
+from watchword.credentials import load_credentials
 from watchword.errors import WatchwordError
 from watchword.lookups import host_of
 from watchword.machines import STILL_STARTING
@@ -136,7 +141,15 @@ class Agent:
                 self._note_trouble(error)
                 if error.reason == "CERTIFICATE_REVOKED" and self._running:
                     await self._forget()
+                await self._renew_if_expired()
             await asyncio.sleep(FOLLOW_S)
+
+    async def _renew_if_expired(self) -> None:
+        """The certificate may expire while the cluster is down. The failed call has been logged already."""
+        with suppress(WatchwordError, NodeError, DatastoreError):
+            if self._options.node and await renew_if_expired(self._profile, Path(self._options.node)):
+                self._client.use_credentials(load_credentials(self._profile, datetime.now(UTC)))
+                self._dealt_with = None  # the programs' certificates are as old
 
     async def _ask_for_progress(self) -> SiteProgress:
         return self._checks.noted(await self._client.follow_site(self._offsite.copy(), self._floating.held()))

@@ -10,17 +10,14 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from agent.directory import Kept
 from agent.enrollment import enroll
-from agent.machine import service
 from agent.machine.client_files import CA, key_pem, profile_text, replace_certificate, request_of, signed_request
+from agent.machine.own_profiles import node_client
 from agent.plans import Plan
 from cluster.node.certificates.checks import is_under
-from cluster.node.certificates.tls_files import load_tls_files
 from cluster.node.configuration.options import load_configuration
-from cluster.node.key_ring import load_keks
-from datastore.files import RealFiles
 from frontends.site.services import NO_CLIENTS, PROFILE
-from watchword.client import Client
-from watchword.credentials import Credentials, load_credentials
+from watchword.client import TIMEOUT_S, Client
+from watchword.credentials import load_credentials
 from watchword.machines import machine_in
 from watchword.profile import Profile
 
@@ -54,11 +51,8 @@ def program_profile(endpoints: Sequence[str]) -> bytes:
 async def enroll_by_node(config: Path, directory: Path) -> None:
     """Get the agent's first certificate with that of this machine's node. Raises NodeError or DatastoreError, too."""
     node = load_configuration(config)
-    with service.credentials():
-        tls = load_tls_files(*node.tls_files, load_keks(node, RealFiles()))
-    profile = Profile((str(node.client),), *node.tls_files)
-    async with Client(profile, credentials=Credentials(tls.root_pem, tls.chain_pem, tls.key_pem)) as client:
-        await enroll(client, node.options.name, directory, profile.endpoints)
+    async with node_client(node, timeout_s=TIMEOUT_S) as client:
+        await enroll(client, node.options.name, directory, (str(node.client),))
 
 
 async def renew_own(client: Client, profile: Profile) -> None:

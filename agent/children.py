@@ -16,6 +16,7 @@ from typing import Final
 from agent.plans import Plan
 from agent.processes import OUTPUT_BYTES_MAX, TOO_SLOW, cause_in
 from agent.program_files import CAUSE, OPTIONS_FILE, SOCKETS, write_files
+from cluster.node.logs import Lossy
 from datastore.private_files import replace_file
 from frontends.site.services import PROFILE
 from watchword.lookups import ADDRESSES_FILE, lookups
@@ -132,14 +133,13 @@ class Child:
     async def _follow(self, process: Process) -> str:
         """Copy the log until the process ends. Returns the cause."""
         cause, tag = b"", f'{{"service":"{self._plan.name}",'
+        log = Lossy(sys.stderr)
         async for data in _lines_of(process):
             line = data.decode(errors="replace")
             if line.startswith(CAUSE):
                 cause = data
                 continue
-            with suppress(OSError):
-                sys.stderr.write(line.replace("{", tag, 1) if line.startswith("{") else line)
-                sys.stderr.flush()
+            log.write(line.replace("{", tag, 1) if line.startswith("{") else line)
         return cause_in([cause], self.directory, await process.wait())
 
 

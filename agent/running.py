@@ -14,6 +14,7 @@ from agent.agent import Agent
 from agent.certificates import enroll_by_node
 from agent.children import Children
 from agent.directory import load_options, make_runtime, profile_path
+from agent.machine.own_profiles import renew_if_expired
 from agent.node_units import refuse_copy
 from agent.processes import Launcher
 from agent.program_files import HAPROXY_PATH
@@ -69,8 +70,7 @@ async def _until_stopped(
     manager = ServiceManager.of(os.environ, os.getpid())
 
     async def work() -> None:
-        if not profile_path(directory).exists():
-            await _enroll(directory, options.node, log)
+        await _get_certificate(directory, options.node, manager, log)
         running = Agent(directory, launcher, options, load_profile(profile_path(directory)), log)
         await running.run(lambda: manager.tell("READY=1", f"STATUS=Release {__version__}"))  # for `watchword restart`
 
@@ -93,17 +93,25 @@ async def _until_stopped(
     log.info("stopped")
 
 
-async def _enroll(directory: Path, node: str, log: FilteringBoundLogger) -> None:
-    """Get the first certificate, as soon as the node serves and all nodes are upgraded."""
-    if not node:
+async def _get_certificate(directory: Path, node: str, manager: ServiceManager, log: FilteringBoundLogger) -> None:
+    """Get the first certificate or renew an expired one, as soon as the node serves and all nodes are upgraded."""
+    is_enrolled = profile_path(directory).exists()
+    if not node and not is_enrolled:
         advice = "add --node FILE, or make the directory with `watchword machine invite`"
         raise InvalidArgument(f"{directory} has no certificate for an agent", advice=advice)
     logged = ""
-    while True:
+    while node:
         try:
-            return await enroll_by_node(Path(node), directory)
+            if is_enrolled:
+                await renew_if_expired(load_profile(profile_path(directory)), Path(node))
+            else:
+                await enroll_by_node(Path(node), directory)
         except (Unavailable, FailedPrecondition) as error:
+            if is_enrolled:
+                manager.wait("its certificate has expired, and is renewed as soon as this machine's node serves")
             if error.reason != logged:
                 log.warning("cluster_not_followed", why=str(error))
             logged = error.reason
+        else:
+            return
         await asyncio.sleep(RETRY_S)

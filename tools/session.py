@@ -5,6 +5,7 @@ import os
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from glob import escape, glob
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Final, TypeVar
@@ -15,10 +16,11 @@ from typer.core import TyperCommand, TyperGroup, TyperOption
 from tools.output import ExitCode, Output, command_line
 from tools.short_names import NOT_LOOKED_UP, ShortNames, completed
 from tools.words import name_user
-from watchword.errors import AlreadyExists, NotFound, ProfileError
+from watchword.errors import AlreadyExists, CredentialsError, NotFound, ProfileError
 from watchword.profile import Profile, load_profile
 
 if TYPE_CHECKING:
+    from agent.machine.host import Host
     from watchword.client import Client
 
 PROFILE_VARIABLE = "WATCHWORD_PROFILE"
@@ -156,7 +158,22 @@ class Session:
         return self._profile or (Path(named) if named else None)
 
     def profile(self) -> Profile:
-        return load_profile(self.named_profile() or _checked_owner(_default_profile()))
+        """On a node's machine, this also takes the addresses that the node knows, and repairs root's own profile."""
+        from agent.machine.host import this_host
+        from watchword.lookups import lookups
+
+        path, host = self.named_profile() or _checked_owner(_default_profile()), this_host()
+        for directory in (path.parent, host.node, host.agent):
+            lookups.load(directory)
+        if (
+            path.absolute() == host.profile
+            and all(map(os.path.exists, (host.config, path.with_name("root.pem"))))
+            and _needs_repair(host)
+        ):
+            from agent.machine.own_profiles import repair_before_use
+
+            repair_before_use(host)
+        return load_profile(path)
 
     def command_line(self, *words: str) -> str:
         """A next command to paste into a shell, with the profile that this command was given."""
@@ -173,6 +190,18 @@ class Session:
         profile = self.profile() if endpoint is None else self.profile().at(endpoint)
         timeout_s = TIMEOUT_S if timeout_s is None else timeout_s
         return Client(profile, timeout_s=timeout_s, sleep=Retrying(timeout_s, is_shown=not self.output.as_json).sleep)
+
+
+def _needs_repair(host: "Host") -> bool:
+    """This spares other commands the time to import a node's code."""
+    from watchword.credentials import load_credentials
+
+    try:
+        load_credentials(load_profile(host.profile), datetime.now(UTC))
+    except CredentialsError as error:
+        if error.expired:
+            return True
+    return host.outdated_mark.exists()
 
 
 def _default_profile() -> Path:

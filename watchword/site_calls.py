@@ -147,6 +147,14 @@ class SiteCalls(Calls):
         with newer_call():
             return await self._call(lambda stubs: stubs.site.AddMachine, request)
 
+    async def renew_expired(self, identity: str, expired_ms: int, csr: bytes) -> site.MachineCertificate:
+        """Renew the certificate of a node's agent or root. The client must use that node's credentials."""
+        request = site.RenewExpiredRequest(
+            request_id=self._request_id(None), identity=identity, expired_ms=expired_ms, csr=csr
+        )
+        with newer_call():
+            return await self._call(lambda stubs: stubs.site.RenewExpired, request)
+
     async def set_machine(self, name: str, services: Sequence[str]) -> None:
         """Set the services that a machine may run."""
         request = site.SetMachineRequest(request_id=self._request_id(None), name=text("name", name), services=services)

@@ -57,6 +57,11 @@ class Host:
         return self.root / "root/.watchword/client.toml"
 
     @property
+    def outdated_mark(self) -> Path:
+        """It exists from a failover or a rejoin until root's profile has been replaced."""
+        return self.profile.with_name("outdated")
+
+    @property
     def kit(self) -> Path:
         return self.root / "root/watchword-recovery-kit.txt"
 

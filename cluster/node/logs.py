@@ -7,11 +7,14 @@ here. An exception is logged with its type and place only, because its message m
 from __future__ import annotations
 
 import contextlib
+import json
 import logging
 import os
+import select
 import sys
 import traceback
 from collections.abc import MutableMapping
+from datetime import UTC, datetime
 from types import TracebackType
 from typing import TextIO, cast
 
@@ -44,6 +47,8 @@ SENSITIVE_KEYS = frozenset(
         "username",
     }
 )
+READER_WAIT_MS = 250
+PART_CHARACTERS = select.PIPE_BUF  # a pipe with any room takes so many without waiting; log lines are ASCII
 FRAMES_MAX = 30
 TEMPLATE_MAX = 200
 
@@ -62,18 +67,36 @@ def open_log(path: str) -> TextIO:
 
 
 class Lossy:
-    """A stream that ignores write errors: a full disk under the log must not stop the code that logs.
-
-    Lines are lost while the disk is full.
-    """
+    """A stream that loses lines while its disk is full or its reader hangs, which must not stop the program."""
 
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream
+        self._lost = 0  # lines since the reader has stopped
 
     def write(self, text: str) -> int:
+        whole = self._notice() + text if self._lost else text
         with contextlib.suppress(OSError):
-            self._stream.write(text)
+            for start in range(0, len(whole), PART_CHARACTERS):
+                if not self._has_room():
+                    self._lost += 1
+                    break
+                self._stream.write(whole[start : start + PART_CHARACTERS])
+                self._stream.flush()
+                self._lost = 0
         return len(text)
+
+    def _notice(self) -> str:
+        now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
+        return json.dumps({"lines": self._lost, "event": "log_lines_lost", "level": "warning", "time": now}) + "\n"
+
+    def _has_room(self) -> bool:
+        """Wait for a reader that is merely behind, but only once for one that has stopped."""
+        waiting = select.poll()
+        try:
+            waiting.register(self._stream, select.POLLOUT)
+        except (OSError, TypeError):  # it is no file
+            return True
+        return bool(waiting.poll(0 if self._lost else READER_WAIT_MS))
 
     def flush(self) -> None:
         with contextlib.suppress(OSError):

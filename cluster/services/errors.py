@@ -108,6 +108,10 @@ class ErrorKind(Enum):
         "this node's machine was removed, so the node can't enroll it again",
         "an operator can: `watchword machine invite NAME --out AGENT_DIRECTORY`",
     )
+    NOT_RENEWABLE = _denied(
+        "a node renews only an expired certificate of its own agent or root, and none that was revoked",
+        "check this machine's clock, or ask an operator for a new profile",
+    )
     NOT_THE_PROXY = _denied(
         "only the site's LDAP proxy may check service accounts", "in a hand-written file, use `service_accounts`"
     )

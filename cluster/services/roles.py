@@ -144,6 +144,7 @@ from cluster.state.site.commands import (
     RecordKit,
     RemoveMachine,
     RemoveSecret,
+    RenewExpired,
     ReportMachine,
     RequestCheckByStaff,
     SetMachine,
@@ -439,6 +440,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "RemoveSecret": RemoveSecret.ACCESS,
         "ListSecrets": allow(*AUDIT),
         "AddMachine": AddMachine.ACCESS,
+        "RenewExpired": RenewExpired.ACCESS,
         "SetMachine": SetMachine.ACCESS,
         "SetLocation": SetLocation.ACCESS,
         "RemoveMachine": RemoveMachine.ACCESS,
@@ -499,7 +501,12 @@ FOR_INVITED: Final = frozenset({"/watchword.v1.Cluster/Join"})
 # The only methods for a node's certificate: the agent and root on its machine get certificates of their own with it,
 # and a node that starts compares its clock with the status of the others.
 FOR_NODES: Final = frozenset(
-    {"/watchword.v1.Site/AddMachine", "/watchword.v1.Cluster/AddNodeOperator", "/watchword.v1.Cluster/GetStatus"}
+    {
+        "/watchword.v1.Site/AddMachine",
+        "/watchword.v1.Site/RenewExpired",
+        "/watchword.v1.Cluster/AddNodeOperator",
+        "/watchword.v1.Cluster/GetStatus",
+    }
 )
 
 

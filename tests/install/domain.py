@@ -6,16 +6,22 @@
 DNS knows vpn-1 to vpn-3, and mfa.corp.example with their three addresses. /share has `ca.pem`, and the certificate of
 mfa.corp.example as `web.pem` and `web.key`. The users anna and bob are in the group "VPN users"; carol is not. The mail
 sink is at dc1.corp.example:25, offers STARTTLS, and needs no password.
+
+`add_second` adds dc2, a stand-in for a second domain controller and name server. Members that are made later know both.
 """
 
 import email
 import email.policy
 import shutil
+from collections.abc import Iterator
+from contextlib import contextmanager
 
-from tests.install import bases
+from tests.install import bases, relay
 from tests.install.machines import DOMAIN, NETWORK, Lab, Machine, wait_for
+from tests.support.debian_packages import program
 
 ADDRESS = f"{NETWORK}.4"
+SECOND = f"{NETWORK}.8"
 WEB_NAME = f"mfa.{DOMAIN}"
 GROUP = "VPN users"
 READER = f"watchword@{DOMAIN}"
@@ -32,7 +38,7 @@ issue() {{
     $new -CA ca.pem -CAkey ca.key -subj "/CN=$2" -addext "subjectAltName=DNS:$2,DNS:$3" \\
         -addext basicConstraints=CA:FALSE -keyout "$1.key" -out "$1.pem"
 }}
-issue dc1 dc1.{DOMAIN} {DOMAIN}
+issue dc1 dc1.{DOMAIN} {DOMAIN},DNS:dc2.{DOMAIN}
 issue web {WEB_NAME} "*.{DOMAIN}"
 cp ca.pem /usr/local/share/ca-certificates/company.crt && update-ca-certificates
 
@@ -101,6 +107,29 @@ def start(lab: Lab) -> Machine:
     return dc
 
 
+def add_second(dc: Machine) -> None:
+    second = dc.lab.new("dc2", 8, base(), name_server=SECOND)
+    (units := second.home / "changes/etc/systemd/system").mkdir(parents=True)
+    (units / "domain.service").write_text(UNIT.format(f"/usr/bin/python3 /etc/relay.py {ADDRESS}"))
+    shutil.copy(relay.__file__, second.home / "changes/etc")
+    second.start()
+    add = f"samba-tool dns add -U administrator%{PASSWORD} dc1 {DOMAIN}"
+    dc.run(f"{add} dc2 A {SECOND}; {add} _ldap._tcp SRV 'dc2.{DOMAIN} 389 0 100'")
+    wait_until_ready(second)
+
+
+@contextmanager
+def first_off(dc: Machine) -> Iterator[None]:
+    """dc1 is silent to all machines, except that it still does the work of its stand-in."""
+    iptables = ("ip", "netns", "exec", dc.namespace, program("iptables", "iptables"))
+    rule = ("INPUT", "-i", "eth0", "!", "-s", SECOND, "-j", "DROP")
+    bases.call(*iptables, "-A", *rule)
+    try:
+        yield
+    finally:
+        bases.call(*iptables, "-D", *rule)
+
+
 def wait_until_ready(dc: Machine) -> None:
     answers = f"getent hosts {WEB_NAME} && : </dev/tcp/{ADDRESS}/636 && : </dev/tcp/{ADDRESS}/25"
     try:
@@ -114,7 +143,8 @@ def member(lab: Lab, name: str, number: int, on: bases.Base | None = None) -> Ma
     """A running machine of the company, without Watchword. Its name is only in DNS."""
     ca = (base()[0] / "etc/company/ca.pem").read_bytes()
     trust = "cp /run/files/company.crt /usr/local/share/ca-certificates && update-ca-certificates"
-    machine = lab.new(name, number, bases.layer("member", on or bases.server(), trust, {"company.crt": ca}), ADDRESS)
+    servers = f"{ADDRESS} {SECOND}" if lab.machine("dc2").home.exists() else ADDRESS
+    machine = lab.new(name, number, bases.layer("member", on or bases.server(), trust, {"company.crt": ca}), servers)
     machine.start()
     return machine
 

@@ -143,6 +143,7 @@ class Site:
 def new_site(lab: Lab, other_answers: dict[str, str], in_domain: str = "true", base: bases.Base | None = None) -> Site:
     """`in_domain` runs on the domain controller before the installation."""
     site = Site(lab, domain.start(lab))
+    domain.add_second(site.dc)
     site.dc.run(in_domain)
     site.install_new_machines(12, base=base)
     answers = {QUESTIONS[key]: answer for key, answer in (ANSWERS | other_answers).items()} | {CONFIRM: ""}

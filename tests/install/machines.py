@@ -85,7 +85,7 @@ class Lab:
     def new(self, name: str, number: int, base: Base, name_server: str | None = None) -> Machine:
         """Creates a machine with the address 192.0.2.NUMBER.
 
-        Without `name_server`, it finds the other machines in an /etc/hosts that they share.
+        `name_server` may list several. Without any, it finds the other machines in an /etc/hosts that they share.
         """
         machine = self.machine(name)
         (machine.home / "changes/etc/dpkg").mkdir(parents=True)
@@ -97,7 +97,8 @@ class Lab:
         (machine.home / "address").write_text(f"{NETWORK}.{number}")
         own = {"hostname": f"{name}\n", "dpkg/dpkg.cfg": "force-unsafe-io\nno-debsig\n"}
         if name_server:
-            own |= {"hosts": "127.0.0.1 localhost\n", "resolv.conf": f"search {DOMAIN}\nnameserver {name_server}\n"}
+            servers = "".join(f"nameserver {each}\n" for each in name_server.split())
+            own |= {"hosts": "127.0.0.1 localhost\n", "resolv.conf": f"search {DOMAIN}\n{servers}"}
         for file, text in own.items():
             (machine.home / "changes/etc" / file).write_text(text)
             (machine.home / "changes/etc" / file).chmod(0o644)

@@ -114,3 +114,15 @@ def test_the_threshold_may_change_while_the_log_is_in_use() -> None:
     log.warning("third")
     log.error("fourth")
     assert [line["event"] for line in lines(stream)] == ["second", "fourth"]
+
+
+def test_a_reader_that_hangs_stops_nothing_and_learns_what_it_has_lost() -> None:
+    reading, writing = os.pipe()
+    with open(reading, "rb", buffering=0) as reader, open(writing, "w") as stream:
+        log = make_logger(stream, "info")
+        for _ in range(5000):
+            log.info("filler", text="x" * 200)
+        kept = reader.read(1 << 20).count(b"\n")
+        log.info("later")
+        notice, later = map(json.loads, reader.read(1 << 20).splitlines())
+    assert (notice["event"], notice["lines"], later["event"]) == ("log_lines_lost", 5000 - kept, "later")

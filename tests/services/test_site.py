@@ -203,9 +203,12 @@ async def test_servers_of_one_service_are_one_client(site: Site) -> None:
 async def test_a_nodes_certificate_adds_its_own_machine_and_can_call_nothing_else(site: Site) -> None:
     credential = issue_node(ISSUING, node_identity(CLUSTER_ID, MEMBER_ID), ["127.0.0.1"], NOW_MS)
     leaf = Leaf(credential.key_pem, credential.chain_pem)
-    assert await site.open_to(leaf) == {"Site/AddMachine", "Cluster/AddNodeOperator", "Cluster/GetStatus"}, (
-        "other methods"
-    )
+    assert await site.open_to(leaf) == {
+        "Site/AddMachine",
+        "Site/RenewExpired",
+        "Cluster/AddNodeOperator",
+        "Cluster/GetStatus",
+    }, "other methods"
     assert await reason(site.stub(leaf).AddMachine(adding("x"))) == "NOT_THIS_MACHINE"
     agent = site.client(leaf_of(await site.stub(leaf).AddMachine(adding("node-1"))))
     assert {each.name for each in (await agent.deliver_site()).secrets} == VALUES.keys()

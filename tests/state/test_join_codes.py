@@ -18,7 +18,7 @@ from cluster.state.members.records import (
     Member,
 )
 from cluster.state.restored_state import Options, Successor, reincarnate
-from cluster.state.site.commands import AddMachine, ReportMachine
+from cluster.state.site.commands import AddMachine, RemoveMachine, RenewExpired, ReportMachine
 from cluster.state.site.records import MACHINES, MachineReport
 from tests.state.members import (
     CODE,
@@ -162,6 +162,35 @@ def with_node_operator() -> tuple[Driver, str]:
         assert outcome(driver.run(AddNodeOperator(*CERTIFICATE), client=node)) == "accepted"
     assert driver.state.roles_of(root) == {Role.OPERATOR}
     return driver, root
+
+
+def renewal(driver: Driver, identity: str, member: str = member_id(1), expired_ms: int = 1) -> Code:
+    return driver.run(RenewExpired(identity, expired_ms, *CERTIFICATE), client=f"{PREFIX}node/{member}").code
+
+
+def agent_of(driver: Driver, name: str) -> str:
+    return f"{PREFIX}machine/{name}/{AddMachine.ANSWER.of(driver.run(AddMachine(name, ())))}"
+
+
+def test_a_node_renews_only_its_own_expired_profiles() -> None:
+    driver, root = with_node_operator()
+    former, agent, foreign = (agent_of(driver, name) for name in ("machine-1", "machine-1", "another"))
+    driver.run(AddClient("admin", (Role.OPERATOR,), *CERTIFICATE))
+    for own in (root, agent):
+        assert renewal(driver, own) is Code.OK
+        assert driver.state.roles_of(own)
+        assert renewal(driver, own, expired_ms=1 << 50) is Code.PERMISSION_DENIED
+        assert renewal(driver, own, FIRST) is Code.PERMISSION_DENIED
+    for other in (former, foreign, f"{agent}/radius", agent.removeprefix(PREFIX), f"{root}/2", f"{PREFIX}client/admin"):
+        assert renewal(driver, other) is Code.PERMISSION_DENIED, other
+
+
+def test_a_renewal_revives_nothing() -> None:
+    driver, root = with_node_operator()
+    agent = agent_of(driver, "machine-1")
+    for command, identity in ((RevokeClient("root@machine-1"), root), (RemoveMachine("machine-1"), agent)):
+        assert driver.run(command).code is Code.OK
+        assert renewal(driver, identity) is Code.PERMISSION_DENIED
 
 
 def test_a_nodes_operator_is_revoked_when_the_node_is_removed() -> None:

@@ -7,7 +7,6 @@ Searches go on reading the audit trail in that directory.
 
 import contextlib
 import re
-import shutil
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,23 +15,28 @@ from agent.machine import host as hosts
 from agent.machine import service
 from agent.machine.ownership import handing_over
 from cluster.node import bootstrap
+from cluster.node.certificates.listening import listen
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
-from cluster.node.directory import DATA_FILE, FENCED, JOURNAL, RECOVERING, DirectoryLock, aside_suffix
+from cluster.node.directory import DATA_FILE, FENCED, JOURNAL, RECOVERING, DirectoryLock, aside_suffix, holder_of
+from cluster.node.errors import AddressError
 from cluster.node.events.earlier import KEPT_PREFIX, kept_name
 from cluster.node.events.trail import DIRECTORY as EVENTS
 from cluster.node.key_ring import load_keks
 from cluster.node.restore.checks import check_not_trial
 from cluster.node.restore.source import from_node
 from cluster.node.restore.state_copy import Recovered
+from cluster.state.core.names import ALL_ADDRESSES
 from datastore.backup_files import BackupFiles
 from datastore.datafile import Identity
 from datastore.files import RealFiles, write_file
 from datastore.keys import KeyEncryptionKey
+from datastore.private_files import replace_file
 from datastore.recipients import OpeningKeys
 from tools.install import starting
 from tools.nodes import recovery
 from tools.progress import Progress
+from watchword.lookups import lookups
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,9 +105,28 @@ class Place:
             files.sync_directory(str(kept))
             files.sync_directory(str(directory))
         if self.host is not None and self.host.profile.with_name("root.pem").exists():
-            shutil.rmtree(self.host.profile.parent)  # this certificate has ended with the old node
+            replace_file(self.host.outdated_mark, b"")  # its certificate has ended with the old node
         recovery.take_places(files, self.node, aside_suffix(system_wall_ms()))
         return kept
+
+    async def check_names(self) -> None:
+        """Raises AddressError unless DNS or the node's memory has the names that its start needs."""
+        lookups.load(self.node.directory)
+        hosts = {each.host for each in self.node.ports.values()} - {ALL_ADDRESSES}
+        if self.host is not None:
+            hosts.add(self.node.client.host)  # root gets its new profile there
+        for each in sorted(hosts):
+            try:
+                await lookups.resolve(each)
+            except OSError as error:
+                advice = "add this machine's name and IP address to /etc/hosts, and try again"
+                raise AddressError(f"{error.strerror}, so nothing was changed; {advice}") from error
+
+    def check_ports(self) -> None:
+        """Raises AddressError if the stopped node could not listen again. `locked` refuses one that still runs."""
+        if holder_of(self.node.directory) is None:
+            for option, address in self.node.ports.items():
+                listen(address, option).close()
 
     def stop(self) -> None:
         if self.host is not None:

@@ -42,15 +42,18 @@ async def fail_over(place: Place, session: Session, *, counter_jump: int, yes: b
     if not place.is_interrupted:
         if place.host is not None and not is_interactive():
             confirmed("", yes)  # refuses before the node is stopped
+        await place.check_names()
         others = [each for each in await _statuses(place, session) if each.node.id != place.node.options.name]
         place.stop()
         try:
+            place.check_ports()
             recovered = _with_folder(place, place.read(), output)
             for line in _consequences(place, recovered, others):
                 output.note(line)
             is_confirmed = confirmed("Fail over?", yes)
         except BaseException:
-            _resume(place)
+            with contextlib.suppress(WatchwordError):  # a node that can't start must not hide the reason
+                _resume(place)
             raise
         if not is_confirmed:
             _resume(place)

@@ -49,6 +49,7 @@ All of Watchword's servers write one JSON object for each event. It has the fiel
 about a request. Warnings about other nodes (`peer_…`, `another_process`) also have `peer`, problems of archive and
 backups `reason`, and results of mails `mail_id` and `error`. Names of events do not change. `watchword status` shows
 the problems that need an operator, and [troubleshooting.md](troubleshooting.md) says what to do.
+After the reader of a log has hung, any server writes `log_lines_lost` with the number of `lines`.
 
 This page is generated from the source and from `tools/generate_reference/log_meanings.py`.
 """

@@ -20,6 +20,7 @@ from tools.nodes.node_operator import remove_node
 from tools.output import ExitCode, Output
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, NotFound, ProfileError, Unavailable, WatchwordError
+from watchword.lookups import lookups
 from watchword.profile import Profile, load_profile
 
 ASK_S: Final = 3.0
@@ -30,6 +31,7 @@ HAND_WRITTEN: Final = ("watchword-radius.service", "watchword-web*.service", "wa
 
 async def restart(host: Host, output: Output, *, force: bool) -> ExitCode:
     restarted = []
+    lookups.load(host.node)
     if host.config.exists() and NODE in host.active_units():
         node = load_configuration(host.config)
         await _restart_node(host, node, output, force=force)

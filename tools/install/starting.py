@@ -9,6 +9,7 @@ import tomli_w
 
 from agent.directory import OPTIONS_FILE
 from agent.machine.host import AGENT, NODE, Host
+from agent.machine.own_profiles import repair_root_profile
 from cluster.node.configuration.options import load_configuration
 from cluster.node.time_service import time_service_notice
 from datastore.private_files import replace_file
@@ -55,6 +56,7 @@ async def start_node(host: Host, name: str) -> None:
     async def serves() -> bool:
         if not host.profile.exists():
             await write_operator_profile(host.config, host.profile.parent)
+        await repair_root_profile(host)
         async with client_of(host) as client:
             answers = (await client.get_statuses(timeout_s=2)).values()
         own = (each for each in answers if not isinstance(each, Exception) and each.node.id == name)

@@ -12,7 +12,7 @@ import typer
 
 from tools.session import Session, command, group
 from tools.times import now_ms
-from watchword.errors import ProfileError, WatchwordError
+from watchword.errors import CredentialsError, ProfileError, WatchwordError
 
 if TYPE_CHECKING:
     from cluster.node.configuration.options import LoadedConfiguration
@@ -112,7 +112,7 @@ async def diagnose(
     configuration, checks = files_checked(path)
     if configuration is not None:
         endpoints: tuple[str, ...] = ()
-        with suppress(ProfileError):  # the check of the clock reports it
+        with suppress(ProfileError, CredentialsError):  # the check of the clock reports it
             endpoints = session.profile().endpoints
         checks += [*check_dns(configuration, endpoints), *check_machine(configuration), await _clock(session)]
     return print_checks(session, checks)
@@ -124,7 +124,7 @@ async def _clock(session: Session) -> Check:
 
     try:
         found = check_clock(await clock_offsets_ms(session))
-    except ProfileError as error:
+    except (ProfileError, CredentialsError) as error:
         why = f"not compared with other nodes: {error.message}. Add --profile FILE, or check NTP (chronyc tracking)"
         found = Check("clock", Verdict.WARN, why)
     # The notice leaves the verdict as it is, because scripts rely on the exit code.

@@ -6,29 +6,15 @@ The client is named `root@NAME`. It is revoked when the node is removed, or the 
 from collections.abc import Sequence
 from pathlib import Path
 
-from agent.machine import service
 from agent.machine.client_files import PROFILE, making_files
-from cluster.node.certificates.tls_files import load_tls_files
+from agent.machine.own_profiles import node_client
 from cluster.node.certificates.x509 import identity_of
-from cluster.node.configuration.options import LoadedConfiguration, load_configuration
-from cluster.node.key_ring import load_keks
+from cluster.node.configuration.options import load_configuration
 from cluster.state.clients.certificates import node_operator_name
 from cluster.state.core.names import client_name
-from datastore.files import RealFiles
 from watchword.client import Client
-from watchword.credentials import Credentials
 from watchword.errors import NotAllowed
 from watchword.profile import Profile
-
-WAIT_S = 30.0
-
-
-def node_client(node: LoadedConfiguration, endpoints: Sequence[str] = (), timeout_s: float = WAIT_S) -> Client:
-    """A client with the node's certificate, by default for that node. Raises NodeError or DatastoreError."""
-    with service.credentials():
-        tls = load_tls_files(*node.tls_files, load_keks(node, RealFiles()))
-    profile = Profile(tuple(endpoints) or (str(node.client),), *node.tls_files)
-    return Client(profile, timeout_s=timeout_s, credentials=Credentials(tls.root_pem, tls.chain_pem, tls.key_pem))
 
 
 async def write_operator_profile(config: Path, directory: Path, endpoints: Sequence[str] = ()) -> Path:

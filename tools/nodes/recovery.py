@@ -21,6 +21,7 @@ from typing import Any, Final
 
 from agent.machine import service
 from agent.machine.client_files import replace_certificate, request_of
+from agent.machine.own_profiles import node_client
 from agent.machine.ownership import handing_over
 from cluster.node import bootstrap
 from cluster.node.certificates.checks import UNREADABLE
@@ -50,7 +51,7 @@ from tools.cluster.status import refusal_of
 from tools.cluster.view import UNREACHABLE, ClusterView, view_of
 from tools.nodes.errors import print_files_error
 from tools.nodes.joining import ask_to_join, begin_joining, check_answer, write_member
-from tools.nodes.node_operator import is_operator_of, node_client, remove_node
+from tools.nodes.node_operator import is_operator_of, remove_node
 from tools.output import ExitCode, command_line
 from tools.session import Session
 from watchword import join_token

@@ -11,7 +11,7 @@ from pathlib import Path
 from agent.machine import service
 from agent.machine.ownership import hand_over, handing_over
 from cluster.node import bootstrap
-from cluster.node.certificates.checks import NEW_ONES, UNREADABLE, leads_to
+from cluster.node.certificates.checks import NEW_ONES, UNREADABLE, check_issuer_is_valid, leads_to
 from cluster.node.certificates.tls_files import TlsFiles, check_tls_files, load_tls_files
 from cluster.node.certificates.x509 import Credential, at, renew_node, validity
 from cluster.node.clock import system_wall_ms
@@ -72,12 +72,7 @@ def _renewed(tls: TlsFiles, opened: OpenedNode, now_ms: int, path: Path) -> TlsF
     key = client_reads.issuing_key(opened.state)
     if not key.private_key:
         raise CertificateError(f"{path}: can't be renewed here, since this node has never received data; {NEW_ONES}")
-    issuer = validity(key.certificate)
-    if not issuer.from_ms <= now_ms < issuer.until_ms:
-        raise CertificateError(
-            f"the cluster's issuing certificate is valid from {at(issuer.from_ms):%Y-%m-%d} to"
-            f" {at(issuer.until_ms):%Y-%m-%d}, and this machine's clock says {at(now_ms):%Y-%m-%d}; correct the clock"
-        )
+    check_issuer_is_valid(key.certificate, now_ms)
     try:
         # Validate as of the old certificate's start date, so that only its expiry is ignored.
         check_tls_files(tls, opened.identity.cluster_id, opened.member_id, validity(tls.chain_pem).from_ms, path)

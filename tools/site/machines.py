@@ -328,8 +328,9 @@ async def remove(
 
     For example: watchword machine remove vpn-3 --with-node
     """
+    from agent.machine.own_profiles import WAIT_S
     from tools.nodes.last_trail import LastTrail, last_trail
-    from tools.nodes.node_operator import WAIT_S, is_operator_of
+    from tools.nodes.node_operator import is_operator_of
 
     if with_node and is_operator_of(session.profile(), name):
         raise FailedPrecondition(f"{name} is this machine", advice="to remove it, run `watchword leave`")

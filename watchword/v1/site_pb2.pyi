@@ -1116,6 +1116,36 @@ class AddMachineRequest(_message.Message):
 Global___AddMachineRequest: _TypeAlias = AddMachineRequest  # noqa: Y015
 
 @_typing.final
+class RenewExpiredRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    IDENTITY_FIELD_NUMBER: _builtins.int
+    EXPIRED_MS_FIELD_NUMBER: _builtins.int
+    CSR_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    identity: _builtins.str
+    """The URI in the expired certificate, and when it has expired."""
+    expired_ms: _builtins.int
+    csr: _builtins.bytes
+    """A certificate signing request, in PEM."""
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        identity: _builtins.str = ...,
+        expired_ms: _builtins.int = ...,
+        csr: _builtins.bytes = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["csr", b"csr", "expired_ms", b"expired_ms", "identity", b"identity", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RenewExpiredRequest: _TypeAlias = RenewExpiredRequest  # noqa: Y015
+
+@_typing.final
 class MachineCertificate(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

@@ -110,6 +110,11 @@ class SiteStub:
                 request_serializer=watchword_dot_v1_dot_site__pb2.AddMachineRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_site__pb2.MachineCertificate.FromString,
                 _registered_method=True)
+        self.RenewExpired = channel.unary_unary(
+                '/watchword.v1.Site/RenewExpired',
+                request_serializer=watchword_dot_v1_dot_site__pb2.RenewExpiredRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_site__pb2.MachineCertificate.FromString,
+                _registered_method=True)
         self.SetMachine = channel.unary_unary(
                 '/watchword.v1.Site/SetMachine',
                 request_serializer=watchword_dot_v1_dot_site__pb2.SetMachineRequest.SerializeToString,
@@ -310,6 +315,14 @@ class SiteServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def RenewExpired(self, request, context):
+        """Internal: Renews the expired certificate of the calling node's agent, or of its client root@NAME. Requires a node's
+        certificate. PERMISSION_DENIED: NOT_RENEWABLE.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def SetMachine(self, request, context):
         """Role: operator.
         """
@@ -501,6 +514,11 @@ def add_SiteServicer_to_server(servicer, server):
             'AddMachine': grpc.unary_unary_rpc_method_handler(
                     servicer.AddMachine,
                     request_deserializer=watchword_dot_v1_dot_site__pb2.AddMachineRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_site__pb2.MachineCertificate.SerializeToString,
+            ),
+            'RenewExpired': grpc.unary_unary_rpc_method_handler(
+                    servicer.RenewExpired,
+                    request_deserializer=watchword_dot_v1_dot_site__pb2.RenewExpiredRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_site__pb2.MachineCertificate.SerializeToString,
             ),
             'SetMachine': grpc.unary_unary_rpc_method_handler(
@@ -970,6 +988,33 @@ class Site:
             target,
             '/watchword.v1.Site/AddMachine',
             watchword_dot_v1_dot_site__pb2.AddMachineRequest.SerializeToString,
+            watchword_dot_v1_dot_site__pb2.MachineCertificate.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RenewExpired(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Site/RenewExpired',
+            watchword_dot_v1_dot_site__pb2.RenewExpiredRequest.SerializeToString,
             watchword_dot_v1_dot_site__pb2.MachineCertificate.FromString,
             options,
             channel_credentials,

@@ -81,6 +81,10 @@ class SiteStub:
     """Adds a machine, or ends all certificates of a known one, and issues its agent's certificate.
     Role: operator. A node's certificate may do this for the machine with the node's name.
     """
+    RenewExpired: _grpc.UnaryUnaryMultiCallable[_site_pb2.RenewExpiredRequest, _site_pb2.MachineCertificate]
+    """Internal: Renews the expired certificate of the calling node's agent, or of its client root@NAME. Requires a node's
+    certificate. PERMISSION_DENIED: NOT_RENEWABLE.
+    """
     SetMachine: _grpc.UnaryUnaryMultiCallable[_site_pb2.SetMachineRequest, _site_pb2.SetMachineResponse]
     """Role: operator."""
     SetLocation: _grpc.UnaryUnaryMultiCallable[_site_pb2.SetLocationRequest, _site_pb2.SetLocationResponse]
@@ -168,6 +172,10 @@ class SiteAsyncStub(SiteStub):
     AddMachine: _aio.UnaryUnaryMultiCallable[_site_pb2.AddMachineRequest, _site_pb2.MachineCertificate]  # type: ignore[assignment]
     """Adds a machine, or ends all certificates of a known one, and issues its agent's certificate.
     Role: operator. A node's certificate may do this for the machine with the node's name.
+    """
+    RenewExpired: _aio.UnaryUnaryMultiCallable[_site_pb2.RenewExpiredRequest, _site_pb2.MachineCertificate]  # type: ignore[assignment]
+    """Internal: Renews the expired certificate of the calling node's agent, or of its client root@NAME. Requires a node's
+    certificate. PERMISSION_DENIED: NOT_RENEWABLE.
     """
     SetMachine: _aio.UnaryUnaryMultiCallable[_site_pb2.SetMachineRequest, _site_pb2.SetMachineResponse]  # type: ignore[assignment]
     """Role: operator."""
@@ -337,6 +345,16 @@ class SiteServicer(metaclass=_abc_1.ABCMeta):
     ) -> _typing.Union[_site_pb2.MachineCertificate, _abc.Awaitable[_site_pb2.MachineCertificate]]:
         """Adds a machine, or ends all certificates of a known one, and issues its agent's certificate.
         Role: operator. A node's certificate may do this for the machine with the node's name.
+        """
+
+    @_abc_1.abstractmethod
+    def RenewExpired(
+        self,
+        request: _site_pb2.RenewExpiredRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_site_pb2.MachineCertificate, _abc.Awaitable[_site_pb2.MachineCertificate]]:
+        """Internal: Renews the expired certificate of the calling node's agent, or of its client root@NAME. Requires a node's
+        certificate. PERMISSION_DENIED: NOT_RENEWABLE.
         """
 
     @_abc_1.abstractmethod

@@ -10,7 +10,7 @@ from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.x509.verification import PolicyBuilder, Store, VerificationError
 
-from cluster.node.certificates.x509 import at, identity_of, parsed, private_key
+from cluster.node.certificates.x509 import at, identity_of, parsed, private_key, validity
 from cluster.node.errors import CertificateError
 from cluster.state.core.names import CertificateIdentity
 
@@ -96,6 +96,24 @@ def check_authority(certificate_pem: bytes, key_pem: bytes, root_pem: bytes) -> 
             "this copy's issuing certificate was not signed by its root certificate, so the cluster did not write it,"
             " and clients would refuse its nodes; restore another copy, and find out who made this one"
         )
+
+
+def check_issuer_is_valid(certificate_pem: bytes, now_ms: int) -> None:
+    """Raises CertificateError if the cluster's issuing CA can't give a node a certificate now."""
+    from_ms, until_ms = validity(certificate_pem)
+    if from_ms <= now_ms < until_ms:
+        return
+    first, last, now = (f"{at(each):%Y-%m-%d}" for each in (from_ms, until_ms, now_ms))
+    advice = "correct the clock"
+    if now_ms >= until_ms:
+        advice += (
+            f" if it is wrong; otherwise restore with the clock set back to before {last}, and run `watchword authority"
+            ' replace` (docs/disaster-recovery.md, "The CA has expired")'
+        )
+    raise CertificateError(
+        f"the cluster's issuing certificate is valid from {first} to {last}, and this machine's clock says {now}:"
+        f" no node would get a certificate; {advice}"
+    )
 
 
 def fingerprint(certificate_pem: bytes) -> str:

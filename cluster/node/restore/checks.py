@@ -8,9 +8,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from cluster.node.certificates.checks import check_authority
-from cluster.node.certificates.x509 import at, validity
-from cluster.node.errors import CertificateError, ConfigurationError, DataRefusedError, DirectoryError
+from cluster.node.certificates.checks import check_authority, check_issuer_is_valid
+from cluster.node.errors import ConfigurationError, DataRefusedError, DirectoryError
 from cluster.node.restore.plan import Plan
 from cluster.node.restore.state_copy import Recovered
 from cluster.state.apply import State
@@ -66,10 +65,4 @@ def _check_issuing_key(state: State, now_ms: int) -> None:
     """Raises CertificateError if the key is forged, or if its certificate is not valid now."""
     issuing = client_reads.issuing_key(state)
     check_authority(issuing.certificate, issuing.private_key, issuing.root_certificate)
-    holds = validity(issuing.certificate)
-    if not holds.from_ms <= now_ms < holds.until_ms:
-        first, last, now = (f"{at(time_ms):%Y-%m-%d}" for time_ms in (holds.from_ms, holds.until_ms, now_ms))
-        raise CertificateError(
-            f"the cluster's issuing certificate is valid from {first} to {last}, and this machine's clock says {now}:"
-            " no node would get a certificate; correct the clock"
-        )
+    check_issuer_is_valid(issuing.certificate, now_ms)

@@ -50,6 +50,7 @@ _KINDS: Final[Mapping[tuple[Code, str] | Code, ErrorKind]] = {
     (Code.PERMISSION_DENIED, "protection_pending"): ErrorKind.PROTECTION_PENDING,
     (Code.PERMISSION_DENIED, "outside_scope"): ErrorKind.OUTSIDE_SCOPE,
     (Code.PERMISSION_DENIED, "machine"): ErrorKind.NOT_THIS_MACHINE,
+    (Code.PERMISSION_DENIED, "not_renewable"): ErrorKind.NOT_RENEWABLE,
     (Code.PERMISSION_DENIED, "machine_removed"): ErrorKind.MACHINE_REMOVED,
     (Code.PERMISSION_DENIED, "application"): ErrorKind.NOT_THIS_APPLICATION,
     Code.PERMISSION_DENIED: ErrorKind.ROLES_CHANGED,

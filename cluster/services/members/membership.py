@@ -177,7 +177,7 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
             key,
             f"watchword://{state.identity.cluster_id}/node/{member_id}",
             hosts,
-            self._wall_ms(),
+            state.position.stamp_ms,  # this node's own clock may be wrong
             site_names,
         )
         return self._join_response(

@@ -101,7 +101,7 @@ class Redemption:
         enrolled_ms = await self._redeem(command)
         state, authority = self._gateway.state, self._hosting.authority
         identity = CertificateIdentity(state.identity.cluster_id, "machine", f"{command.name}/{enrolled_ms}")
-        signed = machine_certificate(state, authority, identity.uri, key, "", self._wall_ms())
+        signed = machine_certificate(state, authority, identity.uri, key, "")
         endpoints = sorted(member.client_address for member in member_reads.members(state).values())
         return Reply(certificate_chain=signed.certificate_chain, endpoints=tuple(endpoints))
 

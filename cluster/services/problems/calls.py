@@ -11,12 +11,13 @@ from cluster.services.core.ports import StatusSource
 from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
-from cluster.services.problems import destinations, floating, front_ends, host_name, own_accounts
+from cluster.services.problems import destinations, floating, front_ends, host_name, nodes, own_accounts
 from cluster.services.problems.applications import without_password
 from cluster.services.problems.break_in import BreakInProblem, missing_kit
 from cluster.services.problems.listing import Listing, all_problems
 from cluster.services.site.file_facts import WebFacts, web_facts_in
 from cluster.services.site.site import Context
+from cluster.state.clients.reads import issuing_key
 from cluster.state.site import revisions, upgrades
 from cluster.state.site.acknowledgments import DAYS_MAX, ID_BYTES_MAX
 from cluster.state.site.commands import AcknowledgeProblem
@@ -75,6 +76,8 @@ class SiteWithProblems(SiteWithBreakIn):
         reported = [each for report in self._reported.values() for each in report]
         status, state, of_file = self._source.cluster_status(), self._gateway.state, [*self._of_file]
         of_file += host_name.problems(self._web.address, state.settings, found)
+        if (issuing := issuing_key(state)).certificate:  # a node that joins has none yet
+            of_file += nodes.of_authority(self._authority.valid_until_ms(issuing), self._wall_ms())
         of_file += own_accounts.problems(self._own_accounts, state)
         of_file += (*self._break_in.problems(), *missing_kit(state))
         if status.quorum:  # otherwise this node may be the one that is cut off from the machines

@@ -3,12 +3,14 @@
 from collections.abc import Iterator
 from typing import Final
 
-from watchword.problems import notice, warning
+from watchword.problems import critical, notice, warning
 from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.keys_pb2 import KeyStatus
 from watchword.v1.problems_pb2 import SiteProblem
 
 BACKUP_OLD_MS: Final = 8 * 86_400_000
+AUTHORITY_WARNING_MS: Final = 365 * 86_400_000
+AUTHORITY_CRITICAL_MS: Final = 30 * 86_400_000
 
 
 def of_status(status: GetStatusResponse, created_ms: int, now_ms: int) -> Iterator[SiteProblem]:
@@ -35,6 +37,14 @@ def of_status(status: GetStatusResponse, created_ms: int, now_ms: int) -> Iterat
             f"no node is at the preferred location, {status.preferred_location}: add one there, or run"
             " `watchword settings set preferred_location LOCATION`",
         )
+
+
+def of_authority(until_ms: int, now_ms: int) -> Iterator[SiteProblem]:
+    """`until_ms` is when the issuing CA expires."""
+    if until_ms - now_ms <= AUTHORITY_WARNING_MS:
+        level = critical if until_ms - now_ms <= AUTHORITY_CRITICAL_MS else warning
+        text = "the cluster's CA is expiring, which will stop all nodes and restores: run `watchword authority replace`"
+        yield level("authority_ends", text, until_ms=until_ms)
 
 
 def waiting_for(keys: KeyStatus) -> str:

@@ -23,11 +23,18 @@ from cluster.services.site.offsite import OffsiteCopies
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.certificates import serial_of
-from cluster.state.core.names import MACHINE, client_prefix
+from cluster.state.core.names import MACHINE, client_name, client_prefix
 from cluster.state.core.results import Refused
 from cluster.state.members.records import MEMBERS
 from cluster.state.site import console_origin, machines, revisions
-from cluster.state.site.commands import AddMachine, DeliverSecrets, IssueToMachine, ReportMachine, StoreCertificate
+from cluster.state.site.commands import (
+    AddMachine,
+    DeliverSecrets,
+    IssueToMachine,
+    RenewExpired,
+    ReportMachine,
+    StoreCertificate,
+)
 from cluster.state.site.contents import content_of
 from cluster.state.site.declarations import SERVICES
 from cluster.state.site.records import (
@@ -54,6 +61,7 @@ PAGE_BYTES: Final = 512 * 1024  # a page ends with the secret that exceeds this
 REPORT_BYTES_MAX: Final = 24 * 1024
 CHECK_MS: Final = 120_000  # an agent that starts later does not answer a request for a check
 _NAME_BYTES_MAX: Final = 300
+_IDENTITY_MAX: Final = 256
 _IPV4_MAX: Final = 15
 
 
@@ -111,8 +119,28 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
         identity = "/".join(filter(None, (current_caller().identity, "+".join(command.services))))
         return self._signed(identity, key, request.request_id)
 
+    async def RenewExpired(
+        self, request: messages.RenewExpiredRequest, context: Context
+    ) -> messages.MachineCertificate:
+        if not self._gateway.state.position.index:
+            raise CallError(ErrorKind.NOT_FILLED)
+        identity = fields.visible_ascii("identity", request.identity, _IDENTITY_MAX)
+        key, issuing = requested_key(self._authority, request.csr), client_reads.issuing_key(self._gateway.state)
+        check_may_issue(self._gateway.state, identity)
+        lifetime = limits.CLIENT_LIFETIME_MS, self._authority.valid_until_ms(issuing)
+        command = RenewExpired(identity, request.expired_ms, sha256(key).digest(), *lifetime)
+        await self._gateway.change(command, request.request_id, context)
+        serial = serial_of(current_caller().identity, request.request_id, command.key_digest)
+        if (found := client_reads.client_with(self._gateway.state, client_name(identity), serial)) is None:
+            return self._signed(identity, key, request.request_id)  # an agent's certificates have no records
+        terms = Terms(identity, serial, found[1].issued_ms, found[1].valid_until_ms)
+        return messages.MachineCertificate(
+            certificate_chain=self._authority.sign_client(issuing, key, terms),
+            root_certificate=issuing.root_certificate,
+        )
+
     def _signed(self, identity: str, key: bytes, request_id: str) -> messages.MachineCertificate:
-        return machine_certificate(self._gateway.state, self._authority, identity, key, request_id, self._wall_ms())
+        return machine_certificate(self._gateway.state, self._authority, identity, key, request_id)
 
     async def Follow(self, request: messages.FollowRequest, context: Context) -> messages.SiteProgress:
         name = self._machine()
@@ -178,9 +206,13 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
 
 
 def machine_certificate(
-    state: State, authority: Authority, identity: str, key: bytes, request_id: str, now_ms: int
+    state: State, authority: Authority, identity: str, key: bytes, request_id: str
 ) -> messages.MachineCertificate:
-    """Sign a certificate for an agent or one of its programs. Raises CallError."""
+    """Sign a certificate for an agent or one of its programs, right after its command. Raises CallError.
+
+    It is dated by the log, since this node's own clock may be wrong.
+    """
+    now_ms = state.position.stamp_ms
     check_may_issue(state, identity)
     issuing = client_reads.issuing_key(state)
     until_ms = min(now_ms + limits.CLIENT_LIFETIME_MS, authority.valid_until_ms(issuing))

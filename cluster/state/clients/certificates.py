@@ -89,6 +89,12 @@ def certify_node_operator(transaction: Transaction, command: AddClient, context:
     key, client = _latest_client(transaction, command.name)
     if client is None or client.revoked_ms or client.created_by != context.client_short:
         return add_client(transaction, command, context)
+    return add_certificate(transaction, key, client, command, context)
+
+
+def add_certificate(
+    transaction: Transaction, key: bytes, client: Roles, command: AddClient | RenewClient, context: Context
+) -> Result:
     _check_certificate(command)
     certificates = (*client.certificates, _certificate(command, context))[-CERTIFICATES_KEPT:]
     transaction.write(ROLES, key, replace(client, certificates=certificates))
@@ -133,9 +139,7 @@ def renew_client(transaction: Transaction, command: RenewClient, context: Contex
     client = transaction.read(ROLES, key)
     if client is None:  # agents renew the certificates of machines and their services
         raise Refused(Code.PERMISSION_DENIED, "machine")
-    certificates = (*client.certificates, _certificate(command, context))[-CERTIFICATES_KEPT:]
-    transaction.write(ROLES, key, replace(client, certificates=certificates))
-    return context.changed("client_renewed", _short(context.client))
+    return add_certificate(transaction, key, client, command, context)
 
 
 def _check_name(name: str) -> None:

@@ -236,6 +236,19 @@ class IssueToMachine(Command, frozen=True):
     key_digest: bytes = b""  # of the public key, so that a repeated request gets no certificate for another key
 
 
+class RenewExpired(Command, frozen=True):
+    """Renews the certificate of the calling node's agent or root. The last fields are those of RenewClient."""
+
+    KIND = 1500
+    SINCE = 12
+    ACCESS = allow(proposer="node/")
+    identity: str
+    expired_ms: int
+    key_digest: bytes
+    lifetime_ms: int
+    issuer_until_ms: int
+
+
 class StoreCertificate(Command, frozen=True):
     """Replaces a secret in `ISSUED` by the certificate that an agent got by ACME."""
 

@@ -93,7 +93,7 @@ def packets_of(machine: Machine) -> Iterator[set[str]]:
 
 def purpose_of(line: str) -> str:
     match = re.match(r"IP [\d.]+\.(\d+) > (\d+\.\d+\.\d+\.\d+)\.(\d+): ", line)
-    if match and match[2] == domain.ADDRESS and int(match[3]) in {DNS, LDAP}:
+    if match and match[2] in {domain.ADDRESS, domain.SECOND} and int(match[3]) in {DNS, LDAP}:
         return f"request to {match[3]}"
     if match and match[2] in {GATEWAY, TESTER} and int(match[1]) in {HTTPS, RADIUS}:
         return f"answer from {match[1]}"
