@@ -2,6 +2,7 @@
 
 from cluster.state.clients import leases
 from cluster.state.mail import lockouts, outbox
+from cluster.state.sign_in import failures
 from connectors.alerts import messages
 from connectors.alerts.collecting import Collector
 from connectors.alerts.running import Alerter
@@ -32,8 +33,8 @@ MUTANTS = tuple(
         ("markup", messages._inert, " + _FULL_WIDTH", "", _TEXT, "markup"),
         ("lease", leases._check_role, "(name == ALERTS) is not (Role.ALERTS in context.roles)", "False",
          f"{_MAIL}only_the_alerts_connector_gets_its_lease_and_it_gets_no_other", "a wrong lease"),
-        ("stranger", lockouts.locked_out, "if after_password and", "if", _NOTICE, "a stranger sent email"),
-        ("daily", lockouts.locked_out, " + PAUSE_MS", "", _NOTICE, "told twice in a day"),
+        ("stranger", failures.count_failure, "if is_long or", "if True or", _NOTICE, "a stranger sent email"),
+        ("daily", lockouts.notify_of_lock, " + PAUSE_MS", "", _NOTICE, "told twice in a day"),
         ("order", outbox.next_in_line, "(*_URGENT, MAILS)", "(MAILS,)",
          f"{_MAIL}codes_and_then_notices_go_before_a_rollout", "urgent email waited"),
         ("bundle", redaction.redacted, "in secrets for", "in () for", _BUNDLE, "a secret is in the bundle"),

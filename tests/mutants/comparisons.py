@@ -41,7 +41,7 @@ MUTANTS = (
     Mutant(
         "records_of_forgotten_version_check",
         "released logs replay to the same records",
-        editing(lockouts.locked_out, " and context.command_version >= features.LOCKOUT_NOTICES", ""),
+        editing(lockouts.notify_of_lock, "context.command_version >= features.LOCKOUT_NOTICES", "True"),
         Test("tests/state/test_released_logs.py::test_each_version_check_has_a_log_that_fails_without_it"),
         "end otherwise than in the earlier release",
     ),

@@ -14,7 +14,7 @@ _MISSED, _UNASKED, _UNNAMED = "was overlooked", "made without a question", "a ru
 # fmt: off
 MUTANTS = (
     *_of(REVIEW, f"{_RULES}the_gains_and_losses_equal_the_real_differences",
-         ("review-no-weaker", comparing.Comparison._terms_of, "allowed & application.offers", "allowed - allowed",
+         ("review-no-weaker", comparing.Comparison._terms_of, "allowed & offered", "allowed - allowed",
           "the review differs")),
     *_of(REVIEW, f"{_RULES}a_lifted_requirement_for_passkeys_is_noticed",
          ("review-continuing-ends", population.Side.__init__, " or rule.continues", "", "weaker_methods")),

@@ -136,13 +136,11 @@ def count_a_failure_twice(patch: pytest.MonkeyPatch) -> None:
     def twice(lockout: Lockout, now_ms: int, policy: Any, passcode: bytes) -> Lockout:
         return record_failure(record_failure(lockout, now_ms, policy, passcode), now_ms, policy, passcode)
 
-    patch.setattr("cluster.state.sign_in.authentication.record_failure", twice)
+    patch.setattr("cluster.state.sign_in.failures.record_failure", twice)
 
 
 def count_no_failures(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(
-        "cluster.state.sign_in.authentication.record_failure", lambda lockout, now_ms, policy, passcode: lockout
-    )
+    patch.setattr("cluster.state.sign_in.failures.record_failure", lambda lockout, now_ms, policy, passcode: lockout)
 
 
 def count_each_repetition(patch: pytest.MonkeyPatch) -> None:

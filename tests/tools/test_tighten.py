@@ -93,4 +93,5 @@ async def test_the_settings_of_earlier_releases_name_their_users_applications_an
     assert names["frontends_exempt"] == [{"frontend", "everything"}]
     assert names["frontends_open_sessions"] == [front_ends]
     assert names["failure_budget_hour"] == [{"portal", "wiki", "mail", "logon"}, front_ends | {"portal", "console"}]
+    assert names["long_locks"][0] == {"portal", "vpn", "wiki", "mail", "logon"}
     assert names["passwords_by_name"] == [{"directory"}, front_ends | {"portal", "console"}]

@@ -348,7 +348,8 @@ def _outcome(found: "ExplainRulesResponse", kind: str, methods: list[str]) -> st
     if found.user_barred or not (found.user_exists or kind in {"DENY", "FORWARD"}):
         return "is disabled or blocked, and can't sign in" if found.user_barred else "does not exist"
     if required.locked_until_ms:
-        return f"is locked out until {moment(required.locked_until_ms)}{', except for passkeys' if methods else ''}"
+        others = f", except for these methods: {', '.join(methods)}" if methods else ""
+        return f"is locked out until {moment(required.locked_until_ms)}{others}"
     remembered = f"; a browser is remembered for {duration(required.remember_ms)}" if required.remember_ms else ""
     return _OUTCOMES.get(kind, f"needs a second factor: {', '.join(methods)}{remembered}")
 

@@ -5,7 +5,7 @@ from functools import cache
 from typing import Final
 
 from cluster.services.break_in import remaining
-from cluster.services.rules.applications import Application, Options, application_of
+from cluster.services.rules.applications import Application, Offer, Options, application_of, methods_for
 from cluster.state.apply import State
 from cluster.state.break_in.exposure import Item
 from cluster.state.break_in.records import Kind
@@ -26,7 +26,7 @@ def applications_of(state: State, tables: Mapping[str, Options]) -> dict[str, Ap
     """If the site file has no applications, they are configured by hand, and may be unable to take a passkey."""
     found = {name: application_of(state, name, each) for name, each in {**tables, CONSOLE: {}, UNNAMED: {}}.items()}
     if not tables:
-        found[UNNAMED] = found[UNNAMED]._replace(offers=found[UNNAMED].offers - {Proof.PASSKEY})
+        found[UNNAMED] = found[UNNAMED]._replace(offer=Offer(found[UNNAMED].offer.methods - {Proof.PASSKEY}))
     return found
 
 
@@ -58,7 +58,7 @@ def without_method(
     for name, application in applications.items():
         if permitted.exclusion_of(state, name, user_id, now_ms) or (name == CONSOLE and not state.packed(STAFF, key)):
             continue
-        offered = application.offers - ({Proof.PASSKEY} if application.asks.without_passkeys else set())
+        offered = methods_for(state, application, key)
         rules = [None] if name == UNNAMED else []
         asking = (each for each in _rules(state, name, user_id) if each is None or each.action is Action.REQUIRE)
         if any(

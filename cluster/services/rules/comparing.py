@@ -12,7 +12,7 @@ from itertools import pairwise, product
 from typing import Final, NamedTuple
 
 from cluster.services.rules import at_gateways, population
-from cluster.services.rules.applications import Application
+from cluster.services.rules.applications import Application, methods_for, predict
 from cluster.services.rules.overlaps import Overlap, Overlaps
 from cluster.services.rules.population import Population, Users
 from cluster.services.rules.rule_file import METHODS
@@ -264,8 +264,9 @@ class Comparison:
                 grant = granted(state, application, rule, user_id, self._now_ms, is_exempt=case.are_exempt[side])
                 rule = enforcement.narrowed(Verdict(rule), application.access).rule or Rule("")
                 allowed = frozenset(filter(rule.allows, _BY_STRENGTH))
-                accepted = (allowed & application.offers) - device_rules.refused_methods(state, rule, user_id.encode())
-                found = _Terms(grant, allowed, accepted, rule.remember_ms * (Grant.REMEMBER in grant))
+                offered = methods_for(state, application, user_id.encode())
+                accepted = (allowed & offered) - device_rules.refused_methods(state, rule, user_id.encode())
+                found = _Terms(grant, allowed, accepted, rule.remember_ms if Grant.REMEMBER in grant else 0)
             self._terms[key] = found
         return found
 
@@ -304,8 +305,7 @@ def granted(
     state: State, application: Application, rule: Rule | None, user_id: str, now_ms: int, *, is_exempt: bool = False
 ) -> Grant:
     """What a user has under the deciding rule, after a correct password. `is_exempt`: see `exempt_networks`."""
-    narrowed = enforcement.narrowed(Verdict(rule), application.access).rule
-    required = requirements.requirement_of(state, narrowed, user_id, application.asks, now_ms)
+    required = predict(state, application, rule, user_id, now_ms)
     if required.outcome is Outcome.DENY:
         return _NOTHING
     is_excepted = rule is None and at_gateways.admitting_option(

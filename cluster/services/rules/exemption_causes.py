@@ -63,7 +63,7 @@ class Case(NamedTuple):
     def methods(self) -> frozenset[Proof]:
         """Those that work here. A blocked user is asked for any method, and is then rejected."""
         is_barred = self.required is requirements.ANY_FACTOR
-        return frozenset() if is_barred else self.required.methods & self.application.offers
+        return frozenset() if is_barred else self.required.methods
 
 
 class Cause(NamedTuple):

@@ -10,14 +10,14 @@ from itertools import product
 from typing import Final, NamedTuple
 
 from cluster.services.rules import population, traits
-from cluster.services.rules.applications import Options, application_of
+from cluster.services.rules.applications import Options, application_of, predict
 from cluster.services.rules.at_gateways import STRANGER, as_rule
 from cluster.services.rules.comparing import UNKNOWN
 from cluster.services.rules.exemption_causes import CAUSES, OPTIONS, SERVICE_ACCOUNTS, Case
 from cluster.services.rules.population import Population, Sides
 from cluster.services.site.file_facts import tables_in, texts_of
 from cluster.state.apply import State
-from cluster.state.rules import enforcement, permitted, requirements
+from cluster.state.rules import enforcement, permitted
 from cluster.state.rules.deciding import RuleIndex, UserFacts, Verdict, decide, each_bit
 from cluster.state.rules.records import CONSOLE, DELETED, PORTAL, REMEMBER, UNENROLLED, CombinedRule, Rule
 from cluster.state.rules.revisions import edges_of
@@ -114,8 +114,9 @@ class _Examination:
         draft = users.before.state.draft()
         draft.write(USERS, _NEWCOMER.encode(), User(True, now_ms))
         self._state = users.before.state.supposing(draft)
-        self._application = application = application_of(self._state, name, options)
-        self._asks = application.asks._replace(can_forward=application.asks.can_forward and forwards, in_directory=True)
+        application = application_of(self._state, name, options)
+        asks = application.asks._replace(can_forward=application.asks.can_forward and forwards, in_directory=True)
+        self._application = application._replace(asks=asks)
         self._lenient = enforcement.is_lenient(self._state)
         self._own = self._index.for_application(name) & self._index.for_time(now_ms) & ~self._index.reporting
         self._granting = sum(bool(rule.stated) << place for place, rule in enumerate(self._index.rules))
@@ -205,8 +206,7 @@ class _Examination:
     def _causes_of(self, effect: Hashable, decision: _Decision, user_id: str) -> dict[str, int]:
         """The causes that admit a user, each with its own end."""
         if (found := self._causes.get((effect, user_id))) is None:
-            rule = enforcement.narrowed(Verdict(decision.rule), self._application.access).rule
-            required = requirements.requirement_of(self._state, rule, user_id, self._asks, self._now_ms)
+            required = predict(self._state, self._application, decision.rule, user_id, self._now_ms)
             place = self._state, self._now_ms, self._application, self._options
             case = Case(*place, user_id, decision.rule is not None, decision.in_exempt_network, required)
             found = {name: each.until_ms(case) for name, each in CAUSES.items() if each.admits(case)}

@@ -1,5 +1,6 @@
 """The Rules service: operators read, replace and explain the access rules, and connectors store directory groups."""
 
+import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable
 from hashlib import sha256
 from itertools import islice
@@ -13,12 +14,14 @@ from cluster.services.core.refusals import check
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
-from cluster.services.rules import group_calls, group_checks, repeating, review, rule_file, time_zones, traits
-from cluster.services.rules.assessing import requirement_message
+from cluster.services.rules import group_calls, group_checks, policies, repeating, review, rule_file, time_zones, traits
+from cluster.services.rules.applications import Options, application_of, predict
+from cluster.services.rules.assessing import requirement_message, with_long_lock
 from cluster.services.rules.current_file import with_names
 from cluster.services.rules.membership_parts import MembershipParts
 from cluster.services.rules.reviewing import Reviews
 from cluster.services.sign_in.hashing import HashPool
+from cluster.services.site.file_facts import applications_in
 from cluster.state.apply import State
 from cluster.state.core import features
 from cluster.state.core.records import AccessContext
@@ -46,6 +49,7 @@ from cluster.state.rules.records import (
     GroupReport,
 )
 from cluster.state.rules.sourced_groups import SourcedGroup
+from cluster.state.sign_in import long_locks
 from cluster.state.site.contents import content_of, split
 from cluster.state.site.records import (
     CONTENT_BYTES_MAX,
@@ -188,7 +192,9 @@ class RulesService(group_calls.GroupCalls):
         application = folded(fields.shown_text("application", request.application, limits.APPLICATION_BYTES_MAX))
         if request.address and not packed_address(fields.bounded("address", request.address, limits.ADDRESS_BYTES_MAX)):
             raise invalid("address", "must be an IP address, or empty if it is unknown")
-        return explained(await self._gateway.fresh(context), user_id, AccessContext(application, request.address, True))
+        tables = await asyncio.to_thread(applications_in, policies.site_file(await self._gateway.fresh(context)))
+        place = AccessContext(application, request.address, True)
+        return explained(self._gateway.state, user_id, place, tables.get(application, {}))
 
     async def ListForwarded(
         self, request: messages.ListForwardedRequest, context: Context
@@ -264,12 +270,14 @@ class RulesService(group_calls.GroupCalls):
         return messages.ReportGroupsResponse()
 
 
-def explained(state: State, user_id: str, place: AccessContext) -> messages.ExplainRulesResponse:
+def explained(state: State, user_id: str, place: AccessContext, options: Options) -> messages.ExplainRulesResponse:
     """Explain a sign-in with the functions that decide it."""
     index, now_ms, key = state.access_rules, state.position.stamp_ms, user_id.encode()
     verdict = enforcement.verdict_at(state, index, place, user_id, now_ms)
-    asks, is_own = requirements.assumed_front_end(state, place.key), place.key in OWN_APPLICATIONS
-    required = requirements.requirement_of(state, verdict.rule, user_id, asks, now_ms)
+    application, is_own = application_of(state, place.key, options), place.key in OWN_APPLICATIONS
+    required = with_long_lock(state, predict(state, application, verdict.rule, user_id, now_ms), key, now_ms)
+    if refused := long_locks.refused_methods(state, key, now_ms):
+        required = required._replace(methods=required.methods - refused)
     action = verdict.rule.action if verdict.rule else Action.REQUIRE
     user, is_excluded = state.read(USERS, key), isinstance(verdict.rule, permitted.Exclusion)
     unknown = {
@@ -285,7 +293,7 @@ def explained(state: State, user_id: str, place: AccessContext) -> messages.Expl
         not_permitted=is_excluded,
         membership_unknown=verdict.rule is permitted.POSSIBLE_MEMBER,
         action=messages.RuleAction.ValueType(
-            Action.REQUIRE if action is Action.SKIP and (is_own or asks.needs_factor) else action
+            Action.REQUIRE if action is Action.SKIP and (is_own or application.asks.needs_factor) else action
         ),
         requirement=requirement_message(state, required, verdict, user_id),
         matches=[

@@ -3,6 +3,7 @@
 from collections.abc import Generator
 
 from cluster.services.rules import population
+from cluster.services.rules.applications import application_of, predict
 from cluster.services.rules.comparing import UNKNOWN
 from cluster.services.rules.population import Population, Users
 from cluster.state.apply import State
@@ -15,7 +16,7 @@ def without_method(
     state: State, users: Population, application: str, kinds: dict[int, Users], now_ms: int, *, lenient: bool
 ) -> Generator[None, None, dict[int, int]]:
     """Count the users who need a second factor and have none that is allowed: now, and after each `until`."""
-    index, asks = users.after.index, requirements.assumed_front_end(state, application)
+    index, place = users.after.index, application_of(state, application, users.after.applications.get(application, {}))
     own, hours = index.for_application(application), index.for_hours(now_ms)
     ends = {rule.until_ms for rule in index.rules_of(own) if rule.until_ms > now_ms}
     found = dict.fromkeys((now_ms, *sorted(ends)) if own else (), 0)
@@ -27,7 +28,7 @@ def without_method(
                 continue
             rule = decide(index, application, user, UNKNOWN, at_ms, lenient=lenient, hours=hours).rule
             if (case := (results_of(rule), devices)) not in lacks:
-                outcome = requirements.requirement_of(state, rule, users.typical[devices], asks, now_ms).outcome
+                outcome = predict(state, place, rule, users.typical[devices], now_ms).outcome
                 lacks[case] = outcome in requirements.WITHOUT_METHOD
             found[at_ms] += population.count(keys) if lacks[case] else 0
             yield

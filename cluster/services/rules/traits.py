@@ -2,8 +2,8 @@
 
 The console's index of users stores each user's traits, and updates them as records change. So traits come only from
 the user's own records and the methods of groups, never from settings or the time. They must cover all that
-`requirements.usable_methods`, `requirements.is_unenrolled`, `working_factors.has_any` and `known_groups.account_of`
-read from these records.
+`requirements.usable_methods`, `requirements.is_unenrolled`, `working_factors.has_any`, `known_groups.account_of`
+and `applications.methods_for` read from these records.
 """
 
 from collections.abc import Generator, Hashable, Iterable, Iterator
@@ -17,7 +17,7 @@ from cluster.state.rules import named_users
 from cluster.state.rules.deciding import RuleIndex
 from cluster.state.rules.records import DELETED, MEMBERSHIPS
 from cluster.state.sign_in import attempts
-from cluster.state.sign_in.records import BYPASSES, FAILURES, RECOVERY_CODES
+from cluster.state.sign_in.records import BYPASSES, FAILURES, PINS, RECOVERY_CODES
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens import provenance
 from cluster.state.tokens.records import TOKENS
@@ -53,6 +53,7 @@ def of_user(state: State, key: bytes, user: User, details: UserDetails) -> Trait
         *(user.enabled, user.had_token, user.returned, tokens, state.packed(RECOVERY_CODES, key) is not None),
         *(methods_of(state, details), bool(details.phones), after, before != after and details.phones_changed_ms),
         *(provenance.of(state, key, each) for each in (PHONE_CALL, RECOVERY_CODE)),
+        *(details.pin_mode, state.packed(PINS, key) is not None),
     )
     stored = state.packed(MEMBERSHIPS, key)
     return Traits(devices, (details.group, details.other_groups), (details.source, stored, is_local(state, key)))

@@ -103,6 +103,7 @@ class FrontEnd(NamedTuple):
     without_passkeys: bool = False
     only_by_rule: bool = False
     directory_id: str = ""
+    methods: frozenset[Proof] = METHODS  # only predictions narrow these, since a real front end does that itself
 
 
 def assumed_front_end(reads: Reads, application: str) -> FrontEnd:
@@ -179,6 +180,7 @@ def requirement_of(reads: Reads, rule: Rule | None, user_id: str, asks: FrontEnd
     if who.match is not Match.USER:
         return Requirement(Outcome.NO_FACTOR)
     methods = usable_methods(reads, rule, key, now_ms) - ({Proof.PASSKEY} if asks.without_passkeys else set())
+    methods &= asks.methods
     locked_until_ms = attempts.lockout_of(reads, key).locked_until_ms
     if now_ms < locked_until_ms:  # a lockout does not apply to passkeys
         outcome = Outcome.SECOND_FACTOR if Proof.PASSKEY in methods else Outcome.LOCKED

@@ -113,14 +113,16 @@ async def radius_passcode(application: str, attempt: Attempt) -> Admitted | None
     return await _by_prompts(attempt, gateway_of(application, attempt), first)
 
 
-async def ldap(_application: str, attempt: Attempt) -> Admitted | None:
+def binding_of(attempt: Attempt) -> Dialog:
     async def bind(typed: str, port: int) -> bool:
         with closing(Application(*await asyncio.open_connection("127.0.0.1", port), 1 << 20)) as connection:
             return {0: True, 49: False}[await connection.bind(attempt.name, typed)]
 
-    return await _in_one_field(
-        attempt, lambda typed: attempt.company.send("ldap", partial(bind, typed), may_repeat=False)
-    )
+    return lambda typed: attempt.company.send("ldap", partial(bind, typed), may_repeat=False)
+
+
+async def ldap(_application: str, attempt: Attempt) -> Admitted | None:
+    return await _in_one_field(attempt, binding_of(attempt))
 
 
 def provider_of(application: str, attempt: Attempt) -> Provider:

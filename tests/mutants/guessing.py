@@ -1,0 +1,43 @@
+"""Mutants for long locks, repeated requests, the notices of new methods, and what a review predicts."""
+
+from cluster.services.rules import applications
+from cluster.services.sign_in.pin_memory import PinMemory
+from cluster.state.challenges import jobs
+from cluster.state.disconnects import queue
+from cluster.state.mail import new_methods
+from cluster.state.sign_in import attempts, authentication, retries
+from factors.lockout import Streak
+from tests.mutants.directory import _of
+from tests.mutants.permitted import REVIEW
+
+ENDS, BLIND = "guessing comes to an end", "no answer tells a secret for free"
+_CALLS, _LOCKS = "sign_in/test_guessing.py::test_", "state/test_long_locks.py::test_"
+_ENDLESS, _TOLD = "guessing doesn't end", "tells the right secret"
+
+# fmt: off
+MUTANTS = (
+    *_of(ENDS, f"{_CALLS}a_year_allows_at_most_100_guesses[slowly-verify-False]",
+         ("guess-codes", authentication._examine, "is_long and typed.lettered is None", "False", _ENDLESS)),
+    *_of(ENDS, f"{_CALLS}a_year_allows_at_most_100_guesses[slowly-confirm_pin-False]",
+         ("guess-pins", attempts.refuses_guesses, "or streak", "or False and streak", _ENDLESS)),
+    *_of(ENDS, f"{_LOCKS}a_repeated_passcode_counts_once_across_locks_and_stays_refused",
+         ("guess-repeated", authentication._examine, " or streak.has(passcode)", "", "a repeated guess")),
+    *_of(ENDS, f"{_LOCKS}a_strangers_long_lock_spares_sign_ins_with_a_password",
+         ("guess-stranger", Streak.is_locked, "not after_password", "True", "kept out")),
+    *_of(BLIND, f"{_CALLS}a_locked_user_gets_the_same_answers_for_right_and_wrong[long-keypad-True]",
+         ("guess-keypad", jobs._objection_to_guess, "return Reason.LOCKED", "pass", _TOLD)),
+    *_of(BLIND, f"{_CALLS}an_error_is_repeated_for_any_pin",
+         ("guess-errors", retries.choose_form, "forms.failed", "forms.accepted", _TOLD)),
+    *_of(BLIND, f"{_CALLS}an_acceptance_is_repeated_for_the_old_pin_and_not_for_a_new_one",
+         ("guess-any-pin", retries.forms_of, " + _name_secret(command, envelope.generated)", "", _TOLD)),
+    *_of(BLIND, "services/test_pins.py::test_a_full_queue_is_no_way_to_guess_without_being_counted",
+         ("guess-full-queue", PinMemory.forget, ".pop(", ".get(", "DID NOT RAISE")),
+    *_of("users are told of new methods", "rules/test_new_method_notices.py::test_the_user_is_told_once",
+         ("notice-none", new_methods.follow, "not _is_told", "_is_told", "not told once")),
+    *_of(REVIEW, "sign_in/test_review.py::test_the_review_predicts_real_sign_ins[radius relay hold-no-pin]",
+         ("review-any-method", applications.offer_of, "if has_prompts:", "if True:", "prediction differs")),
+    *_of("an undone change disconnects nobody",
+         "rules/test_disconnect_limit.py::test_undoing_an_approved_change_cancels_what_has_no_other_cause",
+         ("departure-stays", queue._is_undone, "bool(users)", "False", "without cause")),
+)
+# fmt: on

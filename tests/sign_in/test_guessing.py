@@ -1,0 +1,196 @@
+"""Guessing comes to an end at every call, and no answer gives a secret away for free."""
+
+from hashlib import sha256
+from random import Random
+
+import pytest
+
+from cluster.state.handlers import CURRENT
+from cluster.state.sign_in import retries
+from cluster.state.sign_in.commands import Verify
+from factors import pin
+from tests.sign_in.guesses import CASES, NEW_PIN, PIN, VPN, CountingNode, set_up
+from tests.support.long import long_except
+from tests.support.rules.organization import DAY_MS, organization
+from watchword.access import AccessContext
+from watchword.methods import CALL
+from watchword.v1.settings_pb2 import Settings
+
+ENDLESS, TOLD = "guessing doesn't end", "the answer tells the right secret"
+SHORT = [("verify", False), ("portal", False), ("keypad", True), ("confirm_pin", False)]
+every_call = pytest.mark.parametrize(("name", "pins"), CASES)
+
+
+@pytest.fixture
+async def org(tmp_path, monkeypatch):
+    monkeypatch.setattr(pin, "hash_pin", lambda text, salt, _cost=None: sha256(salt + text.encode()).digest())
+    async with organization(tmp_path, CountingNode()) as made:
+        yield made
+
+
+async def lock_end(org):
+    user = (await org.operator.get_user("anna")).user
+    return max(user.lockout.locked_until_ms, user.locked_without_password_until_ms)
+
+
+async def guess(org, calls, random, *, pause_ms=0, most=101):
+    """Guess for a year, or until so many were examined. A refusal makes the attacker wait for the end of the lock."""
+    node, end_ms = org.node, org.node.now_ms + 365 * DAY_MS
+    while node.now_ms < end_ms and (before := node.examined) < most:
+        target = await random.choice(calls)()
+        assert not await target.accepts(target.wrong(random))
+        if node.examined == before:
+            node.now_ms = max(await lock_end(org), node.now_ms + 3_600_000)
+        elif node.examined < most:
+            node.now_ms += random.randint(pause_ms, 2 * pause_ms)
+
+
+@pytest.mark.parametrize(("name", "pins"), long_except(CASES, *SHORT))
+@pytest.mark.parametrize("pause_ms", [0, DAY_MS], ids=["quickly", "slowly"])
+async def test_a_year_allows_at_most_100_guesses(org, name, pins, pause_ms):
+    calls = await set_up(org, name, pins=pins)
+    await guess(org, [getattr(calls, name)], Random(name), pause_ms=pause_ms)
+    assert 75 <= org.node.examined <= 100, ENDLESS
+
+
+@pytest.mark.parametrize(
+    "names",
+    [
+        "verify passcode_only stream change_pin begin keypad",
+        "without_password identify portal console caller begin_at_portal",
+        "confirm_pin set_pin",
+    ],
+)
+async def test_the_calls_of_one_lockout_share_its_guesses(org, names):
+    calls = await set_up(org, "", pins=True)
+    await guess(org, [getattr(calls, each) for each in names.split()], Random(names))
+    assert 75 <= org.node.examined <= 100, ENDLESS
+
+
+async def test_no_command_with_a_secret_is_left_out(tmp_path, org):
+    used = org.node.kinds
+    for number, (name, pins) in enumerate(CASES):
+        (folder := tmp_path / str(number)).mkdir()
+        async with organization(folder, CountingNode()) as own:
+            await guess(own, [getattr(await set_up(own, name, pins=pins), name)], Random(0), most=1)
+            used |= own.node.kinds
+    known = {
+        each.command for each in CURRENT.rows.values() if issubclass(each.command, (Verify, retries.WITH_FINDINGS))
+    }
+    assert {each.__name__ for each in known if each.KIND not in used} == {"BeginByLink"}  # it takes no PIN
+
+
+@every_call
+@pytest.mark.parametrize("failures", [5, 15], ids=["ordinary", "long"])
+async def test_a_locked_user_gets_the_same_answers_for_right_and_wrong(org, name, pins, failures):
+    """Slow guesses cause a long lock without an ordinary one. The phone rings before the lock begins."""
+    calls, random, answers = await set_up(org, name, pins=pins), Random(name), []
+    call, pause_ms = getattr(calls, name), DAY_MS if failures == 15 else 3_600_000
+    locking = calls.verify if name in {"keypad", "reply"} else call
+    for is_right in (True, False):
+        await org.operator.unlock_user("anna")
+        org.node.examined = 0
+        await guess(org, [locking], random, pause_ms=pause_ms, most=failures - 1)
+        target = await call()
+        await (target if locking is call else await locking()).answer(target.wrong(random))
+        assert await lock_end(org)
+        secret, other, id_ = target.right if is_right else target.wrong(random), target.wrong(random), str(is_right)
+        tries = [(secret, id_), (secret, id_), (other, id_), (other, f"{id_}2"), (secret, f"{id_}2")]
+        answers.append([await target.answer(*each) for each in tries])
+        assert org.node.examined == failures, TOLD
+    assert answers[0] == answers[1], TOLD
+
+
+@every_call
+async def test_a_retry_gets_its_first_answer_and_only_the_same_secret_is_accepted_again(org, name, pins):
+    target, random = await getattr(await set_up(org, name, pins=pins), name)(), Random(name)
+    wrong, other = target.wrong(random), target.wrong(random)
+    assert await target.answer(wrong, "refused") == await target.answer(wrong, "refused")
+    assert await target.answer(target.right, "refused") == await target.answer(other, "refused"), TOLD
+    assert [await target.accepts(target.right, "accepted") for _ in range(2)] == [True, True]
+    assert not await target.accepts(other, "accepted"), "another secret was accepted"
+
+
+@pytest.mark.parametrize("name", ["verify", "begin", "keypad"])
+async def test_an_acceptance_is_repeated_for_the_old_pin_and_not_for_a_new_one(org, name):
+    target = await getattr(await set_up(org, name, pins=True), name)()
+    assert await target.accepts(target.right, "once")
+    await org.operator.set_pin("anna", NEW_PIN)
+    assert await target.answer(target.right, "once") != "REQUEST_ID_REUSED"
+    assert await target.answer(target.right.replace(PIN, NEW_PIN), "once") == "REQUEST_ID_REUSED", TOLD
+
+
+async def test_an_error_is_repeated_for_any_pin(org):
+    calls = await set_up(org, "", pins=True)
+    await org.manage(radius=["vpn"])
+    await org.apply('[[rules]]\nname = "Codes"\napplications = ["vpn"]\nmethods = ["code"]')
+    calls._reader = await org.service("radius")
+    target = await calls.verify(access=AccessContext("other"))
+    error = await target.answer(target.wrong(Random(0)), "same")
+    assert isinstance(error, str)
+    assert await target.answer(target.right, "same") == error, TOLD
+
+
+@pytest.mark.parametrize(
+    ("name", "pins"), long_except((each for each in CASES if each[0] not in {"change_pin", "set_pin"}), *SHORT)
+)
+async def test_a_user_who_mistypes_every_third_time_is_never_locked_out(org, name, pins):
+    call, random = getattr(await set_up(org, name, pins=pins), name), Random(name)
+    for number in range(60):
+        target, is_right = await call(), number % 3 > 0
+        assert await target.accepts(target.right if is_right else target.wrong(random)) == is_right, "locked out"
+        assert not await lock_end(org), "locked out"
+        org.node.now_ms += 6 * DAY_MS
+
+
+@pytest.mark.parametrize(("name", "pins"), [("verify", False), ("verify", True), ("ms_chap", False)])
+async def test_a_client_that_repeats_one_old_code_for_a_year_locks_nobody_out(org, name, pins):
+    call = getattr(await set_up(org, name, pins=pins), name)
+    old = await call()
+    assert await old.accepts(old.right)
+    for _ in range(122):
+        org.node.now_ms += 3 * DAY_MS
+        assert not await old.accepts(old.right)
+        assert not await lock_end(org), "locked out"
+    new = await call()
+    assert await new.accepts(new.right)
+
+
+async def test_a_recovery_code_works_with_its_pin_but_gives_no_endless_guesses_at_it(org):
+    await set_up(org, "", pins=True)
+    for number in range(70):
+        org.node.now_ms = max(org.node.now_ms, await lock_end(org))
+        assert await org.verify("anna", "vpn", f"{PIN}{number:06}") == "WRONG"
+    first, second, *_ = await org.operator.issue_recovery_codes("anna")
+
+    async def slowly(passcode):
+        org.node.now_ms += 16 * 60_000
+        return await org.verify("anna", "vpn", passcode)
+
+    assert {await slowly(f"{PIN}WXYZ{number:04}") for number in range(20)} == {"WRONG"}
+    assert await slowly(PIN + first) == "ACCEPTED"
+    assert [await slowly(f"{number:06}{second}") for number in range(150)].count("WRONG") <= 45, ENDLESS
+    assert await slowly(PIN + second) == "LOCKED"
+
+
+async def test_staff_and_front_ends_are_told_why_and_until_when(org, capsys):
+    calls = await set_up(org, "", pins=False)
+    await guess(org, [calls.verify], Random(0), pause_ms=DAY_MS, most=15)
+    assert await lock_end(org) == (until_ms := org.node.now_ms + 30 * 60_000)
+    assert await org.verify("anna", "vpn") == "LOCKED"
+    told = await org.assess("anna", "vpn", after_failure=True)
+    assert (told.kind, told.locked_until_ms) == ("LOCKED", until_ms)
+    await org.open_phones()
+    assert (await org.assess("anna", "vpn")).methods == {CALL}
+    assert (await org.frontend.begin("anna", bytes(16), access=VPN)).is_open
+    await org.command("user", "show", "anna")
+    shown = capsys.readouterr().out
+    assert "Codes and PINs are locked until" in shown
+    assert "Failed attempts in a row: 15." in shown
+
+    async def counted():
+        return [each.count for each in await org.operator.list_problems() if each.name == "long_locks"]
+
+    assert await counted() == [1]
+    await org.operator.set_settings(Settings(long_locks=False))
+    assert (await counted(), await lock_end(org)) == ([], 0)
