@@ -135,6 +135,7 @@ nav:
           - moving/radius.md
   - Security and design:
       - Security: project/SECURITY.md
+      - standards.md
       - personal-data.md
       - architecture.md
       - performance.md

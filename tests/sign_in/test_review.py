@@ -104,3 +104,11 @@ async def test_the_review_predicts_real_sign_ins(tmp_path, monkeypatch, upstream
             is_in = await gets_in(kind, options, Attempt(site, person, method, person.user))
             assert (person.user in losing, bool(explained)) == (is_in, is_in), f"{DIFFERS}: {method}"
             await org.operator.disable_user(person.user)
+
+
+async def test_the_portal_takes_phones_only_with_its_option(tmp_path):
+    async with company(tmp_path) as site:
+        person = await site.hire(CALL)
+        for option, is_taken in (("", False), ("phones = true", True)):
+            await site.org.manage(f"[portal]\n{option}", portal=[])
+            assert bool((await site.org.operator.explain_rules(person.user, "portal")).requirement.methods) == is_taken

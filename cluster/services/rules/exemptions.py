@@ -95,7 +95,7 @@ def bypass_use(sides: Sides, user_id: str, now_ms: int) -> Generator[None, None,
 def with_bypass(state: State, user_id: str, now_ms: int) -> State:
     """The state as it would be if the user had a bypass. Nothing is stored."""
     draft = state.draft()
-    draft.write(BYPASSES, user_id.encode(), Bypass(b"", b"", now_ms + 60_000, "", ""))
+    draft.write(BYPASSES, user_id.encode(), Bypass(b"", b"", now_ms + 60_000, "", "", without_code=True))
     return state.supposing(draft)
 
 

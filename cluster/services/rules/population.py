@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from cluster.services.rules import traits
 from cluster.services.rules.policies import Policy
-from cluster.services.site.file_facts import applications_in
+from cluster.services.site.file_facts import applications_in, applications_with_portal
 from cluster.state.apply import State
 from cluster.state.rules import known_groups, named_users
 from cluster.state.rules.deciding import RuleIndex, UserFacts, folded
@@ -43,7 +43,7 @@ class Side:
 
     def __init__(self, policy: Policy, shift: int, watched: int = 0) -> None:
         self.policy, self.state = policy, policy.state
-        self.applications = applications_in(policy.site_file) | applications_in(policy.other_tables)
+        self.applications = applications_with_portal(policy.site_file) | applications_in(policy.other_tables)
         own = (PORTAL, CONSOLE)
         self.of_site = {*self.applications, *chain(*policy.services.values()), *policy.services.keys() & own}
         self.index = index = policy.index

@@ -21,7 +21,7 @@ from cluster.services.rules.current_file import with_names
 from cluster.services.rules.membership_parts import MembershipParts
 from cluster.services.rules.reviewing import Reviews
 from cluster.services.sign_in.hashing import HashPool
-from cluster.services.site.file_facts import applications_in
+from cluster.services.site.file_facts import applications_with_portal
 from cluster.state.apply import State
 from cluster.state.core import features
 from cluster.state.core.records import AccessContext
@@ -192,7 +192,9 @@ class RulesService(group_calls.GroupCalls):
         application = folded(fields.shown_text("application", request.application, limits.APPLICATION_BYTES_MAX))
         if request.address and not packed_address(fields.bounded("address", request.address, limits.ADDRESS_BYTES_MAX)):
             raise invalid("address", "must be an IP address, or empty if it is unknown")
-        tables = await asyncio.to_thread(applications_in, policies.site_file(await self._gateway.fresh(context)))
+        tables = await asyncio.to_thread(
+            applications_with_portal, policies.site_file(await self._gateway.fresh(context))
+        )
         place = AccessContext(application, request.address, True)
         return explained(self._gateway.state, user_id, place, tables.get(application, {}))
 

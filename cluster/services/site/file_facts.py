@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from cluster.services.site.new_options import new_options
 from cluster.state.core.names import GROUP
-from cluster.state.rules.records import OWN_APPLICATIONS
+from cluster.state.rules.records import OWN_APPLICATIONS, PORTAL
 from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.site.declarations import (
     CONFIRMABLE,
@@ -120,6 +120,13 @@ def texts_of(options: Mapping[str, Any], option: str) -> tuple[str, ...]:
 
 def applications_in(file: bytes) -> dict[str, dict[str, Any]]:
     return _applications(tables_in(file))
+
+
+def applications_with_portal(file: bytes) -> dict[str, dict[str, Any]]:
+    """The applications' tables, and the one option of the portal that decides which methods it takes."""
+    portal = (tables := tables_in(file)).get(PORTAL)
+    own = {PORTAL: {"phones": portal.get("phones", False)}} if isinstance(portal, dict) else {}
+    return _applications(tables) | own
 
 
 @lru_cache(maxsize=1)
