@@ -276,6 +276,7 @@ def test_a_mishap_after_a_failover_costs_no_restorable_time(tmp_path, monkeypatc
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.timeout(900)  # it restores every remembered time after each event
 def test_years_of_mishaps_cost_no_restorable_time(tmp_path, monkeypatch, seed):
     promises = Promises(site := AgingSite(tmp_path, monkeypatch, seed))
     events = [getattr(promises, each) for each in (*MISHAPS, "take_files_away", "leave_a_gap")]
