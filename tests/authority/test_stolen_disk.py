@@ -64,7 +64,7 @@ class Operator:
             each.config.write_text(text)
             each.systemctl("restart", NODE)
         wait_for(lambda: self.host.run("user", "list").code == 0, "a quorum")
-        self.run("backup", "create", self.share)
+        self.run("backup", "create", self.share / "rotated.backup")  # a restarted node may just take the automatic name
         self.stored = ("--kek", key)
 
     def finish(self):
@@ -121,7 +121,7 @@ def test_the_old_kit_opens_nothing_new_and_the_site_can_be_restored_after_each_s
         (each.node / SITE_BACKUPS).write_text(outdated)
     wait_for(lambda: "recipients_ignored" in operator.problems(), "the nodes to read their outdated configuration")
     secrets = [operator.dry_run()]
-    operator.run("backup", "create", operator.share)
+    operator.run("backup", "create", operator.share / "manual.backup")
 
     from_old = ("kit", "create", "--from", tmp_path / "old-kit")
     assert "before a break-in" in first.run(*from_old, stdin=made["passphrase"]).stderr

@@ -85,8 +85,8 @@ MUTANTS = (
     _browser(
         "outlasts_a_restore",
         restored_state._Work.__init__,
-        "BROWSERS.name: _gone,",
-        "",
+        "in LINKS_AND_SESSIONS",
+        "in LINKS_AND_SESSIONS if each.name != 'browsers'",
         "a_restore_ends_browsers",
         "it was restored",
     ),
