@@ -1,6 +1,7 @@
 """A profile with one DNS name for all nodes. The name is localhost, which gRPC itself resolves to the first node."""
 
 import socket
+from contextlib import nullcontext
 from unittest.mock import Mock
 
 import pytest
@@ -11,6 +12,7 @@ from tests.support.client.streaming import decided, each, failing
 from watchword import errors, shared_name
 from watchword.client import Client
 from watchword.failover import FailoverPolicy
+from watchword.lookups import lookups
 from watchword.v1.authentication_pb2 import DECISION_ACCEPT, VerifyResponse
 from watchword.v1.cluster_pb2 import GetStatusResponse
 
@@ -67,3 +69,23 @@ async def test_an_address_needs_a_certificate_for_the_name(fake_cluster, monkeyp
         with pytest.raises(errors.Unavailable):
             await client.verify("alice", "123456")
     assert second.requests == []
+
+
+@pytest.mark.parametrize("further", [(), ("::1",)])
+@pytest.mark.parametrize("has_the_name", [True, False])
+async def test_without_dns_a_remembered_address_is_used_and_needs_the_name(
+    fake_cluster, monkeypatch, has_the_name, further
+):
+    name = "gone.localhost"
+    fake_cluster.nodes.append(
+        node := FakeNode(fake_cluster.authority, "127.0.0.2", 0, name if has_the_name else "127.0.0.2")
+    )
+    node.answers["Verify"] = [VerifyResponse(decision=DECISION_ACCEPT)]
+    record(monkeypatch, "127.0.0.2", *further)
+    lookups.begin(name).result()
+    socket.getaddrinfo.side_effect = socket.gaierror(socket.EAI_AGAIN, "silent")
+    profile = fake_cluster.profile().at(f"{name}:{node.endpoint.rpartition(':')[2]}")
+    async with Client(profile, timeout_s=30 if has_the_name else 1.5) as client:
+        with nullcontext() if has_the_name else pytest.raises(errors.Unavailable):
+            assert (await client.verify("alice", "123456")).accepted
+    assert bool(node.requests) == has_the_name

@@ -51,6 +51,7 @@ class Site:
     dc: Machine
     machines: list[Machine] = field(default_factory=list)
     seconds: float = 0  # that the manual's commands have taken
+    has_warnings: bool = False  # a scenario's lasting fault keeps `status` from saying "Healthy"
     gateway: Gateway = field(init=False)
     passphrase: str = field(init=False)
     bob: App = field(init=False)
@@ -103,7 +104,9 @@ class Site:
         def is_quiet() -> bool:
             status = self.status()
             has_turn = re.search(r"^watchword/site\s+[^(\s]", status, re.MULTILINE)
-            seen.append(status.startswith(f"Healthy: {nodes} of {nodes} nodes") and not has_turn)
+            whole = f"{nodes} of {nodes} nodes"
+            is_whole = status.startswith(f"Healthy: {whole}") or (self.has_warnings and status.startswith(whole))
+            seen.append(is_whole and not has_turn)
             return seen[-3:] == [True] * 3
 
         try:

@@ -62,6 +62,7 @@ def test_after_the_ca_has_expired_a_restore_needs_an_earlier_clock(new_host, tmp
     host, backup, node = new_host(), tmp_path / "last.backup", tmp_path / "restored"
     assert host.set_up('[backups]\nfolder = "none"').code == 0
     must(host, "user", "add", "anna")
+    must(host, "client", "add", "admin", "--role", "operator", "--out", tmp_path / "admin")
     must(host, "backup", "create", backup)
     host.stop()
     key, address = host.etc / "kek.key", f"{host.ip}:{host.port}"
@@ -75,7 +76,7 @@ def test_after_the_ca_has_expired_a_restore_needs_an_earlier_clock(new_host, tmp
         host.processes[NODE].says('"event": "serving"')
 
     set_day(monkeypatch, 3649)
-    profile = "--profile", must(host, *restore)["profile"]
+    profile = "--profile", must(host, *restore, "--operator", "admin")["profile"]
     serve()
     replace = "authority", "replace", "--yes", *profile
     run(host, *replace, "--wait", "1s")

@@ -8,6 +8,8 @@ import json
 import socket
 import subprocess
 import sys
+from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from agent.trial.confinement import Limits, confine
 
@@ -20,6 +22,16 @@ def by_tcp(host, port):
     from connectors.outgoing import open_socket
 
     asyncio.run(open_socket(host, port, 30)).close()
+
+
+def by_remembered_address():
+    from connectors.outgoing import open_socket
+    from watchword.lookups import ADDRESSES_FILE, lookups
+
+    with TemporaryDirectory() as folder:
+        Path(folder, ADDRESSES_FILE).write_text(f'{{"live.localhost": ["{NAMED}"]}}')
+        lookups.load(Path(folder))
+    asyncio.run(open_socket("live.localhost", PASSWORDS, 30, has_tls=True)).close()
 
 
 def by_uvloop(port):
@@ -74,6 +86,7 @@ ATTEMPTS = {
     "the directory by its name": lambda: by_tcp("localhost", PASSWORDS),
     "the directory's host at another port": lambda: by_tcp("localhost", OTHER),
     "another host at the directory's port": lambda: by_tcp(NAMED, PASSWORDS),
+    "another name's remembered address": by_remembered_address,
     "another name": lambda: socket.getaddrinfo("LOCALHOST", PASSWORDS),
     "another port with uvloop": lambda: by_uvloop(OTHER),
     "the upstream server's host at another port": lambda: by_udp(UPSTREAM, OTHER),

@@ -35,6 +35,7 @@ def test_a_confined_program_reaches_only_the_servers_that_check_passwords():
         "the directory's host at another port": "refused",
         "another host at the directory's port": "refused",
         "another name": "refused",
+        "another name's remembered address": "refused",
         "another port with uvloop": "refused",
         "the upstream server": "done",
         "the upstream server's host at another port": "refused",

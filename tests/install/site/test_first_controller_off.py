@@ -4,6 +4,7 @@ The gateway and the browser are on the second controller's machine.
 """
 
 import json
+import re
 import shutil
 import tomllib
 from collections.abc import Iterator
@@ -39,6 +40,7 @@ def carol(company: Company) -> Iterator[Token]:
     shutil.copy(front_end.__file__, site.lab.share)
     token = Token(first, "carol")
     site.settle(3)
+    site.has_warnings = True
     with domain.first_off(site.dc):
         assert first.attempt(f"timeout 3 bash -c ': </dev/tcp/{domain.ADDRESS}/53'").returncode == 124
         yield token
@@ -74,8 +76,8 @@ def test_all_machines_reboot(company: Company, carol: Token) -> None:
         for each in site.machines:
             each.start(wait=False)
         until_all_services_run(company)
-        wait_for(lambda: "DNS gives no answer" in site.status(), "status to name DNS", pause_s=2)
-    wait_for(lambda: "DNS gives no answer for vpn" not in site.status(), "DNS", pause_s=2)
+        wait_for(lambda: "dns_failing" in site.status(), "status to name DNS", pause_s=2)
+    wait_for(lambda: not re.search("dns_failing|OUTAGE", site.status()), "DNS", pause_s=2)
     sign_in_every_way(company, carol)
 
 

@@ -1,0 +1,51 @@
+"""Mutants for what a site depends on: DNS, disks and clocks, and the way back after years without power."""
+
+from cluster.node.clock import NodeClock
+from cluster.node.consensus.members import Members
+from cluster.raft.disk_pace import DiskPace
+from cluster.raft.transfer import Transfer
+from cluster.state.site.expired_profiles import renew_expired
+from connectors.ldap import open_connection
+from tests.mutants.credentials import editing
+from tests.mutants.mutant import Mutant, Test
+
+_DISKS = "simulation/test_slow_disks.py::test_"
+
+# The name, the function with the text to replace, the test, and its complaint.
+_ROWS = (
+    (
+        ("old_address_without_tls", open_connection, "has_tls=encrypts", "has_tls=True"),
+        "client/test_lookups.py::test_no_password_goes_in_the_clear_to_an_address_from_a_file",
+        "DID NOT RAISE",
+    ),
+    (
+        ("transfer_outruns_the_disk", Transfer.tick, "self._awaits_disk and", "False and"),
+        f"{_DISKS}a_slow_leader_hands_over_once",
+        "== 2",
+    ),
+    (
+        ("one_faster_disk_suffices", DiskPace.observe, "len(faster) < majority", "not faster"),
+        f"{_DISKS}leadership_stays_unless_a_majority_is_faster",
+        "== 1",
+    ),
+    (
+        ("slow_disk_is_preferred", Members.preferred_successors, "self._engine.is_slow(peer.member_id)", "False"),
+        f"{_DISKS}the_preferred_location_takes_leadership_back_only_when_its_disk_has_recovered",
+        "== 2",
+    ),
+    (
+        ("one_clock_confirms", NodeClock.confirmed_ms, "if is_agreed", "if self.trusted()"),
+        "node/test_certificate_renewal.py::test_a_clock_that_never_jumped_still_needs_a_majority",
+        "assert",
+    ),
+    (
+        ("revoked_root_is_renewed", renew_expired, " and not client.revoked_ms", ""),
+        "state/test_join_codes.py::test_a_renewal_revives_nothing",
+        "PERMISSION_DENIED",
+    ),
+)
+
+MUTANTS = tuple(
+    Mutant(name, "one failure around the cluster does no harm", editing(*edit), Test(f"tests/{test}"), complaint)
+    for (name, *edit), test, complaint in _ROWS
+)
