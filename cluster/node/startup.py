@@ -19,6 +19,8 @@ from cluster.node.recovery_advice import expired_certificate, older_copy
 from cluster.node.repair_at_start import open_repairing
 from cluster.node.storage.last_known_good import explained
 from cluster.node.storage.opened_node import OpenedNode, last_stamp_ms, open_node
+from cluster.raft.log import membership_in
+from cluster.raft.membership import Configuration
 from cluster.state.apply import State
 from cluster.state.core.names import is_loopback
 from cluster.state.members.trials import trial_of
@@ -82,11 +84,19 @@ def prepare(
     if (advice := expired_certificate(configuration, clock.wall_ms())) is not None:
         raise CertificateError(advice)
     check_tls_files(tls, opened.identity.cluster_id, opened.member_id, clock.wall_ms(), configuration.certificate_file)
-    if len(opened.members) == 1:
+    if _is_alone(opened):
         # With `watchword node renew`, an operator has confirmed the date on which the certificate begins.
         is_confirmed = clock.wall_ms() - validity(tls.chain_pem).from_ms <= AHEAD_MAX_MS
         check_lone_start(last_stamp_ms(opened), clock.wall_ms(), accepted=accept_clock or is_confirmed)
     return Prepared(configuration, lock, opened, tls, clock, repaired_from)
+
+
+def _is_alone(opened: OpenedNode) -> bool:
+    """Whether there are no peers to compare the clock with. Those of a young cluster are only in the journal."""
+    if len(opened.members) != 1:
+        return False
+    first = Configuration(tuple(opened.members), ())
+    return not membership_in(opened.journal, opened.member_id, opened.state.position.index, first).others
 
 
 def check_trial(state: State, configuration: LoadedConfiguration) -> None:

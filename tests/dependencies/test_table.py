@@ -126,6 +126,7 @@ def test_a_start_with_a_fast_clock(lab):
     machine.set_faults(ahead_s=300 * DAY_S)
     machine.start_node()
     lab.expect_sign_ins(after_grace(), for_s=25)
+    assert machine.node.poll() is None, "its peers check its clock, although its data file may not list them yet"
     assert file.read_bytes() == certificate
 
 
