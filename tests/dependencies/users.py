@@ -34,16 +34,16 @@ def secret_of(user):
 async def ask(gateway, servers, packet):
     """Like a gateway, sends a request three times to one server, and then moves that server to the end."""
     data = packet.RequestPacket()
-    for server in [*servers]:
-        with socket.socket(type=socket.SOCK_DGRAM) as own:
-            own.bind((f"{sys.argv[2]}.{gateway}", 0))
-            own.setblocking(False)
+    with socket.socket(type=socket.SOCK_DGRAM) as own:
+        own.bind((f"{sys.argv[2]}.{gateway}", 0))
+        own.setblocking(False)
+        for server in [*servers]:
             for _ in range(SENDS):
                 own.sendto(data, (f"{sys.argv[2]}.{server}", 1812))
                 with suppress(TimeoutError):
                     async with asyncio.timeout(RESEND_S):
                         return proven(packet, await asyncio.get_running_loop().sock_recv(own, 4096))
-        servers.append(servers.pop(0))
+            servers.append(servers.pop(0))
     return None
 
 

@@ -38,6 +38,9 @@ class Leader:
         peers = [PeerStatus(each, each not in self.offline, 1, self.clock_offsets.get(each, 0)) for each in others]
         return SimpleNamespace(peers=peers)
 
+    def is_slow(self, _member_id):
+        return False
+
     def is_filled(self, member_id):
         return member_id not in self.behind
 

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
 from cluster.services.break_in.calls import SiteWithBreakIn
@@ -76,8 +77,8 @@ class SiteWithProblems(SiteWithBreakIn):
         reported = [each for report in self._reported.values() for each in report]
         status, state, of_file = self._source.cluster_status(), self._gateway.state, [*self._of_file]
         of_file += host_name.problems(self._web.address, state.settings, found)
-        if (issuing := issuing_key(state)).certificate:  # a node that joins has none yet
-            of_file += nodes.of_authority(self._authority.valid_until_ms(issuing), self._wall_ms())
+        with suppress(ValueError):  # a node that joins has no certificate of the CA yet
+            of_file += nodes.of_authority(self._authority.valid_until_ms(issuing_key(state)), self._wall_ms())
         of_file += own_accounts.problems(self._own_accounts, state)
         of_file += (*self._break_in.problems(), *missing_kit(state))
         if status.quorum:  # otherwise this node may be the one that is cut off from the machines
