@@ -276,7 +276,11 @@ class SignInRequest(_PinRequest):
         ways = splits(normalise(self.passcode), lengths)
         right = [is_pin(way.pin, kept) for way in ways]
         generated = sign_ins.typed_generated(
-            node.current_state, PinGenerated(sign_ins.version(kept)), whole(normalise(self.passcode), kept)
+            node.current_state,
+            PinGenerated(sign_ins.version(kept)),
+            whole(normalise(self.passcode), kept),
+            self.user_id,
+            ways[0].code,
         )
         return VerifyPin(self.user_id, sign_ins.loggable_splits(ways, right)), generated
 
@@ -302,7 +306,9 @@ class ChangePinRequest(_PinRequest):
         made = quick_hash(self.new_pin, random.randbytes(SALT_BYTES))
         command = ChangePin(self.user_id, sign_ins.loggable_code(self.code, lengths, right))
         generated = PinGenerated(sign_ins.version(kept), made, recent)
-        return command, sign_ins.typed_generated(node.current_state, generated, whole(self._old_pin + self.code, kept))
+        return command, sign_ins.typed_generated(
+            node.current_state, generated, whole(self._old_pin + self.code, kept), self.user_id, self.code
+        )
 
     def is_typed(self, code: str, pin: PinHash | None) -> bool:
         return code == self.code and is_pin(self._old_pin, pin)
