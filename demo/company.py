@@ -19,7 +19,6 @@ import structlog
 
 from cluster.node.backup.sharing import Folder
 from cluster.node.bootstrap import CA_FILE
-from cluster.node.certificates.listening import listen
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import SITE_BACKUPS
 from cluster.node.signals import handling_signals
@@ -27,7 +26,7 @@ from cluster.state.site.upgrades import BEFORE_0_6, FIRST_WITH_AGENTS
 from demo.calls import has_calls
 from demo.directory import entries, site
 from demo.directory.server import LdapServer
-from demo.files import COMPANY, OTHER_PORTS, DevelopmentDirectory
+from demo.files import COMPANY, DevelopmentDirectory
 from demo.program import WATCHWORD, DevelopmentProgram, is_listening
 from demo.site import store
 from demo.tour.application import SAMPLES
@@ -61,8 +60,7 @@ class DevelopmentCompany(DevelopmentProgram):
 
     @classmethod
     def make(cls, place: DevelopmentDirectory, *, is_demo: bool) -> DevelopmentCompany:
-        """Create the directories. Raises AddressError if the port is in use."""
-        listen(place.layout.directory_server, "the address of the simulated directory", OTHER_PORTS).close()
+        """Create the directories."""
         directory = place.path / COMPANY
         for each in (directory, directory / BACKUPS):
             each.mkdir(mode=0o700, exist_ok=True)

@@ -15,13 +15,13 @@ from __future__ import annotations
 
 import contextlib
 import os
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 import msgspec
 
 from cluster.node import bootstrap
-from cluster.node.certificates.listening import listen
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import load_configuration
 from cluster.node.errors import ConfigurationError, DirectoryError
@@ -39,7 +39,6 @@ COMPANY = "company"
 NAME = "localhost"  # of the pages
 CLIENT_NAME = "developer"
 FIRST_NODE = "node-1"
-OTHER_PORTS = "stop what uses it, or choose other ports with --port PORT"
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +63,13 @@ class DevelopmentDirectory:
 
 
 def open_or_make(
-    files: Files, path: Path, nodes: int | None, port: int | None, *, samples: bool = False
+    files: Files,
+    path: Path,
+    nodes: int | None,
+    port: int | None,
+    *,
+    samples: bool = False,
+    check_ports: Callable[[Layout], None] = lambda _layout: None,
 ) -> DevelopmentDirectory:
     """Open the cluster in `path`, or make one. Options that contradict an existing cluster are refused.
 
@@ -89,11 +94,7 @@ def open_or_make(
     layout = Layout(nodes or NODES, port or PORT)
     if not 1 <= layout.nodes <= NODES_MAX or not 1 <= layout.port <= PORT_MAX:
         raise ConfigurationError(f"--nodes must be 1 to {NODES_MAX}, and --port at most {PORT_MAX}; choose others")
-    for node in layout.all_nodes():
-        addresses = {"client_address": node.client, "peer_address": node.peer, "metrics_address": node.metrics}
-        for option, address in addresses.items():
-            if address is not None:
-                listen(address, option, OTHER_PORTS).close()
+    check_ports(layout)
     _make(files, path, layout, samples=samples)
     return DevelopmentDirectory(path, layout)
 

@@ -13,11 +13,10 @@ from typing import Final
 
 import structlog
 
-from cluster.node.certificates.listening import listen
 from cluster.node.errors import DirectoryError
 from cluster.node.signals import handling_signals
 from cluster.state.core.names import Address
-from demo.files import OTHER_PORTS, DevelopmentDirectory
+from demo.files import DevelopmentDirectory
 from demo.program import DevelopmentProgram, is_listening
 
 BOX: Final = "box"
@@ -35,10 +34,9 @@ class DevelopmentMail(DevelopmentProgram):
 
     @classmethod
     def make(cls, place: DevelopmentDirectory, printed: Sequence[str]) -> DevelopmentMail:
-        """Create the directory. Raises DirectoryError if a package is missing, or AddressError."""
+        """Create the directory. Raises DirectoryError if a package is missing."""
         if find_spec("aiosmtplib") is None:
             raise DirectoryError("--web needs the package aiosmtplib, which is not installed; see docs/install.md")
-        listen(place.layout.mail_server, "the address of the mail server", OTHER_PORTS).close()
         directory = place.path / "mail"
         for each in (directory, directory / BOX):
             each.mkdir(mode=0o700, exist_ok=True)

@@ -8,10 +8,13 @@ import ipaddress
 import math
 import multiprocessing
 import os
+import shlex
 import signal
+import socket
 import subprocess
 import sys
 import time
+from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
@@ -21,7 +24,6 @@ from pathlib import Path
 from types import FrameType
 from typing import TYPE_CHECKING, NoReturn, Self
 
-from cluster.node.certificates.listening import listen
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
 from cluster.node.directory import DirectoryLock, holder_of
 from cluster.node.errors import (
@@ -41,8 +43,10 @@ from demo.calls import WITHOUT_CALLS, has_calls
 from demo.files import COMPANY, DevelopmentDirectory, open_or_make
 from demo.mail import DevelopmentMail
 from demo.phones import DevelopmentPhones
+from demo.ports import Ports, check_tcp
 from demo.program import WATCHWORD, DevelopmentProgram
 from demo.tour.nodes import KILL, START, NodeSwitches
+from tools.nodes.development_layout import LOOPBACK
 from tools.nodes.errors import print_node_error
 from tools.nodes.node_process import load_node, serve
 from tools.output import Output, program, shown_path
@@ -62,7 +66,9 @@ END_S = 60.0
 
 # Exit codes after which a restart would fail in the same way.
 REFUSED = frozenset({EXIT_CONFIGURATION, EXIT_DATA_REFUSED, EXIT_REMOVED})
-OTHER_CLUSTER = "stop the program that uses it, or make another cluster with --dir DIR --port PORT"
+# Exit codes of a node that an operator has stopped, killed or removed.
+ASKED_TO_END = frozenset({EXIT_STOPPED, EXIT_REMOVED, -signal.SIGKILL, -signal.SIGTERM})
+LAST_LINES = 10
 
 
 def up_command(
@@ -85,9 +91,10 @@ def up_command(
     for number in (*STOPS, signal.SIGHUP):
         signal.signal(number, stop.on_signal)
     try:
-        place = open_or_make(RealFiles(), directory, nodes, port, samples=samples and web and phones)
+        ports, samples = Ports(directory, web, phones), samples and web and phones
+        place = open_or_make(RealFiles(), directory, nodes, port, samples=samples, check_ports=ports.check_new)
         lock = DirectoryLock.take(place.path)
-        configurations = checked_configurations(place)
+        configurations = checked_configurations(place, ports)
         beside, demo = _programs(place, configurations, output, web=web, phones=phones)
     except (NodeError, DatastoreError) as error:
         return print_node_error(error, output)
@@ -156,7 +163,7 @@ def _first_steps(place: DevelopmentDirectory, programs: Iterable[DevelopmentProg
         yield f"  {program()}{profile} {command}"
 
 
-def checked_configurations(place: DevelopmentDirectory) -> dict[str, LoadedConfiguration]:
+def checked_configurations(place: DevelopmentDirectory, ports: Ports) -> dict[str, LoadedConfiguration]:
     """Load each node's configuration, and check that the node can start.
 
     Raises:
@@ -182,8 +189,13 @@ def checked_configurations(place: DevelopmentDirectory) -> dict[str, LoadedConfi
                     f"{configuration.path}: {option} {address} is not loopback, and `watchword up` is for development;"
                     " put 127.0.0.1 back, or use `watchword serve`"
                 )
-            listen(address, option, OTHER_CLUSTER).close()
+            ports.check(place.layout, partial(check_tcp, option, address))
+    ports.check(place.layout, partial(ports.check_services, place.layout))
     return loaded
+
+
+def _how_it_ended(code: int) -> str:
+    return f"was ended by signal {-code}" if code < 0 else f"ended with exit code {code}"
 
 
 def is_loopback(host: str) -> bool:
@@ -260,6 +272,7 @@ class DevelopmentCluster:
         self._programs = list(programs)
         self._running: dict[str, ForkProcess | RestartedNode] = {}
         self.exit_code = EXIT_STOPPED
+        self._has_crashed = False  # a process of the demo has died unasked
 
     def __enter__(self) -> Self:
         load_node()
@@ -296,6 +309,9 @@ class DevelopmentCluster:
             self._report_remaining_nodes()
         finally:
             self._end()
+        if self._has_crashed:
+            self.exit_code = 1
+            self._output.note(f"The demo has stopped; `{self._command()}` starts it again with the same data.")
 
     def print_addresses(self) -> None:
         place = shown_path(self._place.path)
@@ -309,7 +325,7 @@ class DevelopmentCluster:
     def run(self, stop: StopRequest) -> None:
         """Wait until `stop` is set, or until no node runs any more."""
         self._wait_until_ready(stop)
-        while (self._running or self._killed) and not stop.wait(POLL_S):
+        while (self._running or self._killed) and not self._has_crashed and not stop.wait(POLL_S):
             self._report_ended_nodes()
             if self._demo:
                 self._follow_demo(self._demo.switches)
@@ -333,6 +349,8 @@ class DevelopmentCluster:
         deadline = began + READY_S
         while self._running and not stop.made:
             self._report_ended_nodes()
+            if self._has_crashed:
+                return
             if self._demo and time.monotonic() >= told + PROGRESS_S:
                 told = time.monotonic()
                 print(f"  still starting ({told - began:.0f} s)", flush=True)
@@ -360,10 +378,23 @@ class DevelopmentCluster:
     def _print_first_steps(self) -> None:
         stopping = f"Ctrl-C stops the cluster; `{self._command()}` continues with the same data."
         if self._demo:
-            lines = [f"Ready. {stopping}", f"Open the demo: {self._demo.url}/"]
+            lines = [
+                f"Ready. {stopping}",
+                "From another computer, first run:",
+                f"  {self._tunnel()}",
+                f"Open the demo: {self._demo.url}/",
+            ]
         else:
             lines = ["Ready. Try, in another terminal:", *_first_steps(self._place, self._programs), stopping]
         print("\n".join(lines), flush=True)
+
+    def _tunnel(self) -> str:
+        """The command that forwards every port that a browser needs."""
+        layout = self._place.layout
+        near = layout.demo.port if layout.demo.host == LOOPBACK else layout.demo
+        pages = (f"-L {port}:{LOOPBACK}:{port}" for port in (layout.web_port, layout.app_port))
+        account = "@".join(filter(None, (os.environ.get("LOGNAME"), socket.gethostname())))
+        return f"ssh -N -L {near}:{layout.demo} {' '.join(pages)} {shlex.quote(account)}"
 
     def _follow_demo(self, switches: NodeSwitches) -> None:
         """Kill and start nodes as the demo asks. Only children of this process are killed."""
@@ -389,21 +420,35 @@ class DevelopmentCluster:
 
     def _report_ended_nodes(self) -> None:
         for ended in [each for each in self._programs if each.has_ended()]:
-            self._output.note(f"{ended.title} has ended; see its log, {ended.directory / 'log'}")
-            self._programs.remove(ended)
+            if self._demo and ended.process:
+                self._report_crash(
+                    f"{ended.title} {_how_it_ended(ended.process.exitcode or 0)}", ended.directory / "log"
+                )
+            else:
+                self._output.note(f"{ended.title} has ended; see its log, {ended.directory / 'log'}")
+                self._programs.remove(ended)
         for name, process in list(self._running.items()):
             code = process.exitcode
             if code is None:
                 continue
             del self._running[name]
             self.exit_code = code if code > 0 else 1
-            how = f"was ended by signal {-code}" if code < 0 else f"ended with exit code {code}"
-            configuration = self._configurations[name]
+            how, configuration = _how_it_ended(code), self._configurations[name]
+            if self._demo and code not in ASKED_TO_END:
+                self._report_crash(f"{name} {how}", configuration.directory / "log")
+                continue
             if code in REFUSED:
                 self._output.note(f"{name} {how}: the line above says why; correct that, then start this again")
                 continue
             self._output.note(f"{name} {how}; see its log, {configuration.log_file}; to start it again:")
             self._output.note(f"  {program()} serve --config {shown_path(configuration.path)}")
+
+    def _report_crash(self, what: str, log: Path) -> None:
+        self._has_crashed = True
+        self._output.note(f"{what}; these are the last lines of {shown_path(log)}:")
+        with suppress(OSError), log.open(errors="replace") as file:
+            for line in deque(file, LAST_LINES):
+                self._output.note(f"  {line.rstrip()}")
 
     def _started_separately(self) -> dict[str, str]:
         """By name, the process of each node that ended here and was started again with `watchword serve`."""

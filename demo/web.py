@@ -36,14 +36,12 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat,
 from agent.certificates import is_due
 from agent.directory import profile_path
 from cluster.node.bootstrap import CA_FILE
-from cluster.node.certificates.listening import listen
 from cluster.node.certificates.x509 import Credential, issue_server
 from cluster.node.clock import system_wall_ms
-from cluster.state.core.names import Address
 from cluster.state.site.records import SIGNING_KEYS
 from cluster.state.site.upgrades import FIRST_WITH_AGENTS
 from demo import agent
-from demo.files import NAME, OTHER_PORTS, ROOT_KEY_FILE, DevelopmentDirectory
+from demo.files import NAME, ROOT_KEY_FILE, DevelopmentDirectory
 from demo.mail import BOX
 from demo.site import add_missing
 from demo.tour.application import SAMPLES, Sample
@@ -89,12 +87,8 @@ class DevelopmentWeb:
 
     @classmethod
     def make(cls, place: DevelopmentDirectory, *, with_demo: bool) -> DevelopmentWeb:
-        """Create the directories. Raises AddressError if a port is in use."""
+        """Create the directories."""
         port, app_port = place.layout.web_port, place.layout.app_port
-        listen(Address(LOOPBACK, port), "the address of --web", OTHER_PORTS).close()
-        listen(Address(LOOPBACK, app_port), "the address of the app", OTHER_PORTS).close()
-        if with_demo:
-            listen(place.layout.demo, "the address of the demo", OTHER_PORTS).close()
         for name in ("web", "app"):
             (place.path / name).mkdir(mode=0o700, exist_ok=True)
         urls = (f"https://{LOOPBACK}:{port}", f"https://{NAME}:{port}", f"https://{NAME}:{app_port}")

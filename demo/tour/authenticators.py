@@ -21,7 +21,7 @@ class Authenticators:
     def of(self, user: str) -> pyotp.TOTP:
         apps = msgspec.json.decode(self._file.read_bytes(), type=dict[str, str]) if self._file.exists() else {}
         if user not in apps:
-            raise NotSignedIn(f"The demo has no authenticator app of {user}. Start it with a new --dir.")
+            raise NotSignedIn(f"The demo has no authenticator app of {user}. Delete its folder, and start it again.")
         return pyotp.TOTP(apps[user])
 
     async def unused_code(self, user: str) -> str:

@@ -44,7 +44,7 @@ def chart_of(sign_ins: Iterable[Measurement], marks: Iterable[Mark], now_s: floa
 
     def bar(one: Measurement) -> Box:
         height = 100 if one.failure else min(100, 100 * math.log10(max(1.2, 1000 * one.seconds)) / DECADES)
-        return box(one.failure, one.began_s, one.began_s + max(one.seconds, INTERVAL_S) - INTERVAL_S / 4, height)
+        return box(one.failure, one.began_s, one.began_s + INTERVAL_S * 3 / 4, height)
 
     visible = [each for each in sign_ins if each.began_s + each.seconds > now_s - WINDOW_S]
     times_ms = [round(1000 * each.seconds) for each in visible if not each.failure]

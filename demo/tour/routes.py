@@ -20,6 +20,7 @@ from starlette.routing import BaseRoute, Mount, Route
 from starlette.staticfiles import StaticFiles
 
 from cluster.node.bootstrap import CA_FILE
+from cluster.state.sign_in.tallies import FINISHED
 from demo.calls import WITHOUT_CALLS, has_calls
 from demo.company import BACKUPS
 from demo.directory.entries import NEW_EMPLOYEE, PASSWORD
@@ -47,11 +48,14 @@ from tools.output import shown_path
 from watchword.client import Client
 from watchword.errors import NotFound, WatchwordError
 from watchword.profile import load_profile
+from watchword.v1.administration_pb2 import USER_STATE_DISABLED, User
 from watchword.v1.authentication_pb2 import REASON_NOT_PERMITTED, REASON_RULE_DENIED
 from watchword.v1.cluster_pb2 import GetStatusResponse
+from watchword.v1.events_pb2 import ReadEventsRequest
 
 LOOK_S: Final = 0.5
 ANSWER_S: Final = 1.0
+VISIT_S: Final = 3.0  # each read adds an entry to the log, so the progress is only read while the page asks for it
 MARKS_KEPT: Final = 20
 COOKIE: Final = "sample-session"
 FOLDER: Final = Path(__file__).parent
@@ -95,7 +99,6 @@ class Progress:
     shared: bool = False  # opened the second application
     killed: bool = False  # the leader
     disabled: bool = False
-    is_disabled: bool = False
 
 
 class DemoPages:
@@ -108,7 +111,7 @@ class DemoPages:
         self._applications = [SampleApplication(e, demo.url, f"{web.url}/oidc", web.directory, tls) for e in SAMPLES]
         self._apps = Authenticators(web.directory / APPS_FILE, client)
         self._passkey = OperatorPasskey(web, client, self._apps, tls)
-        self._progress = Progress()
+        self._progress, self._visited_s = Progress(), -VISIT_S
         self._program, self._marks = SampleProgram(), deque[Mark](maxlen=MARKS_KEPT)
         self._program_problem = ""
         self._runs: dict[str, CommandRun] = {}  # the latest comes last
@@ -157,18 +160,35 @@ class DemoPages:
         ]
 
     async def watch(self) -> None:
-        """Keep the states of the nodes and of the user up to date, until canceled."""
+        """Keep the states of the nodes up to date, until canceled."""
         while True:
             answers = await self._client.get_statuses(timeout_s=ANSWER_S)
             for name, endpoint in self._demo.endpoints.items():
                 self._states[name] = _state_of(name, answers.get(endpoint), self._demo.switches.is_child(name))
-            if "Leader" in self._states.values() and not self._progress.enrolled:
-                with suppress(WatchwordError, TimeoutError):
-                    async with asyncio.timeout(ANSWER_S):
-                        user = (await self._client.get_user(NEWCOMER)).user
-                    self._progress.enrolled = user.had_token
-                    self._progress.invited |= user.had_token
             await asyncio.sleep(LOOK_S)
+
+    async def follow_progress(self) -> None:
+        """Keep the employee's steps up to date, until canceled."""
+        while True:
+            if "Leader" in self._states.values() and time.monotonic() < self._visited_s + VISIT_S:
+                with suppress(WatchwordError):
+                    await self._read_progress(self._progress)
+            await asyncio.sleep(LOOK_S)
+
+    async def _read_progress(self, progress: Progress) -> None:
+        """The cluster knows which steps are done, also after a restart or a change in the console."""
+        try:
+            user = (await self._client.get_user(NEWCOMER)).user
+        except NotFound:
+            user = User()
+        progress.enrolled, progress.disabled = user.had_token, user.state == USER_STATE_DISABLED
+        progress.invited |= progress.enrolled
+        if not user.had_token:
+            progress.signed_in = progress.shared = False
+        elif not (progress.signed_in and progress.shared):  # only the audit trail has a sign-in by a session
+            request = ReadEventsRequest(user_id=NEWCOMER, kinds=[FINISHED], since_ms=user.created_ms)
+            used = {each.application async for part in self._client.read_events(request) for each in part.events}
+            progress.signed_in, progress.shared = (each.name in used for each in SAMPLES)
 
     async def run_program(self) -> None:
         """Run the sample program until canceled. Its certificate may not exist yet when the demo starts."""
@@ -210,8 +230,10 @@ class DemoPages:
         values = {"details": self._demo.details, "browser": browser, "url": self._demo.url, "problem": problem}
         return self._page("start.html", 503 if problem else 200, **self._values(), **values)
 
-    async def _panels(self, _: Request) -> Response:
-        self._program.note_visitor()
+    async def _panels(self, request: Request) -> Response:
+        self._visited_s = time.monotonic()
+        if "chart" in request.query_params:
+            self._program.note_visitor()
         values = self._values()
         return JSONResponse({name: self._templates.get_template(f"{name}.html").render(values) for name in PANELS})
 
@@ -222,6 +244,7 @@ class DemoPages:
         except WatchwordError as error:
             return await self._start(request, f"The email was not sent: {error}")
         self._progress.invited = True
+        self._program.is_paused = True  # the employee's sign-ins should be the latest ones in the console
         return RedirectResponse("/#steps-title", 303)
 
     async def _reset(self, request: Request) -> Response:
@@ -239,7 +262,6 @@ class DemoPages:
             await (self._client.disable_user if disables else self._client.enable_user)(NEWCOMER)
         except WatchwordError as error:
             return await self._start(request, f"The user was not changed: {error}")
-        self._progress.disabled, self._progress.is_disabled = True, disables
         return RedirectResponse("/#steps-title", 303)
 
     async def _phone(self, request: Request) -> Response:
@@ -255,6 +277,7 @@ class DemoPages:
         if name not in self._states or action not in (KILL, START):
             return Response(status_code=404)
         self._demo.switches.request(action, name)
+        self._program.is_paused = False
         self._progress.killed |= action == KILL and self._states[name] == "Leader"
         self._marks.append(Mark(f"{action.title()} {name}", now_s := time.monotonic(), now_s))
         return RedirectResponse("/", 303)
@@ -267,6 +290,7 @@ class DemoPages:
             return Response(status_code=404)
         if all(each.exit_code is not None for each in self._runs.values()):
             self._runs.pop(name, None)
+            self._program.is_paused = False
             self._runs[name] = CommandRun(name.title(), place.profile, *words)
             self._marks.append(self._runs[name].mark)
         return RedirectResponse("/", 303)
@@ -326,8 +350,6 @@ class DemoPages:
         except NotSignedIn as why:
             return self._sample_page(application, "application.html", 403, problem=str(why))
         offline = [name for name, state in self._states.items() if state == "Offline"]
-        self._progress.signed_in = True
-        self._progress.shared |= sample is not FIRST
         response = RedirectResponse(f"{sample.path}/home?{urlencode({'offline': offline}, doseq=True)}", 303)
         response.set_cookie(COOKIE, session, path=sample.path, httponly=True)
         return response

@@ -18,7 +18,7 @@ from watchword.profile import load_profile
 
 USER: Final = "sample.customer"
 INTERVAL_S: Final = 0.5
-UNWATCHED_S: Final = 70.0  # a browser lets a hidden tab ask only once a minute
+UNWATCHED_S: Final = 5.0
 KEPT: Final = 400
 
 
@@ -31,13 +31,14 @@ class Measurement(NamedTuple):
 
 
 class SampleProgram:
-    """It rests while nobody has the demo's page open, so that it doesn't fill the audit trail."""
+    """It rests while its chart is not visible, so that it doesn't bury the other sign-ins."""
 
     def __init__(self) -> None:
         self.recent = deque[Measurement](maxlen=KEPT)
         self.succeeded = self.failed = 0
         self.is_paused = False
         self._watched_until_s = 0.0
+        self._counter, self._request_id, self._has_failed = 0, secrets.token_hex(16), False
 
     @property
     def is_wanted(self) -> bool:
@@ -47,24 +48,28 @@ class SampleProgram:
         self._watched_until_s = time.monotonic() + UNWATCHED_S
 
     async def run(self, profile: Path, token: pyotp.HOTP) -> None:
-        """Run until canceled. After an error, the same request is sent again, since it may have used up its code."""
-        async with Client(load_profile(profile)) as client:
-            counter, request_id, is_repeated = 0, secrets.token_hex(16), False
+        """Run until canceled. A call begins at each interval, even if earlier ones are still waiting."""
+        async with Client(load_profile(profile)) as client, asyncio.TaskGroup() as calls:
             while True:
-                began_s = time.monotonic()
                 if self.is_wanted:
-                    try:
-                        result = await client.verify(USER, token.at(counter), request_id=request_id)
-                    except WatchwordError as error:
-                        self._note(began_s, error.reason)
-                        is_repeated = True
-                    else:
-                        self._note(began_s, "" if result.accepted else "REJECT")
-                        counter += result.accepted or is_repeated
-                        request_id, is_repeated = secrets.token_hex(16), False
-                await asyncio.sleep(began_s + INTERVAL_S - time.monotonic())
+                    calls.create_task(self._sign_in(client, token))
+                await asyncio.sleep(INTERVAL_S)
+
+    async def _sign_in(self, client: Client, token: pyotp.HOTP) -> None:
+        """The same request is sent until it is answered, since it may have used up its code. Each error counts."""
+        began_s, request_id = time.monotonic(), self._request_id
+        try:
+            result = await client.verify(USER, token.at(self._counter), request_id=request_id)
+        except WatchwordError as error:
+            self._note(began_s, error.reason)
+            self._has_failed |= request_id == self._request_id
+            return
+        self._note(began_s, "" if result.accepted else "REJECT")
+        if request_id == self._request_id:
+            self.succeeded += result.accepted
+            self._counter += result.accepted or self._has_failed
+            self._request_id, self._has_failed = secrets.token_hex(16), False
 
     def _note(self, began_s: float, failure: str) -> None:
         self.recent.append(Measurement(began_s, time.monotonic() - began_s, failure))
         self.failed += bool(failure)
-        self.succeeded += not failure

@@ -6,7 +6,7 @@ from urllib.parse import urlsplit
 import uvicorn
 from starlette.applications import Starlette
 from starlette.datastructures import Headers, MutableHeaders
-from starlette.responses import PlainTextResponse
+from starlette.responses import PlainTextResponse, RedirectResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from demo.telephones.handset import Handset
@@ -23,7 +23,7 @@ async def serve(demo: Demo, client: Client, handset: Handset) -> None:
     pages, address = DemoPages(demo, client, handset), urlsplit(demo.url)
     app = guarded(Starlette(routes=pages.routes()), demo.url, demo.web.url)
     settings = uvicorn.Config(app, str(address.hostname), address.port or 0, log_config=None, lifespan="off", ws="none")
-    await asyncio.gather(Server(settings).serve(), pages.watch(), pages.run_program())
+    await asyncio.gather(Server(settings).serve(), pages.watch(), pages.follow_progress(), pages.run_program())
 
 
 def guarded(app: ASGIApp, url: str, web_url: str) -> ASGIApp:
@@ -54,6 +54,8 @@ def guarded(app: ASGIApp, url: str, web_url: str) -> ASGIApp:
 
         refusal = PlainTextResponse(f"The demo answers only its own page. Open {url}/\n", 403)
         chosen = app if is_allowed(scope["method"], scope["path"], Headers(scope=scope)) else refusal
+        if scope["method"] == "GET" and Headers(scope=scope).get("host") == f"localhost:{urlsplit(url).port}":
+            chosen = RedirectResponse(f"{url}/")  # the sample applications are registered with that URL
         await chosen(scope, receive, send_with_headers)
 
     return guard

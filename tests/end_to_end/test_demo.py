@@ -1,7 +1,9 @@
 """The demo page of `watchword up --web --phones`, used in Chromium as a newcomer would."""
 
 import asyncio
+import os
 import re
+import signal
 from contextlib import closing
 from pathlib import Path
 from urllib.parse import urljoin
@@ -15,6 +17,7 @@ from demo.telephones.handset import Handset
 from demo.tour.chart import Mark, chart_of
 from demo.tour.sample_program import Measurement
 from demo.tour.server import guarded
+from tests.end_to_end.ssh_tunnel import tunnel
 from tests.support.end_to_end.running import Cluster
 from tests.support.end_to_end.tour import (
     WAIT_MS,
@@ -46,6 +49,7 @@ REPORT_CALLS = """document.addEventListener("readystatechange", () => {
         ("POST", {"origin": "http://127.0.0.1:8000"}, 403),
         ("POST", {"origin": "null"}, 403),
         ("POST", {}, 403),
+        ("GET", {"host": "localhost:7417"}, 307),
         ("POST", {"origin": URL, "content-length": "5000"}, 403),
     ],
 )
@@ -119,15 +123,33 @@ def enroll(demo: Page) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.timeout(900)
-def test_a_newcomer_takes_the_whole_tour(tmp_path: Path) -> None:
+@pytest.mark.timeout(1800)
+def test_a_newcomer_takes_the_whole_tour_twice_through_a_tunnel(tmp_path: Path) -> None:
+    for is_second in (False, True):
+        take_tour(tmp_path, is_second)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+def test_the_demo_ends_with_the_cause_if_its_agent_crashes(tmp_path: Path) -> None:
+    with closing(Cluster.start(tmp_path / "cluster", "--web", "--phones", "--no-samples", "--nodes", "1")) as cluster:
+        os.kill(int((cluster.directory / "agent/pid").read_text()), signal.SIGSEGV)
+        assert cluster.up.wait() == 1
+        assert "the agent was ended by signal 11" in cluster.up.output
+        assert "Fatal Python error: Segmentation fault" in (cluster.directory / "agent/log").read_text()
+
+
+def take_tour(tmp_path, is_second):
     cluster = Cluster.start(tmp_path / "cluster", "--web", "--phones")
     try:
         cluster.up.says("Open the demo")
         lines = [each for each in cluster.up.output.splitlines() if "still starting" not in each]
         (url,) = re.findall(r"https?://\S+", cluster.up.output)
-        assert (len(lines) <= 5, lines[-1].endswith(url)) == (True, True), lines
-        with demo_page(cluster) as demo:
+        assert (len(lines) <= 7, lines[-1].endswith(url)) == (True, True), lines
+        with tunnel(cluster.up.output, tmp_path) as through, demo_page(cluster, through) as demo:
+            if is_second:
+                demo.get_by_text("That’s the tour").first.wait_for()
+                demo.click("#again")
             demo.context.add_init_script(REPORT_CALLS)
             name = demo.locator("#nodes li").filter(has_text="Leader").locator("strong").inner_text()
             process = Path("/proc", (cluster.directory / name / "pid").read_text().strip())
@@ -158,7 +180,8 @@ def test_a_newcomer_takes_the_whole_tour(tmp_path: Path) -> None:
 
             for other in {"node-1", "node-2", "node-3"} - {name}:  # the demo outlives all nodes
                 press(demo, f"Kill {other}")
-                demo.locator(".plot .failure").first.wait_for()
+                demo.evaluate("scrollTo(0, 0)")
+                demo.locator(".plot .failure").nth(15).wait_for()
             look(demo, "demo-outage")
             for each in ("node-1", "node-2", "node-3"):
                 press(demo, f"Start {each}")

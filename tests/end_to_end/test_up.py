@@ -33,8 +33,19 @@ def test_up_refuses_ports_that_are_in_use_before_it_makes_processes(tmp_path: Pa
         process = Process("up", "--dir", str(tmp_path / "cluster"), "--port", str(port))
         assert process.wait() == 2
         assert f"can't listen on client_address 127.0.0.1:{port + 1}: address already in use; " in process.output
-        assert "--port PORT" in process.output
+        assert f"up --dir {tmp_path / 'cluster'} --port " in process.output
         assert list(tmp_path.iterdir()) == []
+        process.close()
+
+
+@pytest.mark.parametrize(("offset", "kind"), [(17, socket.SOCK_STREAM), (18, socket.SOCK_DGRAM)])
+def test_the_demo_checks_its_ports_before_it_writes(tmp_path: Path, offset, kind) -> None:
+    port = free_ports()
+    with socket.socket(type=kind) as taken:
+        taken.bind(("127.0.0.1", port + offset))
+        process = Process("up", "--web", "--phones", "--dir", str(tmp_path / "demo"), "--port", str(port))
+        assert (process.wait(), list(tmp_path.iterdir())) == (2, [])
+        assert f"watchword up --web --phones --dir {tmp_path / 'demo'} --port " in process.output
         process.close()
 
 

@@ -19,7 +19,9 @@ function show(id, html) {
 
 async function refresh() {
   try {
-    const panels = await (await fetch("/panels", { signal: AbortSignal.timeout(10_000) })).json();
+    const { top, bottom } = document.getElementById("program").getBoundingClientRect();
+    const path = !document.hidden && bottom > 0 && top < innerHeight ? "/panels?chart" : "/panels";
+    const panels = await (await fetch(path, { signal: AbortSignal.timeout(10_000) })).json();
     for (const [id, html] of Object.entries(panels)) show(id, html);
     document.title = document.querySelector(".ringing") ? "☎ Incoming call" : title;
     document.getElementById("stopped").hidden = true;

@@ -14,13 +14,13 @@ WAIT_MS = 60_000
 
 
 @contextmanager
-def demo_page(cluster: Cluster) -> Iterator[Page]:
+def demo_page(cluster: Cluster, *browser_options: str) -> Iterator[Page]:
     cluster.up.says("Open the demo")
-    with chromium() as browser:
+    with chromium(*browser_options) as browser:
         context = browser.new_context(ignore_https_errors=True)
         context.set_default_timeout(WAIT_MS)
         page = context.new_page()
-        page.goto(re.findall(r"http://\S+", cluster.up.output)[0])
+        page.goto(re.findall(r"http://\S+", cluster.up.output)[0].replace("127.0.0.1", "localhost"))
         yield page
 
 
@@ -51,6 +51,7 @@ def go_to(console: Page, name: str) -> None:
 
 def sign_ins_go_on(demo: Page, count: int = 4) -> None:
     """Wait until the sample program has signed in so many more times."""
+    demo.evaluate("scrollTo(0, 0)")
     wanted = int(demo.inner_text("#succeeded")) + count
     wait_for(lambda: int(demo.inner_text("#succeeded")) >= wanted, "the sample program's sign-ins")
 
