@@ -223,6 +223,8 @@ class CoalescingVerifier:
 
     def _fail(self, pending: Pending, error: errors.WatchwordError) -> None:
         if not pending.answer.done():
+            if isinstance(error, errors.Unavailable):  # an attempt that is still open may have reached its node
+                error.not_sent &= sum(each.not_sent for each in pending.failures) >= pending.attempts
             pending.answer.set_exception(error)
 
     def _dispatch(self, pending: Pending) -> None:

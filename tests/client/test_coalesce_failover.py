@@ -11,6 +11,7 @@ from google.protobuf.message import Message
 from cluster.services.errors import CallError, ErrorKind
 from tests.support.client.fake_cluster import FakeCluster
 from tests.support.client.streaming import Batches, client_of, decided, each, end, failing, ids, some
+from watchword.errors import Unavailable
 from watchword.failover import FailoverPolicy
 from watchword.v1.authentication_pb2 import VerifyResults
 
@@ -119,3 +120,18 @@ async def test_a_node_is_tried_again_after_its_stream_broke(fake_cluster: FakeCl
     async with client_of(fake_cluster) as client, client.stream() as verifier:
         assert all(each.accepted for each in await asyncio.gather(*some(verifier, 20)))  # type: ignore[attr-defined]
     assert node.streams == 4
+
+
+async def test_a_request_that_a_silent_node_has_received_counts_as_sent(fake_cluster: FakeCluster) -> None:
+    first, second = fake_cluster.start(2)
+
+    def hang(batches: Batches, context: grpc.ServicerContext) -> Iterator[Message]:
+        second.wait_until_released()
+        yield VerifyResults()
+
+    first.stop()
+    second.streaming = hang
+    async with client_of(fake_cluster, timeout_s=0.9) as client, client.stream() as verifier:
+        with pytest.raises(Unavailable) as raised:
+            await verifier.verify("a", "a")
+    assert not raised.value.not_sent
