@@ -22,11 +22,12 @@ ARGS ?=
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help install demo up quick quick-tests test test-all test-slow test-long flakes test-install test-site docs pictures deb image audit lint format proto soak power-cuts faults fuzz mutants bench clean
+.PHONY: help install venv demo up quick quick-tests test test-all test-slow test-long flakes test-install test-site docs pictures deb image wheels checksums audit lint format proto soak power-cuts faults fuzz mutants bench clean
 
 help:
 	@echo "make demo                    run the demo: a cluster with sample applications, users and a simulated phone"
 	@echo "make up [ARGS=...]           run a three-node cluster on this machine, in the foreground"
+	@echo "make venv                    make .venv with only what the server needs"
 	@echo "make install                 make .venv for development, with .venv/bin/watchword"
 	@echo "make test [TESTS=PATH]       run the linters and the quick tests, or all tests at PATH; make quick is an alias"
 	@echo "make test-slow               run the tests in tests/slow.txt; as root, this installs Debian packages"
@@ -40,6 +41,8 @@ help:
 	@echo "make pictures                take the manual's pictures anew, in the demo"
 	@echo "make deb                     build the packages for Debian and Ubuntu in dist/, or for this system with ARGS=--here (as root)"
 	@echo "make image                   build the container image in dist/ (as root)"
+	@echo "make wheels                  build the server's and the client's wheel in dist/, with the pinned requirements"
+	@echo "make checksums               write dist/SHA256SUMS"
 	@echo "make audit                   check the pinned libraries against published advisories"
 	@echo "make lint                    check style, types and import rules"
 	@echo "make format                  format the source code"
@@ -60,12 +63,15 @@ install: .venv/.installed
 	@PYTHON="$(PYTHON)" sh tools/install.sh server
 
 # An environment for development is brought up to date, since it holds the server's packages, too.
-up: $(if $(wildcard .venv/.installed),.venv/.installed,.venv/.server)
+venv: $(if $(wildcard .venv/.installed),.venv/.installed,.venv/.server)
+	@:
+
+up: venv
 	@exec .venv/bin/watchword up $(ARGS)
 
-# It has its own folder and ports, so it can run beside `make up`.
+# It has its own folder and ports, so it can run beside `make up`. An existing demo keeps its ports.
 demo:
-	@$(MAKE) --no-print-directory up ARGS="--web --phones --dir .watchword-demo --port 7500 $(ARGS)"
+	@$(MAKE) --no-print-directory up ARGS="--web --phones --dir .watchword-demo $(if $(wildcard .watchword-demo/*),,--port 7500) $(ARGS)"
 
 # The types are checked beside the tests.
 LINT_AND_QUICK_TESTS = $(MAKE) --no-print-directory -j 2 lint quick-tests
@@ -122,6 +128,14 @@ deb: install
 
 image: install
 	.venv/bin/python -m tests.install.image $(ARGS)
+
+wheels: install
+	.venv/bin/python -P -m pip wheel --quiet --no-index --no-deps --no-build-isolation --wheel-dir dist . ./watchword
+	rm -rf build/lib *.egg-info watchword/build watchword/*.egg-info
+	cp requirements.txt dist/
+
+checksums:
+	cd dist && rm -f SHA256SUMS && sha256sum -- * >SHA256SUMS
 
 audit: install
 	.venv/bin/python -P packaging/audit.py requirements.txt requirements-dev.txt $(ARGS)

@@ -56,6 +56,7 @@ nav:
           - load-balancer.md
           - client.md
           - program-examples.md
+          - program-reference.md
           - api.md
       - Protocols:
           - radius.md

@@ -73,6 +73,7 @@ def operate(demo: Page, console: Page) -> None:
     sign_ins_go_on(demo)
     demo.evaluate("scrollTo(0, 0)")
     take(demo, "demo", (1280, 950))
+    demo.locator("#program").screenshot(path=DOCS / "chart.png")
     demo.get_by_role("button", name="Start node-").click()
     go_to(console, "Backups")
     console.locator("[data-verdict=OK]").wait_for()

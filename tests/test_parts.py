@@ -72,7 +72,14 @@ def test_the_first_screen_of_the_readme_has_both_commands():
 
 
 def test_the_workflow_is_valid_and_runs_the_long_tests_weekly():
-    subprocess.run([conda_program("actionlint", "1"), WORKFLOW], check=True)
+    subprocess.run([conda_program("actionlint", "1"), *WORKFLOW.parent.iterdir()], check=True)
     jobs = yaml.safe_load(WORKFLOW.read_text())["jobs"]
     assert jobs["tests"]["steps"][-1]["run"] == "bash .ci/run"
     assert (jobs["long"]["steps"][-1]["run"], "schedule" in jobs["long"]["if"]) == ("make test-long", True)
+
+
+def test_the_release_is_built_by_make_alone():
+    *_, build, upload = yaml.safe_load(WORKFLOW.with_name("release.yml").read_text())["jobs"]["release"]["steps"]
+    make, *targets = build["run"].split()
+    assert (make, upload["run"].split()[-1]) == ("make", "dist/*")
+    assert {*targets} <= {*re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE)}

@@ -5,7 +5,7 @@ import grpc from '@grpc/grpc-js'
 import { loadSync } from '@grpc/proto-loader'
 
 const here = name => fileURLToPath(new URL(name, import.meta.url))
-const contract = loadSync('watchword/v1/challenges.proto', { includeDirs: [here('proto')], keepCase: true, enums: String })
+const contract = loadSync(here('program.proto'), { keepCase: true, enums: String })
 
 export class Cluster {
   constructor(certificate, endpoints) {

@@ -33,7 +33,7 @@ def run(*command: str | Path, cwd: Path, **variables: str) -> str:
 def node_example(folder: Path) -> list[str]:
     """Returns the command that runs it."""
     shutil.copytree(EXAMPLES / "node", folder, dirs_exist_ok=True)
-    shutil.copytree(ROOT / "proto", folder / "proto")
+    shutil.copy(EXAMPLES / "program.proto", folder)
     (folder / "node_modules").symlink_to(locked_modules(EXAMPLES / "node"))
     return [program("node", "nodejs"), str(folder / "main.js")]
 

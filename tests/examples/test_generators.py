@@ -65,9 +65,15 @@ def test_every_file_has_the_same_go_package_and_no_option_that_renames_generated
 
 @pytest.mark.long
 @pytest.mark.timeout(900)
-def test_the_java_code_compiles_with_debians_packages(tmp_path: Path) -> None:
+@pytest.mark.parametrize("contract", ["full", "small"])
+def test_the_java_code_compiles_with_debians_packages(tmp_path: Path, contract) -> None:
     packages("default-jdk-headless", "libgrpc-java", "libprotobuf-java", "libgeronimo-annotation-1.3-spec-java")
-    generate("/usr/bin/protoc", tmp_path, *JAVA, str(PROTO / "google/rpc/status.proto"))
+    if contract == "full":
+        generate("/usr/bin/protoc", tmp_path, *JAVA, str(PROTO / "google/rpc/status.proto"))
+    else:
+        packages(*GENERATORS)
+        run("/usr/bin/protoc", f"-I{ROOT}/docs/examples", *JAVA, "program.proto", cwd=tmp_path)
+        assert sum(len(each.read_text().splitlines()) for each in tmp_path.rglob("*.java")) < 30_000
     names = ("protobuf", "grpc-api", "grpc-stub", "grpc-protobuf", "guava", "geronimo-annotation-1.3-spec")
     libraries = ":".join(f"/usr/share/java/{name}.jar" for name in names)
     run("/usr/bin/javac", "-cp", libraries, "-d", "classes", *tmp_path.rglob("*.java"), cwd=tmp_path)

@@ -149,6 +149,7 @@ def test_the_flask_example_signs_users_in(python, shop, users, mode: str) -> Non
 
     with gunicorn(python, shop, mode) as browse, ThreadPoolExecutor(len(users)) as pool:
         list(pool.map(sign_in, users))
+    assert f"Refused '{users[0]}': the code was rejected" in (shop / "log").read_text()
 
 
 @pytest.mark.long
@@ -161,7 +162,8 @@ def test_the_flask_example_signs_users_in(python, shop, users, mode: str) -> Non
     ],
 )
 def test_where_grpc_cannot_work_the_log_names_the_way_out(python, shop, users, mode, at_import, way_out) -> None:
-    (shop / "changed.py").write_text(f"from app import app, watchword\n{at_import}")
+    without_forks = "import os; os.environ['GRPC_ENABLE_FORK_SUPPORT'] = '0'"  # as the manual says for such a fork
+    (shop / "changed.py").write_text(f"{without_forks}\nfrom app import app, watchword\n{at_import}")
     with gunicorn(python, shop, mode, "changed") as browse, browse() as browser:
         assert {with_password(browser, user).status_code for user in users} == {503}
         assert "Sign in." in browser.get("/").text

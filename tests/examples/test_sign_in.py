@@ -65,11 +65,12 @@ async def test_a_code_is_accepted_once(org: Organization, terminal: Terminal) ->
     assert await terminal.with_code("nobody", code) == REJECTED
 
 
-async def test_the_rules_of_the_application_apply(org: Organization, terminal: Terminal) -> None:
+async def test_the_rules_of_the_application_apply(capfd, org: Organization, terminal: Terminal) -> None:
     await org.add("anna")
     await org.add("carl", group="Contractors")
     await org.apply(RULES)
     assert await terminal.begin("carl") == REJECTED
+    assert 'Refused "carl": REQUIREMENT_KIND_DENY by the rule "Contractors"' in capfd.readouterr().err
     assert await terminal.begin("anna", "198.51.100.7") == ACCEPTED
     assert await terminal.begin("anna") == ASKS_CODE
 

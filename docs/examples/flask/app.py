@@ -44,12 +44,14 @@ def password():
     session.clear()
     user = request.form["Username"]
     if user not in passwords or not check_password_hash(passwords[user], request.form["Password"]):
-        return finish(accepted=False)
+        return finish(accepted=False, why="the name or the password is wrong")
     session.update(pending=user, random=secrets.token_bytes(16))
     required = watchword.assess(user, access=access(), without_passkeys=True)
     if required.kind == "EMAIL_LINK" and watchword.email_setup_link(user, access=access()):
         return page("We emailed you a link. Add a sign-in method there, and then sign in again.")
-    return second_factor() if required.kind == "SECOND_FACTOR" else finish(accepted=required.accepted)
+    if required.kind == "SECOND_FACTOR":
+        return second_factor()
+    return finish(accepted=required.accepted, why=f"{required.kind} by the rule {required.rule!r}")
 
 
 @app.route("/second-factor", methods=["GET", "POST"])
@@ -57,7 +59,8 @@ def second_factor():
     if (user := session.get("pending")) is None:
         return redirect("/")
     if "Code" in request.form:
-        return finish(accepted=watchword.verify(user, request.form["Code"], access=access()).accepted)
+        verified = watchword.verify(user, request.form["Code"], access=access())
+        return finish(accepted=verified.accepted, why="the code was rejected; see `watchword user show`")
     if "challenge" in session:
         challenge = watchword.await_(session["challenge"], timeout_s=5)
     else:
@@ -71,13 +74,14 @@ def second_factor():
         return page("Enter your PIN.", "/second-factor", "PIN")
     if challenge.decision == "CHALLENGE" or challenge.advice == "OTHER_METHOD":
         return page("Enter your code.", "/second-factor", "Code")
-    return finish(accepted=challenge.accepted)
+    return finish(accepted=challenge.accepted, why="the challenge failed; see `watchword user show`")
 
 
-def finish(*, accepted):
+def finish(*, accepted, why):
     user = session.get("pending")
     session.clear()
     if not accepted:
+        app.logger.warning("Refused %r: %s", user or "a visitor", why)
         return page("Sign-in failed.", "/", "Username", "Password"), 403
     session["user"] = user
     return redirect("/")

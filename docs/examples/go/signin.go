@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"fmt"
+	"log"
 
 	"google.golang.org/grpc"
 
@@ -27,8 +29,20 @@ func SignIn(ctx context.Context, cluster grpc.ClientConnInterface, user, ipAddre
 	if err != nil {
 		return false, err
 	}
+	if required.Kind == pb.RequirementKind_REQUIREMENT_KIND_EMAIL_LINK {
+		link, err := challenges.RequestSetupLink(ctx, &pb.RequestSetupLinkRequest{
+			RequestId: newID(), UserId: user, Client: client, ByEmail: true,
+		})
+		if err != nil {
+			return false, err
+		}
+		if link.Granted {
+			screen.Show("We emailed you a link. Add a sign-in method there, and then sign in again.")
+		}
+	}
 	if required.Kind != pb.RequirementKind_REQUIREMENT_KIND_SECOND_FACTOR {
-		return required.Kind == pb.RequirementKind_REQUIREMENT_KIND_ACCEPT, nil
+		why := fmt.Sprintf("%v by the rule %q", required.Kind, required.Rule)
+		return required.Kind == pb.RequirementKind_REQUIREMENT_KIND_ACCEPT || refuse(user, why), nil
 	}
 
 	session := randomBytes()
@@ -62,9 +76,15 @@ func SignIn(ctx context.Context, cluster grpc.ClientConnInterface, user, ipAddre
 		verified, err := pb.NewAuthenticationClient(cluster).Verify(ctx, &pb.VerifyRequest{
 			RequestId: newID(), UserId: user, Client: client, Passcode: screen.Ask("Code"),
 		})
-		return err == nil && verified.Decision == pb.Decision_DECISION_ACCEPT, err
+		return err == nil && (verified.Decision == pb.Decision_DECISION_ACCEPT || refuse(user, "the code was rejected")), err
 	}
-	return challenge.Decision == pb.Decision_DECISION_ACCEPT, nil
+	why := fmt.Sprintf("the challenge failed with %v", challenge.Advice)
+	return challenge.Decision == pb.Decision_DECISION_ACCEPT || refuse(user, why), nil
+}
+
+func refuse(user, why string) bool {
+	log.Printf(`Refused %q: %s; "watchword user show" has the details`, user, why)
+	return false
 }
 
 func instruction(challenge *pb.Challenge) string {

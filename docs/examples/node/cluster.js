@@ -3,7 +3,7 @@ import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import grpc from '@grpc/grpc-js'
-import { loadSync } from '@grpc/proto-loader'
+import { fromJSON, loadSync } from '@grpc/proto-loader'
 import { Endpoint } from './endpoint.js'
 
 const CALL_MS = 10_000
@@ -11,10 +11,18 @@ const ATTEMPT_MS = 2_500
 const RETRIED = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'ABORTED', 'CANCELLED', 'RESOURCE_EXHAUSTED']
 // Asking a second node must not add to an overload. So it takes 20 answers to pay for it, with credit for 100 times.
 const HEDGE = { afterMs: 1_000, cost: 20, debtMax: 2_000 }
-const contract = loadSync(['watchword/v1/challenges.proto', 'google/rpc/error_details.proto'], {
-  includeDirs: [fileURLToPath(new URL('proto', import.meta.url))],
-  keepCase: true, enums: String, longs: Number, defaults: true,
-})
+const options = { keepCase: true, enums: String, longs: Number, defaults: true }
+const contract = loadSync(fileURLToPath(new URL('program.proto', import.meta.url)), options)
+// The fields of gRPC's standard error details that this file reads.
+const errors = fromJSON({
+  nested: {
+    Status: { fields: { details: { rule: 'repeated', type: 'Detail', id: 3 } } },
+    Detail: { fields: { type_url: { type: 'string', id: 1 }, value: { type: 'bytes', id: 2 } } },
+    ErrorInfo: { fields: { reason: { type: 'string', id: 1 } } },
+    RetryInfo: { fields: { retry_delay: { type: 'Duration', id: 1 } } },
+    Duration: { fields: { seconds: { type: 'int64', id: 1 }, nanos: { type: 'int32', id: 2 } } },
+  },
+}, options)
 
 // Sends each call to a node that answers. Keep one Cluster for the life of the program.
 export class Cluster {
@@ -111,13 +119,13 @@ function send(node, { path, requestSerialize, responseDeserialize }, request, ti
 // Rule 4: the details of an error have its stable reason, and the time to wait.
 function errorOf(code, message, metadata) {
   const [bytes] = metadata.get('grpc-status-details-bin')
-  const details = bytes ? contract['google.rpc.Status'].deserialize(bytes).details : []
+  const details = bytes ? errors.Status.deserialize(bytes).details : []
   const detail = type => {
-    const found = details.find(each => each.type_url.endsWith(`/${type}`))
-    return found && contract[type].deserialize(found.value)
+    const found = details.find(each => each.type_url.endsWith(`/google.rpc.${type}`))
+    return found && errors[type].deserialize(found.value)
   }
-  const info = detail('google.rpc.ErrorInfo')
-  const delay = detail('google.rpc.RetryInfo')?.retry_delay
+  const info = detail('ErrorInfo')
+  const delay = detail('RetryInfo')?.retry_delay
   const retryMs = delay && delay.seconds * 1e3 + delay.nanos / 1e6
   const error = new Error(`${info?.reason ?? grpc.status[code]}: ${message}`)
   return Object.assign(error, { reason: info?.reason, retryMs })
