@@ -52,6 +52,8 @@ OTHER_WORDS: Final = {
     **dict.fromkeys(("edit", "change", "modify", "update"), ("set",)),
     **dict.fromkeys(("find", "ls", "search"), ("list", "search")),
     **dict.fromkeys(("log", "logs", "audit"), ("events",)),
+    **dict.fromkeys(("snapshot", "snapshots"), ("backup create",)),
+    **dict.fromkeys(("rehearse", "rehearsal"), ("restore --trial",)),
     "lock": ("block",),
 }
 OWN: Final = {"help", "version"}
@@ -246,7 +248,7 @@ def commands_like(message: str, context: Any) -> list[str]:
     """Suggest commands for an unknown one: synonyms first, then those that it abbreviates, then similar spellings."""
     found = re.match(r"No such command '([a-z-]+)'", message)
     known = getattr(context and context.command, "commands", ())
-    same = [each for each in OTHER_WORDS.get(found[1] if found else "", ()) if each in known]
+    same = [each for each in OTHER_WORDS.get(found[1] if found else "", ()) if each.split()[0] in known]
     longer = sorted(each for each in known if found and each.startswith(found[1].removesuffix("s") or found[1]))
     return same or longer or re.findall(r"Did you mean '([a-z-]+)'", message)
 

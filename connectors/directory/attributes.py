@@ -9,6 +9,7 @@ from connectors.directory.options import AttributeOptions
 from connectors.directory.plan import Action, Change
 from connectors.directory.users import Entry, Problem, Trouble
 from connectors.errors import DirectoryRefused
+from watchword.plurals import counted
 
 # The default attributes. Few directories have all of them.
 _DEFAULTS = {name.lower() for names in (*asdict(AttributeOptions()).values(), *USER_NAMES.values()) for name in names}
@@ -36,7 +37,10 @@ def check_losses(found: Found, attributes: AttributeOptions, changes: Sequence[C
         losses = sum(change.action is Action.CHANGE and getattr(change.person, field) == "" for change in changes)
         if names and there.isdisjoint(names) and losses > max(1, allowed):
             raise DirectoryRefused(
-                f"no entry has any of attributes.{option}, so {losses} users would lose theirs; nothing is changed",
+                (
+                    f"no entry has any of attributes.{option}, so {counted(losses, 'user')} would lose theirs;"
+                    f" nothing is changed"
+                ),
                 advice=f"correct them, or let the account read them; to remove these values, write {option} = []",
             )
 

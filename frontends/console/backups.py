@@ -25,6 +25,7 @@ from frontends.console.pages import Console, Staff, number_in, signed_in
 from frontends.console.trail_search import LAST_MS, gap_text
 from frontends.web.forms import form_of
 from frontends.web.languages import said
+from frontends.web.site import trusted_address_of
 from watchword.health import Period, Recovery
 from watchword.machines import offsite_url
 from watchword.v1.console_pb2 import ListChangesRequest, ListChangesResponse
@@ -60,6 +61,7 @@ class BackupPages:
         recovery, kit = health.recovery, site.kit if site.HasField("kit") else None
         period, requested_ms = recovery.period, recovery.requested_ms or 0
         folder = period.directory if period else "FOLDER"
+        allowed = ("--allow", address) if (address := trusted_address_of(request)) else ()
         drills = drills_of(recovery, trail.changes)
         return self.console.page(
             "backups",
@@ -67,6 +69,7 @@ class BackupPages:
             health=health,
             recovery=recovery,
             problems=shown_problems(health.recovery_problems, staff, with_consequences=True),
+            outages=shown_problems((each for each in health.problems if each.outage), staff),
             problem_names={each.name for each in health.recovery_problems},
             kit=kit,
             offsite=site.offsite if site.HasField("offsite") else None,
@@ -76,7 +79,7 @@ class BackupPages:
             drill_gaps=[gap_text(each, clock) for each in trail.coverage.gaps],
             next_request_ms=requested_ms + BACKUP_REQUEST_PAUSE_MS,
             shows_request=recovery.is_request_open or (period and clock.now_ms < requested_ms + REQUEST_SHOWN_MS),
-            rehearsal=shlex.join(("watchword", "restore", "--kit", KIT_FILE, folder, "--trial")),
+            rehearsal=shlex.join(("watchword", "restore", "--kit", KIT_FILE, folder, "--trial", *allowed)),
             kit_file=KIT_FILE,
             **(_of_period(period, request.query_params, clock, has_kit=kit is not None) if period else {}),
         )

@@ -67,6 +67,10 @@ def test_the_commands_work_and_the_verdicts_are_those_of_status(tmp_path):
         examine(console, "console-nodes")
         press(demo, "Kill node-2")
         both_say("CRITICAL", "No user can sign in", "servers")
+        for page in ("", "/person?user=dora", "/servers", "/backups"):
+            console.goto(urljoin(console.url, f"/console{page}"))
+            assert console.locator(".hindrance.fine, .note.done").count() == 0, page
+        assert "No user can sign in" in console.locator(".hindrance").first.inner_text()
         go_to(console, "Dashboard")
         look(console, "console-dashboard-outage")
         press(demo, "Kill node-1")

@@ -193,7 +193,7 @@ async def test_by_a_restore(machines: Machines) -> None:
     machines.ended(1)
     aside(machines, "node.before-1")
     printed = machines.run("quorum-lost-for-good")
-    assert "no later entries" in printed
+    assert "no later data" in printed
     async with machines.client(first) as client:
         assert (await client.get_user("carl")).user.user_id == "carl"
         counter = await signs_in_after_a_restore(client, counter + JUMP)
@@ -226,7 +226,7 @@ async def test_alone(machines: Machines) -> None:
     machines.ended(1)
     flip(machines.node(1) / "mfa.data")
     machines.shell("watchword serve --config /var/lib/watchword/node/watchword.toml", exit_code=5)
-    assert "no later entries" in machines.run("damaged-alone")
+    assert "no later data" in machines.run("damaged-alone")
     async with machines.client(first) as client:
         counter = await signs_in_after_a_restore(client, 1 + JUMP)
 

@@ -57,7 +57,16 @@ def test_an_unknown_name_is_suggested_whole_for_a_search() -> None:
     assert error.advice.endswith("--search Rossi")
 
 
-@pytest.mark.parametrize(("typed", "meant"), [("app", "application"), ("logs", "events"), ("user search", "list")])
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        ("app", "application"),
+        ("logs", "events"),
+        ("user search", "list"),
+        ("snapshot", "backup create"),
+        ("rehearse", "restore --trial"),
+    ],
+)
 def test_a_command_is_suggested(typed: str, meant: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(typed.split()) == 2
     assert f"did you mean {meant}?" in capsys.readouterr().err

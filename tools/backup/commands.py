@@ -9,6 +9,7 @@ from tools.kek_source import KekOption
 from tools.output import ExitCode, is_terminal
 from tools.session import EndpointOption, Session, command, group
 from watchword.errors import InvalidArgument
+from watchword.plurals import counted
 
 if TYPE_CHECKING:
     from datastore.backup_files import BackupFiles
@@ -134,7 +135,10 @@ def verify(
         return verdict.code
     session.output.answer(
         document,
-        f"good: {document['users']} users, {document['tokens']} tokens, up to entry {document['index']}",
+        (
+            f"good: {counted(document['users'], 'user')}, {counted(document['tokens'], 'token')}, up to"
+            f" entry {document['index']}"
+        ),
         f"cluster {document['cluster_id']}, incarnation {document['incarnation']}, made {moment(document['created'])}",
         f"state digest {document['digest']}",
     )

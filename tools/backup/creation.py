@@ -20,6 +20,7 @@ from tools.output import Output
 from tools.progress import Progress
 from watchword.client import Client
 from watchword.errors import InvalidArgument, Unexpected, WatchwordError, one_line
+from watchword.plurals import counted
 from watchword.v1 import backup_pb2 as messages
 
 
@@ -77,7 +78,10 @@ async def back_up(
     )
     await _confirm(client, document, output)
     lines = (
-        f"{document['file']}: {document['users']} users, {document['tokens']} tokens, up to entry {document['index']}",
+        (
+            f"{document['file']}: {counted(document['users'], 'user')},"
+            f" {counted(document['tokens'], 'token')}, up to entry {document['index']}"
+        ),
         f"verified: {'opened, and all records are readable' if keys else 'it has the same bytes as on the node'}",
     )
     if target is None:

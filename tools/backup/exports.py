@@ -10,6 +10,7 @@ from tools.kek_source import KekOption, required_keys
 from tools.output import ExitCode
 from tools.session import Session, command, group
 from watchword.errors import InvalidArgument, Unavailable, Unexpected, WatchwordError
+from watchword.plurals import counted
 
 if TYPE_CHECKING:
     from datastore.header import Identity
@@ -84,7 +85,7 @@ async def create(
                 raise
         except DatastoreError as error:
             raise InvalidArgument(str(error), field="file") from error
-    session.output.answer({"file": str(file), "people": users}, f"wrote {users:,} users to {file}")
+    session.output.answer({"file": str(file), "people": users}, f"wrote {counted(users, 'user')} to {file}")
     return ExitCode.OK
 
 

@@ -32,6 +32,7 @@ from tools.session import Session
 from tools.times import duration, moment
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, WatchwordError
+from watchword.plurals import counted
 from watchword.v1.cluster_pb2 import GetStatusResponse
 
 ASK_S: Final = 3.0
@@ -187,7 +188,10 @@ def _write_new_files(
 def _next_steps(place: Place, document: dict[str, Any]) -> Iterator[str]:
     name = place.node.options.name
     if "incarnation" in document:
-        yield f"{name} is the first node of incarnation {document['incarnation']}, with {document['users']} users."
+        yield (
+            f"{name} is the first node of incarnation {document['incarnation']}, with"
+            f" {counted(document['users'], 'user')}."
+        )
         yield from closed_lines(document)
     yield f"The old files are kept in {document['kept']}."
     yield "Keep its folder `events`: searches read the earlier audit trail there."

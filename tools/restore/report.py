@@ -100,9 +100,12 @@ def _undone_lines(document: dict[str, Any]) -> Iterable[str]:
     if document["undone"] is None:
         yield "The source has no later state, so the changes that are undone can't be listed."
     elif document["undone"]:
-        yield f"The old side, as of {moment(document['compared_until'])}, differs from the restored data."
+        yield f"The later data, as of {moment(document['compared_until'])}, differs from the restored data."
         yield "These changes are undone; repeat those that must hold:"
-        yield from (f"    {one_line(each['text'])}" for each in document["undone"])
+        yield from (
+            f"    {one_line(each['text']).replace('on the old side', 'in the later data')}"
+            for each in document["undone"]
+        )
     else:
         yield f"No change up to {moment(document['compared_until'])} is undone, apart from sign-ins."
     yield "Whatever was revoked, disabled or deleted later is valid again: repeat it."
@@ -111,7 +114,7 @@ def _undone_lines(document: dict[str, Any]) -> Iterable[str]:
 def summary_of(document: dict[str, Any], recovered: Recovered, *, with_recovery_key: bool = False) -> list[str]:
     """What was restored, lost and closed."""
     return [
-        f"{document['name']} is the first node of incarnation {document['incarnation']},",
+        f"{document['name']} is the first node of the restored cluster,",
         f"with {counted(document['counts'])}, from {recovered.file}.",
         "",
         *(_authenticity_check(document) if with_recovery_key else ()),
@@ -121,10 +124,7 @@ def summary_of(document: dict[str, Any], recovered: Recovered, *, with_recovery_
 
 def dry_run_lines(document: dict[str, Any], recovered: Recovered) -> list[str]:
     return [
-        (
-            f"A restore would bring back {counted(document['counts'])} as incarnation {document['incarnation']}, from"
-            f" {recovered.file}. It would report:"
-        ),
+        (f"A restore would bring back {counted(document['counts'])}, from {recovered.file}. It would report:"),
         "",
         *_effects(document, recovered),
         "",
@@ -195,17 +195,17 @@ def _authenticity_check(document: dict[str, Any]) -> Iterable[str]:
 
 def _lost(document: dict[str, Any], recovered: Recovered) -> Iterable[str]:
     point, age = moment(document["recovery_point"]), duration(1000 * document["recovery_point_seconds"])
-    yield f"Recovery point: {point}, entry {document['index']}; {age} before now."
+    yield f"Recovery point: {point}, {age} before now."
     left_out = document["entries_lost"]
     if left_out is None:
         yield "All later changes are lost; a single backup does not show how many."
     elif left_out:
         until = f", up to {moment(recovered.newest_stamp_ms)}" if recovered.newest_stamp_ms else ""
-        yield f"Lost: {left_out} later entries{until}."
+        yield f"Lost: the later changes and sign-ins{until}."
     elif recovered.unrecognized:
-        yield "No recognized file has later entries, but the files below may have them."
+        yield "No recognized file has later data, but the files below may have some."
     else:
-        yield "The source has no later entries. What other nodes accepted after that is lost."
+        yield "The source has no later data. What other nodes accepted after that is lost."
 
 
 def _unrecognized(names: Sequence[str]) -> Iterable[str]:

@@ -121,7 +121,7 @@ def _phones(sides: _Sides, key: bytes, token_ids: tuple[str, ...]) -> Iterator[R
         repeat = partial(Client.report_lost, user_id=name, keep=(*token_ids, *sorted(numbers.keys() - lost)))
         yield Revocation("phone_lost", name, f"a phone of {name} was reported lost", repeat)
     elif set(usable.values()) - set(there.phones):
-        yield Revocation("phone_changed", name, f"{name} has a phone number that the old side does not have")
+        yield Revocation("phone_changed", name, f"{name} has a phone number that is missing on the old side")
 
 
 def _tokens(sides: _Sides) -> Iterator[Revocation]:

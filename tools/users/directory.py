@@ -10,6 +10,7 @@ import typer
 from tools.connectors import InsteadOfSiteOption
 from tools.output import ExitCode
 from tools.session import Session, command, group
+from watchword.plurals import counted
 
 if TYPE_CHECKING:
     from connectors.directory.configuration import Configuration
@@ -240,7 +241,7 @@ async def approve(
         for name, each in ((cause.name, each) for cause in causes for each in cause.waiting_disconnects):
             if each.run == run:
                 await client.approve_connector(name, run)
-                text = f"disconnecting {each.users} users from {each.application}"
+                text = f"disconnecting {counted(each.users, 'user')} from {each.application}"
                 session.output.answer({"run": run, "departures": each.users}, text)
                 return ExitCode.OK
         if waiting is None or run not in {"", waiting.run}:
@@ -251,7 +252,7 @@ async def approve(
         await client.approve_connector(lease, waiting.run)
     session.output.answer(
         {"run": waiting.run, "departures": waiting.departures},
-        f"run {waiting.run} may disable or remove {waiting.departures} users",
+        f"run {waiting.run} may disable or remove {counted(waiting.departures, 'user')}",
     )
     return ExitCode.OK
 

@@ -10,6 +10,7 @@ from connectors.directory.users import Problem, UserDetails
 from tools.output import ExitCode, indented
 from tools.session import Session
 from tools.times import moment
+from watchword.plurals import counted
 
 if TYPE_CHECKING:
     from connectors.directory.explaining import Account, Explanation
@@ -97,7 +98,7 @@ def checked_lines(checked: "Preview") -> list[str]:
     lines = [f"{checked.server} answers, and accepts the account"]
     lines += failed_server_lines(failed_servers_document(checked.failed_servers))
     for item in checked.items:
-        lines.append(f"{item.name}: {item.people} users")
+        lines.append(f"{item.name}: {counted(item.people, 'user')}")
         for each in item.sample:
             person = each.person
             known = [each.user_id, person.display_name, person.phone, person.backup_phone, person.mail, person.language]
@@ -129,7 +130,9 @@ def print_comparison(
     }
     counts = Counter(map(_verb, compared.changes))
     summary = ", ".join(f"{action} {number}" for action, number in counts.items()) or "nothing to change"
-    lines = [f"{compared.people} users compared: {summary}" if compared.full else f"Since the last run: {summary}"]
+    lines = [
+        f"{counted(compared.people, 'user')} compared: {summary}" if compared.full else f"Since the last run: {summary}"
+    ]
     if not done or waiting:
         lines += map(_change_line, compared.changes[:SHOWN_MAX])
         lines += ["  …"] if len(changes) > SHOWN_MAX else []
@@ -140,10 +143,12 @@ def print_comparison(
         lines.append("delete those who have left; if one has no account: watchword user local USER")
     if waiting:
         lines.append(
-            f"{compared.put_off} users who left long ago are due for removal, more than the {compared.allowed} "
+            f"removal is due for {counted(compared.put_off, 'user')} who left long ago, "
+            f"more than the {compared.allowed} "
             "allowed: only these removals wait"
             if compared.put_off
-            else f"{waiting.departures} users would be disabled or removed, more than the {compared.allowed} allowed: "
+            else f"{counted(waiting.departures, 'user')} would be disabled or removed, more than the"
+            f" {compared.allowed} allowed: "
             "nothing was changed"
         )
         lines += _about_replaced(compared.replaced)
@@ -205,7 +210,7 @@ def status_document(memory: Memory, approved: str, *, running: bool) -> dict[str
 def status_lines(document: dict[str, Any]) -> list[str]:
     ended = moment(document["ended_ms"]) or "never"
     lines = [f"last run: {ended}; last full comparison: {moment(document['full_ms']) or 'never'}"]
-    lines.append(f"{document['people']} users; {document['done']} of {document['changes']} changes made")
+    lines.append(f"{counted(document['people'], 'user')}; {document['done']} of {document['changes']} changes made")
     if document["running"]:
         lines.append("a run is in progress")
     if document["error"]:
@@ -213,12 +218,13 @@ def status_lines(document: dict[str, Any]) -> list[str]:
     lines += failed_server_lines(document["failed_servers"])
     if document["run"]:
         lines.append(
-            f"run {document['run']} needs an approval: it would disable or remove {document['departures']} users"
+            f"run {document['run']} needs an approval: it would disable or remove"
+            f" {counted(document['departures'], 'user')}"
         )
         lines += _about_replaced(document["replaced"])
         lines.append(f"to approve: watchword directory approve {document['run']}")
     for each in document.get("disconnects", ()):
-        lines.append(f"{each['users']} users left the permitted groups of {each['application']}")
+        lines.append(f"{counted(each['users'], 'user')} left the permitted groups of {each['application']}")
         lines.append(f"to disconnect them: watchword directory approve {each['run']}")
     return [*lines, *problem_lines(document["problems"], document["problem_count"])]
 

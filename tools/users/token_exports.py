@@ -12,6 +12,7 @@ from tools.output import ExitCode
 from tools.session import Session, command
 from tools.users.tokens import tokens
 from watchword.errors import InvalidArgument, Unexpected
+from watchword.plurals import counted
 
 if TYPE_CHECKING:
     from datastore.files import File
@@ -72,7 +73,7 @@ async def export(
         raise InvalidArgument(str(error), field="file") from error
     left_out = f"; {end.left_out:,} are disabled or not confirmed, and were left out" if end.left_out else ""
     document = {"file": str(file), "tokens": end.tokens, "left_out": end.left_out}
-    session.output.answer(document, f"wrote {end.tokens:,} tokens to {file}{left_out}")
+    session.output.answer(document, f"wrote {counted(end.tokens, 'token')} to {file}{left_out}")
     return ExitCode.OK
 
 

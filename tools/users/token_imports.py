@@ -28,6 +28,7 @@ from tools.users.imports import (
 )
 from tools.users.token_exports import is_sealed, sealed_lines
 from tools.users.tokens import Algorithm, Type, tokens
+from watchword.plurals import counted
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -196,7 +197,7 @@ async def import_tokens(
 def _note_unassigned(session: Session, count: int, *, dry_run: bool) -> None:
     if count:
         listed = "" if dry_run else f": {session.command_line('token', 'list', '--unassigned')}"
-        session.output.note(f"{count:,} tokens have no user yet{listed}")
+        session.output.note(f"{counted(count, 'token has', 'tokens have')} no user yet{listed}")
 
 
 def _assignments(

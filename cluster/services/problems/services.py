@@ -25,6 +25,7 @@ from cluster.state.sign_in import failure_budget
 from cluster.state.sign_in.problems import MAIL_WAITS_MS
 from cluster.state.site.records import NEEDS
 from cluster.state.staff.records import WAITING_CHANGES
+from watchword.plurals import counted
 from watchword.problems import ACCOUNT_REFUSED, ENDS_CRITICAL_MS, certificate_ends, critical, notice, warning
 from watchword.v1.problems_pb2 import SiteProblem
 
@@ -158,7 +159,8 @@ def _of_disconnects(state: State, lease: str, otherwise: str) -> Iterator[SitePr
         subject = f"{lease} {each.application} {each.run}"
         approve = f"watchword directory approve {each.run}" + f" --lease {lease}" * (lease not in {DIRECTORY, OF_SITE})
         text = (
-            f"{each.users} users left the permitted groups of {each.application}, and may still be connected:"
+            f"{counted(each.users, 'user')} left the permitted groups of {each.application}, and may"
+            f" still be connected:"
             f" run `{approve}` to disconnect them, or {otherwise}"
         )
         yield warning("disconnects_wait", text, subject=subject, run=each.run, count=each.users)
@@ -170,7 +172,7 @@ def _of_directories(state: State) -> Iterator[SiteProblem]:
         memory = _memory_of(state, name)
         run, directory = memory.waiting, "the directory" if name == DIRECTORY else f"the directory {name}"
         if connector is not None and run is not None and run.run and run.run != connector.approved:
-            text = f"{run.departures} users left {directory}: approve the change, or fix the directory"
+            text = f"{counted(run.departures, 'user')} left {directory}: approve the change, or fix the directory"
             yield warning("run_waits", text, subject=name, run=run.run, count=run.departures, since_ms=memory.begun_ms)
         yield from _of_disconnects(state, name, f"fix {directory}")
         if memory.error:

@@ -14,7 +14,7 @@ from cluster.services.rules.comparing import Change, Comparison, Finding, Openin
 from cluster.services.rules.loosening import loosened
 from cluster.services.rules.overlaps import Overlap, warning_about
 from cluster.services.rules.population import Population, Side, Sides, Users
-from cluster.services.rules.review import WARNINGS_MAX, counted, listed
+from cluster.services.rules.review import WARNINGS_MAX, listed
 from cluster.services.rules.rule_file import last_day
 from cluster.services.site.file_facts import display_name_of
 from cluster.state.apply import State
@@ -24,6 +24,7 @@ from cluster.state.rules.deciding import RuleIndex
 from cluster.state.rules.records import MEMBERSHIPS
 from cluster.state.site.records import Permission
 from watchword.methods import NAMES
+from watchword.plurals import counted
 from watchword.v1.rules_pb2 import AccessChange, AccessReview, RuleWarning
 
 CHANGES_MAX: Final = 500
@@ -265,7 +266,9 @@ def _overlapping(index: RuleIndex, counts: Mapping[str, _Counts]) -> Generator[N
 def _stranded(name: str, findings: Mapping[Finding, Users]) -> Iterator[RuleWarning]:
     for each in sorted(one for one in findings if isinstance(one, Stranding)):
         users = population.count(findings[each])
-        text = f"after {last_day(each.at_ms)}, {counted(users)} will have no usable method for {name or _OTHERS}"
+        text = (
+            f"after {last_day(each.at_ms)}, {counted(users, 'user')} will have no usable method for {name or _OTHERS}"
+        )
         yield RuleWarning(kind="ends_without_method", subject=name, users=users, from_ms=each.at_ms, text=text)
 
 
@@ -274,7 +277,7 @@ def _without_method(name: str, counts: Mapping[int, int], now_ms: int) -> Iterat
     for at_ms, users in counts.items():
         if users != before and users:
             when, from_ms = ("now", 0) if at_ms == now_ms else (f"after {last_day(at_ms)}", at_ms)
-            text = f"{counted(users)} would have no usable method for {name or _OTHERS} {when}"
+            text = f"{counted(users, 'user')} would have no usable method for {name or _OTHERS} {when}"
             yield RuleWarning(kind="no_usable_method", subject=name, users=users, from_ms=from_ms, text=text)
         before = users
 
@@ -283,5 +286,5 @@ def _tightened(index: RuleIndex, name: str, options: Options, users: int, rules:
     if users:
         when = "whenever their IP address is unknown" if has_address(options) else "at every sign-in"
         names = listed([rule.name for rule in index.rules_of((rules & ~index.skipping) or rules)])
-        text = f"{name or _OTHERS}: {counted(users)} must also satisfy {names} {when}"
+        text = f"{name or _OTHERS}: {counted(users, 'user')} must also satisfy {names} {when}"
         yield RuleWarning(kind="unknown_address", subject=name, users=users, text=text)

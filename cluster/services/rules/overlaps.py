@@ -9,6 +9,7 @@ from cluster.services.rules import review
 from cluster.services.rules.applications import Application
 from cluster.state.rules.deciding import RuleIndex, Verdict
 from cluster.state.rules.records import OWN_APPLICATIONS, REMEMBER, UNENROLLED, Action, CombinedRule, Rule, Unenrolled
+from watchword.plurals import counted
 from watchword.v1.rules_pb2 import RuleWarning
 
 # By the kind of warning and its variant. Each continues the words "the rule NAME".
@@ -115,7 +116,7 @@ def warning_about(index: RuleIndex, overlap: Overlap, users: int, applications: 
     is_uncounted = overlap.kind == "overruled" and overlap.is_unconfirmed
     variant = "unconfirmed" if is_uncounted else overlap.variant
     text = _TEXTS[overlap.kind, variant].format(
-        users="up to " * overlap.is_unconfirmed + review.counted(users),
+        users="up to " * overlap.is_unconfirmed + counted(users, "user"),
         place=f' in "{subject}"' if subject else "",
         other=f'"{other}"',
     )

@@ -148,10 +148,6 @@ def _positions(flags: Iterable[bool]) -> str:
     return ", ".join([str(number) for number, flag in enumerate(flags, 1) if flag][:10])
 
 
-def counted(users: int) -> str:
-    return "1 user" if users == 1 else f"{users:,} users"
-
-
 def _never_matches(index: RuleIndex, place: int, now_ms: int) -> Iterator[RuleWarning]:
     rule = index.rules[place]
     if 0 < rule.until_ms <= now_ms:

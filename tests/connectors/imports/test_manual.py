@@ -51,7 +51,7 @@ def test_imports_by_command_and_through_a_folder(
     assert run("user import people-again.csv").startswith("2 of 2")
     assert "user_changed" not in run("events search --kind user_changed --json")
     run(give.removesuffix(" --with-secrets"), 2)
-    assert run(give).startswith("wrote 1 tokens to")
+    assert run(give).startswith("wrote 1 token to")
     assert run(take).startswith("1 of 1"), "the user has the token already"
     _further_options(run)
     _hand_out(run, stock)
