@@ -1,16 +1,21 @@
-"""Generates `watchword/v1/*_pb2*.py` and their type stubs from `proto/`. Run it as `make proto`."""
+"""Generates `watchword/v1/*_pb2*.py` and their type stubs from `proto/`. Run it as `make proto`.
 
-import importlib.resources
+Generated code refuses libraries that are older than its generator. So that the client fits into existing applications,
+an old generator is installed in a folder of its own. It has builds for Python 3.11 to 3.13.
+"""
+
 import shutil
+import subprocess
 import sys
 import tempfile
+from hashlib import sha256
 from pathlib import Path
 
 from google.protobuf.descriptor_pb2 import FileDescriptorSet
-from grpc_tools import protoc
 
 ROOT = Path(__file__).resolve().parent.parent
 PACKAGE = Path("watchword/v1")
+REQUIREMENTS = ROOT / "proto/requirements.txt"
 
 
 class GenerationError(Exception):
@@ -28,6 +33,7 @@ def generate(output: Path) -> list[Path]:
         f"--mypy_out=quiet:{output}",
         f"--grpc_python_out={output}",
         f"--mypy_grpc_out=quiet:{output}",
+        generator=_install_generator(),
     )
     return sorted(path.relative_to(output) for path in output.rglob("*") if path.is_file())
 
@@ -40,10 +46,19 @@ def descriptors() -> FileDescriptorSet:
         return FileDescriptorSet.FromString(file.read_bytes())
 
 
-def _compile(*outputs: str) -> None:
-    sources = sorted((ROOT / "proto" / PACKAGE).glob("*.proto"))
-    paths = (f"--proto_path={each}" for each in (ROOT / "proto", importlib.resources.files("grpc_tools") / "_proto"))
-    if protoc.main(["protoc", *paths, *outputs, *map(str, sources)]) != 0:
+def _install_generator() -> Path:
+    folder = Path(sys.prefix, f"generator-{sha256(REQUIREMENTS.read_bytes()).hexdigest()[:8]}")
+    if not (folder / "grpc_tools").exists():
+        options = ("--quiet", "--no-deps", "--require-hashes", f"--target={folder}", f"--requirement={REQUIREMENTS}")
+        subprocess.run([sys.executable, "-m", "pip", "install", *options], check=True)  # noqa: S603 - fixed words
+    return folder
+
+
+def _compile(*outputs: str, generator: Path = ROOT) -> None:
+    """Python prefers a `grpc_tools` in the folder `generator` to that of the environment."""
+    sources = map(str, sorted((ROOT / "proto" / PACKAGE).glob("*.proto")))
+    command = [sys.executable, "-m", "grpc_tools.protoc", f"--proto_path={ROOT / 'proto'}", *outputs, *sources]
+    if subprocess.run(command, cwd=generator, check=False).returncode:  # noqa: S603 - our own files
         raise GenerationError("protoc failed: correct the file and line that it names above")
 
 

@@ -10,7 +10,7 @@ from watchword.v1 import codes_pb2 as watchword_dot_v1_dot_codes__pb2
 from watchword.v1 import identities_pb2 as watchword_dot_v1_dot_identities__pb2
 from watchword.v1 import settings_pb2 as watchword_dot_v1_dot_settings__pb2
 
-GRPC_GENERATED_VERSION = '1.85.1'
+GRPC_GENERATED_VERSION = '1.68.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -23,14 +23,14 @@ except ImportError:
 if _version_not_supported:
     raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + ' but the generated code in watchword/v1/administration_pb2_grpc.py depends on'
+        + f' but the generated code in watchword/v1/administration_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
     )
 
 
-class AdministrationStub:
+class AdministrationStub(object):
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -271,7 +271,7 @@ class AdministrationStub:
                 _registered_method=True)
 
 
-class AdministrationServicer:
+class AdministrationServicer(object):
     """Missing associated documentation comment in .proto file."""
 
     def AddUser(self, request, context):
@@ -844,7 +844,7 @@ def add_AdministrationServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Administration:
+class Administration(object):
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod

@@ -5,7 +5,7 @@ import warnings
 
 from watchword.v1 import app_pb2 as watchword_dot_v1_dot_app__pb2
 
-GRPC_GENERATED_VERSION = '1.85.1'
+GRPC_GENERATED_VERSION = '1.68.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -18,14 +18,14 @@ except ImportError:
 if _version_not_supported:
     raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + ' but the generated code in watchword/v1/app_pb2_grpc.py depends on'
+        + f' but the generated code in watchword/v1/app_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
     )
 
 
-class AppStub:
+class AppStub(object):
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -71,7 +71,7 @@ class AppStub:
                 _registered_method=True)
 
 
-class AppServicer:
+class AppServicer(object):
     """Missing associated documentation comment in .proto file."""
 
     def BeginActivation(self, request, context):
@@ -171,7 +171,7 @@ def add_AppServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class App:
+class App(object):
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod

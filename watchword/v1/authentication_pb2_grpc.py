@@ -7,7 +7,7 @@ from watchword.v1 import authentication_pb2 as watchword_dot_v1_dot_authenticati
 from watchword.v1 import first_factor_pb2 as watchword_dot_v1_dot_first__factor__pb2
 from watchword.v1 import identities_pb2 as watchword_dot_v1_dot_identities__pb2
 
-GRPC_GENERATED_VERSION = '1.85.1'
+GRPC_GENERATED_VERSION = '1.68.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -20,14 +20,14 @@ except ImportError:
 if _version_not_supported:
     raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + ' but the generated code in watchword/v1/authentication_pb2_grpc.py depends on'
+        + f' but the generated code in watchword/v1/authentication_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
     )
 
 
-class AuthenticationStub:
+class AuthenticationStub(object):
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -163,7 +163,7 @@ class AuthenticationStub:
                 _registered_method=True)
 
 
-class AuthenticationServicer:
+class AuthenticationServicer(object):
     """Missing associated documentation comment in .proto file."""
 
     def Verify(self, request, context):
@@ -504,7 +504,7 @@ def add_AuthenticationServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Authentication:
+class Authentication(object):
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod

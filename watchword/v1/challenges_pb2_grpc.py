@@ -7,7 +7,7 @@ from watchword.v1 import browsers_pb2 as watchword_dot_v1_dot_browsers__pb2
 from watchword.v1 import challenges_pb2 as watchword_dot_v1_dot_challenges__pb2
 from watchword.v1 import disconnects_pb2 as watchword_dot_v1_dot_disconnects__pb2
 
-GRPC_GENERATED_VERSION = '1.85.1'
+GRPC_GENERATED_VERSION = '1.68.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -20,14 +20,14 @@ except ImportError:
 if _version_not_supported:
     raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + ' but the generated code in watchword/v1/challenges_pb2_grpc.py depends on'
+        + f' but the generated code in watchword/v1/challenges_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
     )
 
 
-class ChallengesStub:
+class ChallengesStub(object):
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -113,7 +113,7 @@ class ChallengesStub:
                 _registered_method=True)
 
 
-class ChallengesServicer:
+class ChallengesServicer(object):
     """Missing associated documentation comment in .proto file."""
 
     def Assess(self, request, context):
@@ -323,7 +323,7 @@ def add_ChallengesServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Challenges:
+class Challenges(object):
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod

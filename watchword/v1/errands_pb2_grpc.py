@@ -5,7 +5,7 @@ import warnings
 
 from watchword.v1 import errands_pb2 as watchword_dot_v1_dot_errands__pb2
 
-GRPC_GENERATED_VERSION = '1.85.1'
+GRPC_GENERATED_VERSION = '1.68.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -18,14 +18,14 @@ except ImportError:
 if _version_not_supported:
     raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + ' but the generated code in watchword/v1/errands_pb2_grpc.py depends on'
+        + f' but the generated code in watchword/v1/errands_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
     )
 
 
-class ErrandsStub:
+class ErrandsStub(object):
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -46,7 +46,7 @@ class ErrandsStub:
                 _registered_method=True)
 
 
-class ErrandsServicer:
+class ErrandsServicer(object):
     """Missing associated documentation comment in .proto file."""
 
     def Attend(self, request, context):
@@ -91,7 +91,7 @@ def add_ErrandsServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Errands:
+class Errands(object):
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod

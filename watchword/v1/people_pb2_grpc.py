@@ -7,7 +7,7 @@ from watchword.v1 import disconnects_pb2 as watchword_dot_v1_dot_disconnects__pb
 from watchword.v1 import groups_pb2 as watchword_dot_v1_dot_groups__pb2
 from watchword.v1 import people_pb2 as watchword_dot_v1_dot_people__pb2
 
-GRPC_GENERATED_VERSION = '1.85.1'
+GRPC_GENERATED_VERSION = '1.68.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -20,14 +20,14 @@ except ImportError:
 if _version_not_supported:
     raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + ' but the generated code in watchword/v1/people_pb2_grpc.py depends on'
+        + f' but the generated code in watchword/v1/people_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
     )
 
 
-class PeopleStub:
+class PeopleStub(object):
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -103,7 +103,7 @@ class PeopleStub:
                 _registered_method=True)
 
 
-class PeopleServicer:
+class PeopleServicer(object):
     """Missing associated documentation comment in .proto file."""
 
     def PutPeople(self, request, context):
@@ -276,7 +276,7 @@ def add_PeopleServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class People:
+class People(object):
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod

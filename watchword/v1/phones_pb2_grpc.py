@@ -6,7 +6,7 @@ import warnings
 from watchword.v1 import challenges_pb2 as watchword_dot_v1_dot_challenges__pb2
 from watchword.v1 import phones_pb2 as watchword_dot_v1_dot_phones__pb2
 
-GRPC_GENERATED_VERSION = '1.85.1'
+GRPC_GENERATED_VERSION = '1.68.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -19,14 +19,14 @@ except ImportError:
 if _version_not_supported:
     raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + ' but the generated code in watchword/v1/phones_pb2_grpc.py depends on'
+        + f' but the generated code in watchword/v1/phones_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
     )
 
 
-class PhonesStub:
+class PhonesStub(object):
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -87,7 +87,7 @@ class PhonesStub:
                 _registered_method=True)
 
 
-class PhonesServicer:
+class PhonesServicer(object):
     """Missing associated documentation comment in .proto file."""
 
     def GetPhones(self, request, context):
@@ -225,7 +225,7 @@ def add_PhonesServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Phones:
+class Phones(object):
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod

@@ -7,7 +7,7 @@ from watchword.v1 import break_in_pb2 as watchword_dot_v1_dot_break__in__pb2
 from watchword.v1 import problems_pb2 as watchword_dot_v1_dot_problems__pb2
 from watchword.v1 import site_pb2 as watchword_dot_v1_dot_site__pb2
 
-GRPC_GENERATED_VERSION = '1.85.1'
+GRPC_GENERATED_VERSION = '1.68.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -20,14 +20,14 @@ except ImportError:
 if _version_not_supported:
     raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + ' but the generated code in watchword/v1/site_pb2_grpc.py depends on'
+        + f' but the generated code in watchword/v1/site_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
     )
 
 
-class SiteStub:
+class SiteStub(object):
     """The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
     docs/site.md.
     No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
@@ -202,7 +202,7 @@ class SiteStub:
                 _registered_method=True)
 
 
-class SiteServicer:
+class SiteServicer(object):
     """The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
     docs/site.md.
     No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
@@ -614,7 +614,7 @@ def add_SiteServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Site:
+class Site(object):
     """The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
     docs/site.md.
     No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except

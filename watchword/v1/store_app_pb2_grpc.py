@@ -5,7 +5,7 @@ import warnings
 
 from watchword.v1 import store_app_pb2 as watchword_dot_v1_dot_store__app__pb2
 
-GRPC_GENERATED_VERSION = '1.85.1'
+GRPC_GENERATED_VERSION = '1.68.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -18,14 +18,14 @@ except ImportError:
 if _version_not_supported:
     raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + ' but the generated code in watchword/v1/store_app_pb2_grpc.py depends on'
+        + f' but the generated code in watchword/v1/store_app_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
     )
 
 
-class StoreAppStub:
+class StoreAppStub(object):
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -51,7 +51,7 @@ class StoreAppStub:
                 _registered_method=True)
 
 
-class StoreAppServicer:
+class StoreAppServicer(object):
     """Missing associated documentation comment in .proto file."""
 
     def EnrolPhone(self, request, context):
@@ -103,7 +103,7 @@ def add_StoreAppServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class StoreApp:
+class StoreApp(object):
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod
