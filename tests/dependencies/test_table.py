@@ -168,9 +168,7 @@ def test_all_name_servers(lab):
             each.agent.terminate()
             assert each.agent.wait(WAIT_S) == 0
             each.start_agent()
-        since_s = time.monotonic()
-        wait_for(lambda: ("radius 1", "accepted") in [each[::2] for each in lab.attempts(since_s)], "the services")
-        lab.until_status("DNS gives no answer for dc1")
+        lab.until_status("radius can[^}]*DNS gives no answer for dc")  # so the new services have found the nodes
 
 
 @pytest.mark.parametrize("servers", [["dc1"], ["dc1", "dc2"]], ids=["sole", "both"])
