@@ -64,7 +64,7 @@ async def test_new_applications_get_an_hour_and_the_console_keeps_it(desk):
     assert await desk.cluster.command("application", "add", "wiki", "--oidc", BACK) == 0
     assert await desk.cluster.command("application", "add", "notes", "--oidc", APP, "--public") == 0
     await desk.send(await desk.get(f"{EDIT}?kind=oidc"), EDIT, name="shop", peers=BACK)
-    await desk.send(await desk.get(f"{EDIT}?name=wiki"), EDIT, name="The Wiki")
+    await desk.send(await desk.get(f"{EDIT}?name=wiki"), EDIT, name="The Wiki", first_factor="application")
     stored = await desk.applications()
     assert [stored[each].get("token_lifetime_s") for each in ("wiki", "notes", "shop")] == [3600] * 3
     assert (stored["wiki"]["name"], "secret" in stored["notes"]) == ("The Wiki", False)
