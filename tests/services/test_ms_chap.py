@@ -99,7 +99,7 @@ async def test_a_disabled_tokens_right_code_is_no_failure(
     await verify(server, code(), "only-token")
     await add_counting_token(server)
     await verify(server, code(), "beside-another")
-    assert [each.reason for each in node.state.read(ATTEMPTS, b"alice") or ()] == 2 * [Reason.DISABLED]
+    assert [each.reason for each in node.state.read(ATTEMPTS, b"alice") or ()] == [Reason.NO_TOKEN, Reason.DISABLED]
     assert await failures(server) == 0
 
 

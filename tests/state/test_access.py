@@ -32,10 +32,10 @@ from tests.support.state.site import Site, needs_of
 
 # The expectations don't use the declared effects, so a wrong declaration fails. What is not listed must be refused.
 CONSOLE_AGAINST_STAFF = {"AddUser", "PutUser", "EnableUser", "DisableUser", "UnlockUser", "BlockUser", "UnblockUser"}
-CONSOLE_AGAINST_STAFF |= {"RevokeBypass"}
+CONSOLE_AGAINST_STAFF |= {"RevokeBypass", "ImportUser"}
 CONSOLE_AGAINST_STAFF |= {"ForgetBrowser", "VerifyCaller", "ReviewFraudReport", "SetMembership"}
 CONSOLE_AGAINST_STAFF |= {"BeginCallerCheck", "FinishCallerCheck"}
-CONNECTOR_AGAINST_STAFF = {"AddUser", "PutUser", "MoveUser", "DisableUser", "DeleteUser"}
+CONNECTOR_AGAINST_STAFF = {"AddUser", "PutUser", "ImportUser", "MoveUser", "DisableUser", "DeleteUser"}
 
 
 def off_limits(name, kind, role, is_scoped):
