@@ -24,7 +24,9 @@ from watchword.v1.problems_pb2 import SEVERITY_CRITICAL, SEVERITY_NOTICE, SitePr
 from watchword.v1.site_pb2 import Drill, ListMachinesResponse
 
 # A problem concerns recovery if its name, or the service that it is about, has one of these words.
-_OF_RECOVERY: Final = frozenset({"archive", "backup", "backups", "drill", "kit", "offsite", "pruning", "share"})
+_OF_RECOVERY: Final = frozenset(
+    {"archive", "backup", "backups", "drill", "kit", "offsite", "pruning", "recipients", "share"}
+)
 
 
 class Verdict(IntEnum):

@@ -49,6 +49,7 @@ class Operator:
         wait_for(lambda: any(int(it.stem[-16:]) >= index for it in self.share.glob("*.archive")), "the archive", 120)
         self.report = self.run("restore", self.share, "--dry-run", *self.stored)
         assert self.report["index"] >= index
+        self.thief.read()  # before the files are merged, and sealed anew
         return secret
 
     def rotate(self, hosts):
@@ -94,7 +95,7 @@ def test_the_old_kit_opens_nothing_new_and_the_site_can_be_restored_after_each_s
         Operator(first, tmp_path),
         new_recovery_key(os.urandom),
     )
-    thief = FolderReader(operator.share, [*operator.store_kit("old-kit", made).keys, planted])
+    thief = operator.thief = FolderReader(operator.share, [*operator.store_kit("old-kit", made).keys, planted])
     text = first.run("site", "show").stdout.replace("[settings]", f'[syslog]\nserver = "{siem}"\n[settings]')
     text = text.replace("recipients = [", f'recipients = ["{recipient_text(planted.recipient)}",')
     (tmp_path / "site.toml").write_text(text)
@@ -108,7 +109,7 @@ def test_the_old_kit_opens_nothing_new_and_the_site_can_be_restored_after_each_s
     operator.run("break-in", "record", "--began", "1h", "--yes")
     assert "watchword key rotate" in first.run("authority", "replace", "--yes").stderr
     operator.rotate((first, second))
-    early = operator.dry_run()
+    assert thief.knows(operator.dry_run()), "the thief can't even read the earlier files"
 
     declined = first.run("authority", "replace", typed=["n"])
     assert (declined.code, "All backup recipients" in declined.stderr) == (1, True)
@@ -135,8 +136,6 @@ def test_the_old_kit_opens_nothing_new_and_the_site_can_be_restored_after_each_s
     secrets.append(operator.dry_run())
     assert (operator.report["warnings"], {"kit_missing", "recipients_ignored"} & operator.problems()) == ([], set())
 
-    thief.read()
-    assert thief.knows(early), "the thief can't even read the earlier files"
     assert not any(map(thief.knows, secrets)), "the thief opens a new token"
     assert not thief.knows(issuing_key(recover_source(BackupFiles(), operator.share, keys).state).private_key)
     (holder := FolderReader(operator.share, keys.keys[1:])).read()

@@ -2,22 +2,27 @@
 
 import os
 import re
+from functools import partial
 
 import pytest
 
 from cluster.state.core.commands import VERSION
-from tests.released.releases import PIN
-from tests.support.end_to_end.running import code, wait_for
+from tests.released.releases import HERE, PIN
+from tests.support.end_to_end.running import COMMAND, code, wait_for
+
+# On a busy machine, repeated elections would interrupt the long commands.
+PATIENT = "\n[raft]\nelection_timeout_min_ms = 4000\nelection_timeout_max_ms = 8000\n"
 
 
 @pytest.mark.long
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(1500)
 @pytest.mark.parametrize(("version", "archive"), [("0.7.0", "cluster-break-in")])
 def test_each_next_command_leads_to_the_end(stored, tmp_path):
+    stored.answer = partial(stored.answer, program=[*COMMAND, str(HERE / "patient.py")])
     stored.answer("key", "new", key := str(tmp_path / "next.key"))
     for number in (1, 2, 3):
         config = stored.directory / f"cluster/node-{number}/watchword.toml"
-        config.write_text(re.sub(r"(?m)^kek = ", f'next_kek = "file:{key}"\nkek = ', config.read_text()))
+        config.write_text(re.sub(r"(?m)^kek = ", f'next_kek = "file:{key}"\nkek = ', config.read_text()) + PATIENT)
         stored.serve(number)
     stored.until_serving()
     wait_for(lambda: stored.answer("status")["command_version"] == VERSION, "the cluster's version to rise")

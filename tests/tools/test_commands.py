@@ -392,7 +392,7 @@ def test_status(watchword: Run, node: FakeNode) -> None:
     assert code == 0
     assert "directory\tdc-1\t3\t1970-01-01 00:01:00Z" in out
     assert out.splitlines()[0].endswith("the cluster tolerates 1 node failure")
-    assert "node-1\tleader\t2\t9\t9\t0\t61 s\t00010203@8\t0.1.0\t3\t+0 ms" in out
+    assert f"node-1\tleader\t2\t9\t9\t0\t61 s\t{hash_to_show(digest)[:4].hex()}@8\t0.1.0\t3\t+0 ms" in out
     assert "command version of the cluster: 2" in out
     document = json.loads(watchword("status", "--json")[1])
     assert list(document) == [
