@@ -72,10 +72,10 @@ MUTANTS += tuple(
     )
 )
 _SEEDED = "tests/recovery/test_break_ins.py::test_nothing_that_was_stolen_works_once_the_problem_has_ended"
-_SEED = 0
+_CASES = {"after-target": "at-accepted-0", "short-block": "disk-accepted-2", "key-again": "disk-accepted-4"}
 MUTANTS += tuple(
     Mutant(f"stolen-{name}", "nothing that was stolen works", editing(function, old, new),
-           Test(f"{_SEEDED}[{'at' if name == 'after-target' else 'disk'}-accepted-{_SEED}]"), complaint)
+           Test(f"{_SEEDED}[{_CASES.get(name, 'disk-accepted-0')}]"), complaint)
     for name, function, old, new, complaint in (
         ("data-key", KeyRing.for_new_file, "if self.recipients", "if False", "the issuing key"),
         ("own-configuration", permitted_recipients, " if each in named", "", "a later secret"),
