@@ -120,7 +120,8 @@ class Ledger:
             return
         if result.code is Code.REQUEST_ID_REUSED:
             raise Violation(f"{envelope.request_id} is a new request id, but was answered {result.code.name}")
-        is_refused = result.decision is Decision.REJECT or result.code is not Code.OK
+        hides_errors = self.accounts.command_version >= features.BLIND_ANSWERS
+        is_refused = result.decision is Decision.REJECT or (hides_errors and result.code is not Code.OK)
         asked = _without_pin(command) if is_refused else command
         self._answers[request] = Answered(index, stamp_ms, answer_of(result), asked)
         self._take(stamp_ms, envelope, command, result)
