@@ -24,10 +24,10 @@ class Email:
     html: str
 
 
-def emails_to(address: str, box: Path) -> list[Email]:
-    """Return the newest emails to an address, newest first."""
+def emails_to(address: str, box: Path, since_ms: int) -> list[Email]:
+    """Return the newest emails to an address, newest first. A file's name begins with its time in nanoseconds."""
     found = map(_read, sorted(box.glob("*.eml"), reverse=True)[:LOOKED_AT])
-    return [each for each in found if each.to == address][:SHOWN]
+    return [each for each in found if each.to == address and each.name >= f"{since_ms * 1_000_000:020}"][:SHOWN]
 
 
 @lru_cache(2 * LOOKED_AT)

@@ -45,6 +45,7 @@ from frontends.mailbox.service import codes_of
 from frontends.site import reading
 from frontends.web.pages import TEMPLATES
 from tools.output import shown_path
+from tools.times import now_ms
 from watchword.client import Client
 from watchword.errors import NotFound, WatchwordError
 from watchword.profile import load_profile
@@ -93,6 +94,7 @@ class Demo:
 class Progress:
     """How far the newcomer has come."""
 
+    began_ms: int = 0  # the emails of an earlier tour have links that no longer work
     invited: bool = False
     enrolled: bool = False
     signed_in: bool = False
@@ -182,6 +184,7 @@ class DemoPages:
         except NotFound:
             user = User()
         progress.enrolled, progress.disabled = user.had_token, user.state == USER_STATE_DISABLED
+        progress.began_ms = user.created_ms or progress.began_ms
         progress.invited |= progress.enrolled
         if not user.had_token:
             progress.signed_in = progress.shared = False
@@ -207,7 +210,7 @@ class DemoPages:
         return HTMLResponse(self._templates.get_template(template).render(values), status)
 
     def _emails(self) -> list[Email]:
-        return emails_to(mail_of(NEWCOMER), self._demo.web.place.path / "mail" / BOX)
+        return emails_to(mail_of(NEWCOMER), self._demo.web.place.path / "mail" / BOX, self._progress.began_ms)
 
     def _values(self) -> dict[str, Any]:
         apps = self._demo.web.directory / APPS_FILE
@@ -253,7 +256,7 @@ class DemoPages:
                 await self._client.delete_user(NEWCOMER)
         except WatchwordError as error:
             return await self._start(request, f"The user was not deleted: {error}")
-        self._progress = Progress(killed=self._progress.killed)
+        self._progress = Progress(now_ms(), killed=self._progress.killed)
         return RedirectResponse("/", 303)
 
     async def _disable(self, request: Request) -> Response:
