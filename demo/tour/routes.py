@@ -253,6 +253,7 @@ class DemoPages:
     async def _reset(self, request: Request) -> Response:
         try:
             with suppress(NotFound):
+                await self._client.enable_user(NEWCOMER)  # or the directory would bring the user back disabled
                 await self._client.delete_user(NEWCOMER)
         except WatchwordError as error:
             return await self._start(request, f"The user was not deleted: {error}")
