@@ -106,7 +106,7 @@ def test_the_report_as_text(
     write_copy(tmp_path / "b", node.identity, state)
     assert run(["restore", str(tmp_path / "b"), "--dir", str(bare), "--kek", str(kek)]) == 0
     out = capsys.readouterr().out
-    for words in ("entry 10; 90 s before now", "a single backup does not show how many", "skip 20 codes", "user-5\t"):
+    for words in ("Z, 90 s before now", "a single backup does not show how many", "skip 20 codes", "user-5\t"):
         assert words in out
 
 
