@@ -183,10 +183,11 @@ class DemoPages:
             user = (await self._client.get_user(NEWCOMER)).user
         except NotFound:
             user = User()
-        progress.enrolled, progress.disabled = user.had_token, user.state == USER_STATE_DISABLED
+        progress.enrolled = bool(user.token_count or user.person.phone)
+        progress.disabled = user.state == USER_STATE_DISABLED
         progress.began_ms = user.created_ms or progress.began_ms
         progress.invited |= progress.enrolled
-        if not user.had_token:
+        if not progress.enrolled:
             progress.signed_in = progress.shared = False
         elif not (progress.signed_in and progress.shared):  # only the audit trail has a sign-in by a session
             request = ReadEventsRequest(user_id=NEWCOMER, kinds=[FINISHED], since_ms=user.created_ms)
