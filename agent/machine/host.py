@@ -13,7 +13,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from agent.machine import network
 from agent.machine.interrupts import interruptible
 from agent.machine.volumes import is_new_volume
 from datastore.private_files import replace_file
@@ -175,10 +174,14 @@ class Host:
         return self.name()
 
     def is_in_subnet(self, address: ipaddress.IPv4Address) -> bool:
+        from agent.machine import network  # every command imports this module, and few need that one
+
         return network.subnet_of(address, network.routes()) is not None
 
     def why_taken(self, address: ipaddress.IPv4Address) -> str:
         """Why this can't be a floating address, or "". It asks the neighbors."""
+        from agent.machine import network
+
         return network.why_taken(address)
 
     def has(self, unit: str) -> bool:
