@@ -69,6 +69,9 @@ class Clock(selectors.SelectSelector):
     def wall_ms(self):
         return START_MS + self.seconds * 1000
 
+    def trusted(self):
+        return True
+
 
 class Loop(asyncio.SelectorEventLoop):
     def __init__(self, clock):
