@@ -91,6 +91,9 @@ def test_a_bit_that_rots_is_found_at_the_next_start_and_the_machine_is_replaced(
     scene = Scene()
     scene.add_users()
     path = str(DIRECTORY / DATA_FILE) if place == "data file" else newest_segment(scene.machine)
+    if place == "data file":  # with a good copy, the node would repair itself
+        for copy in Generations(scene.machine.files, str(DIRECTORY)).older():
+            flip_a_bit(copy.path)(scene.machine)
     with pytest.raises(Violation, match="could not start: Damaged"):
         scene.start_again(flip_a_bit(path))
     scene.add_users()
