@@ -196,7 +196,14 @@ async def _no_wait(seconds: float) -> None:
 async def test_a_stopped_cluster_is_reported_as_no_connection(fake_cluster: FakeCluster) -> None:
     [node] = fake_cluster.start(1)
     node.stop()
-    async with client_of(fake_cluster.profile(), timeout_s=0.5) as client:
+    now = [0.0]  # with a short real deadline, an attempt on a busy machine would time out before it is refused
+
+    async def use_up_the_time(_seconds: float) -> None:
+        now[0] += 30
+
+    async with client_of(
+        fake_cluster.profile(), timeout_s=30, sleep=use_up_the_time, monotonic=lambda: now[0]
+    ) as client:
         with pytest.raises(errors.NoConnection) as raised:
             await client.verify("alice", "123456")
     assert node.endpoint in str(raised.value)

@@ -46,7 +46,11 @@ def test_the_manual_is_installed_with_the_program() -> None:
 
 @pytest.mark.parametrize(
     ("name", "file"),
-    [("program-examples", "node/sign-in.js"), ("program-examples", "go/cluster.go"), ("program", "hedging.json")],
+    [
+        ("program-examples", "node/sign-in.js"),
+        ("program-examples", "go/cluster.go"),
+        ("program-reference", "hedging.json"),
+    ],
 )
 def test_a_page_shows_the_files_that_it_includes(name: str, file: str) -> None:
     assert manual.files()[f"docs/examples/{file}"].read_text() in unescape(str(manual.page(f"docs/{name}.md").html))

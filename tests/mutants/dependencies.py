@@ -21,7 +21,7 @@ _ROWS = (
     (
         ("transfer_outruns_the_disk", Transfer.tick, "self._awaits_disk and", "False and"),
         f"{_DISKS}a_slow_leader_hands_over_once",
-        "== 2",
+        "not exactly one handover",
     ),
     (
         ("one_faster_disk_suffices", DiskPace.observe, "len(faster) < majority", "not faster"),
@@ -31,12 +31,12 @@ _ROWS = (
     (
         ("slow_disk_is_preferred", Members.preferred_successors, "self._engine.is_slow(peer.member_id)", "False"),
         f"{_DISKS}the_preferred_location_takes_leadership_back_only_when_its_disk_has_recovered",
-        "== 2",
+        "not exactly one handover",
     ),
     (
         ("one_clock_confirms", NodeClock.confirmed_ms, "if is_agreed", "if self.trusted()"),
         "node/test_certificate_renewal.py::test_a_clock_that_never_jumped_still_needs_a_majority",
-        "assert",
+        "the wrong clock decides",
     ),
     (
         ("revoked_root_is_renewed", renew_expired, " and not client.revoked_ms", ""),

@@ -454,7 +454,8 @@ async def test_names_wait_with_a_reason_until_they_can_be_changed(stage: Stage, 
 def test_a_clock_that_never_jumped_still_needs_a_majority(quorum, role, offset_ms, is_confirmed) -> None:
     own_ms = NOW_MS + 300 * DAY_MS
     status = SimpleNamespace(quorum=quorum, role=role, clock_offset_ms=offset_ms)
-    assert NodeClock(lambda: 0, lambda: own_ms).confirmed_ms(status, NOW_MS) == (own_ms if is_confirmed else NOW_MS)
+    confirmed_ms = NodeClock(lambda: 0, lambda: own_ms).confirmed_ms(status, NOW_MS)
+    assert confirmed_ms == (own_ms if is_confirmed else NOW_MS), "the wrong clock decides"
 
 
 async def test_a_certificate_from_the_future_is_a_problem_that_names_the_command(stage: Stage) -> None:

@@ -36,7 +36,7 @@ class Scene:
 def test_a_slow_leader_hands_over_once(nodes, sync_s):
     scene = Scene(1, nodes)
     scene.cluster.leader().slow_disk_s = sync_s
-    assert len(scene.leaders(12)) == 2
+    assert len(scene.leaders(12)) == 2, "not exactly one handover"
     assert len(scene.leaders(10)) == 1
 
 
@@ -64,6 +64,6 @@ def test_the_preferred_location_takes_leadership_back_only_when_its_disk_has_rec
     preferred = scene.cluster.leader()
     monkeypatch.setattr(locations, "preferred", lambda _: preferred.member_id)
     preferred.slow_disk_s = 0.35
-    assert len(scene.leaders(40)) == 2
+    assert len(scene.leaders(40)) == 2, "not exactly one handover"
     preferred.slow_disk_s = 0.0
     assert scene.leaders(10)[-1] is preferred
