@@ -201,9 +201,7 @@ async def test_a_stopped_cluster_is_reported_as_no_connection(fake_cluster: Fake
     async def use_up_the_time(_seconds: float) -> None:
         now[0] += 30
 
-    async with client_of(
-        fake_cluster.profile(), timeout_s=30, sleep=use_up_the_time, monotonic=lambda: now[0]
-    ) as client:
+    async with Client(fake_cluster.profile(), timeout_s=30, sleep=use_up_the_time, monotonic=lambda: now[0]) as client:
         with pytest.raises(errors.NoConnection) as raised:
             await client.verify("alice", "123456")
     assert node.endpoint in str(raised.value)

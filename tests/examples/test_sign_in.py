@@ -65,14 +65,17 @@ async def test_a_code_is_accepted_once(org: Organization, terminal: Terminal) ->
     assert await terminal.with_code("nobody", code) == REJECTED
 
 
-async def test_the_rules_of_the_application_apply(capfd, org: Organization, terminal: Terminal) -> None:
+async def test_the_rules_of_the_application_apply(capfd, org: Organization, example, tmp_path) -> None:
     await org.add("anna")
     await org.add("carl", group="Contractors")
     await org.apply(RULES)
-    assert await terminal.begin("carl") == REJECTED
-    assert 'Refused "carl": REQUIREMENT_KIND_DENY by the rule "Contractors"' in capfd.readouterr().err
-    assert await terminal.begin("anna", "198.51.100.7") == ACCEPTED
-    assert await terminal.begin("anna") == ASKS_CODE
+    assert await org.command(*ADD_SHOP, "--out", str(tmp_path / "shop")) == 0
+    # capfd misses the output of a process that a fixture has started.
+    async with running(example, tmp_path / "shop/shop.pem", org.server.address) as terminal:
+        assert await terminal.begin("carl") == REJECTED
+        assert 'Refused "carl": REQUIREMENT_KIND_DENY by the rule "Contractors"' in capfd.readouterr().err
+        assert await terminal.begin("anna", "198.51.100.7") == ACCEPTED
+        assert await terminal.begin("anna") == ASKS_CODE
 
 
 async def test_a_call_is_accepted_or_denied_and_a_code_replaces_one_that_fails(org, terminal: Terminal) -> None:
