@@ -94,6 +94,10 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("The certificate of %(subject)s expires %(until)s."),
         said("Renew it before then, or the program will stop working."),
     ),
+    "authority_ends": Plain(
+        said("The cluster’s certificate authority expires %(until)s."),
+        said("Run “watchword authority replace” before then, or all nodes will stop."),
+    ),
     "api_key_ends": Plain(
         said("The API key %(subject)s expires %(until)s."),
         said("Replace it before then, or the program will stop working."),
@@ -314,6 +318,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
             "certificate_refused",
             "certificate_ends_soon",
             "certificate_not_installed",
+            "certificate_not_yet_valid",
             "certificate_names_differ",
             "node_key_behind",
         ),

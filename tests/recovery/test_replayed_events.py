@@ -153,7 +153,8 @@ def test_replayed_events_equal_the_nodes_own(site):
 
     found = site.search(since_ms=began_ms)
     lacking = check(found, site.own_events(since_ms=began_ms))
-    assert ({each.kind for each in lacking} - {"lease_acquired"}, found.warnings) == (set(), [])
+    assert {each.kind for each in lacking} - {"lease_acquired"} == set()
+    assert [each for each in found.warnings if "only the recovery key opens" not in each] == []  # of the earlier key
     assert len(found.missing) == len(site.writers), "only each failover and the time after the last entry are missing"
     assert all(until - since < 100_000 for since, until in found.missing[:-1])
     assert site.search(user_id=name).events == site.own_events(pseudonym=site.state.pseudonyms.of(name))

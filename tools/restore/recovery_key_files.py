@@ -43,8 +43,8 @@ def warnings_about(used: Iterable[str], keys: OpeningKeys, files: BackupFiles) -
     if not keys.keks or not (unproven := keys.opened_by_recovery_key.intersection(used)):
         return []
     advice = (
-        "that is expected only if you replaced the key-encryption key after this kit was created; otherwise restore or"
-        " search with --recovery-key-files skip"
+        "that is expected only if you replaced the key-encryption key between the dates of the kit and of the files;"
+        " otherwise restore or search with --recovery-key-files skip"
     )
     return [f"files that only the recovery key opens are needed, and may be forged: {_listed(unproven)}; {advice}"]
 
