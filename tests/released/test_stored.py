@@ -66,7 +66,10 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
         assert missing(old, new, name) == []
 
     if (shown := stored.directory / "site.toml").exists():
-        assert missing(site_in(shown.read_text()), site_in(stored.run("site", "show")[1])) == []
+        old = site_in(shown.read_text())
+        if (stored.directory / "break-in.json").exists():  # this setting was changed afterward
+            old["settings"]["disconnects_max"] = stored.stored("settings")["disconnects_max"]
+        assert missing(old, site_in(stored.run("site", "show")[1])) == []
 
     if has_saml:
         old, new = stored.stored("saml"), stored.answer("application", "show", "portal-vpn")
