@@ -218,7 +218,7 @@ def _end_ms(holding: Holding, holdings: Sequence[Holding], takeovers: Collection
 def _thin_out(
     own: Holding, keep: KeepNumbers, ages: _Ages, protected: Mapping[str, Reason], damaged: Collection[str]
 ) -> dict[str, Reason]:
-    """The reasons for the backups of the present incarnation."""
+    """The reason for keeping or deleting each backup of the current incarnation, by path."""
     usable = [each for each in _dated(own) if each.path not in damaged and each.created_ms <= ages.present_ms]
     expired = ages.expired_among(usable)
     within = usable[len(expired) :]

@@ -102,7 +102,7 @@ def offer_of(asks: FrontEnd, options: Options, settings: Settings) -> Offer:
 
 
 def methods_for(state: State, application: Application, key: bytes) -> frozenset[Proof]:
-    """The methods that the application can take from this user, whether or not the user has them."""
+    """The methods that the application accepts for this user, whether or not the user has enrolled them."""
     methods, only_with_pin, not_with_pin = application.offer
     if state.packed(PINS, key) is None:
         methods -= only_with_pin

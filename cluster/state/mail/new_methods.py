@@ -1,4 +1,4 @@
-"""Tells an enrolled user of each new way into the account. That is how a user learns of a fooled helpdesk.
+"""Notifies an enrolled user of each new sign-in method, so that the user notices one added for an impostor.
 
 Apply calls `follow` after every command, and the command's writes decide. So no handler can forget it.
 """

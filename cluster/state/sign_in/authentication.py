@@ -204,7 +204,7 @@ def _examine(
     context: Context,
     rule: Rule | None,
 ) -> tuple[_Found, tuple[Event, ...]]:
-    """Decide a passcode within one lockout, and count or clear its failures. The event is that of a new lock.
+    """Check a passcode, and update one lockout's failure count. Also returns an event if this locks the user out.
 
     Recovery codes and bypasses work during a long lock. A PIN before them is then examined only if the code is right,
     and within the lockout of second proofs. Otherwise the holder of such a code could guess the PIN without end.
