@@ -145,7 +145,7 @@ class Agent:
             await asyncio.sleep(FOLLOW_S)
 
     async def _renew_if_expired(self) -> None:
-        """The certificate may expire while the cluster is down. The failed call has been logged already."""
+        """Renew a certificate that expired while the cluster was down. The failed call is already logged."""
         with suppress(WatchwordError, NodeError, DatastoreError):
             if self._options.node and await renew_if_expired(self._profile, Path(self._options.node)):
                 self._client.use_credentials(load_credentials(self._profile, datetime.now(UTC)))
@@ -207,7 +207,7 @@ class Agent:
 
     def _plan_next_attempt(self, *, is_repeated: bool) -> None:
         longest_s = REVIEW_S if self._has_interrupted else RETRY_S_MAX
-        self._pause_s = min(max(RETRY_S, 2 * self._pause_s * is_repeated), longest_s) if self._problem else 0.0
+        self._pause_s = min(max(RETRY_S, 2 * self._pause_s if is_repeated else 0), longest_s) if self._problem else 0.0
         self._due_s = time.monotonic() + (self._pause_s or REVIEW_S)
 
     async def _learn(self, members: Sequence[str]) -> None:

@@ -19,7 +19,7 @@ def list_cluster(files: Files, directory: str, cluster_id: str) -> tuple[list[Ho
 
 
 def _cluster_of_archive(files: Files, holding: Holding) -> str | None:
-    """The names of archive files don't identify the cluster, so a header is read."""
+    """Read the cluster's ID from a header, because the names of archive files don't contain it."""
     for archive in holding.archives:
         with suppress(DatastoreError):
             return header_of(files, archive.path).identity.cluster_id

@@ -92,7 +92,8 @@ class DevelopmentCompany(DevelopmentProgram):
             with suppress(FailedPrecondition):  # during an upgrade, the next start adds it
                 await add_program(client, self.place)
         if self.is_demo and not self.had_users:  # users can then choose between a call and a text message
-            await client.set_group_methods(PHONE_USERS, ["PHONE_CALL"] * has_calls() + ["TEXT_MESSAGE"])
+            methods = ["PHONE_CALL", "TEXT_MESSAGE"] if has_calls() else ["TEXT_MESSAGE"]
+            await client.set_group_methods(PHONE_USERS, methods)
         node = next(iter(self.place.configurations().values()))
         return {"node": str(node), "backup_folders": [str(self.directory), *MachineOptions().backup_folders]}
 

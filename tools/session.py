@@ -193,7 +193,7 @@ class Session:
 
 
 def _needs_repair(host: "Host") -> bool:
-    """This spares other commands the time to import a node's code."""
+    """Whether the profile needs a repair. Checking first spares most commands the import of a node's code."""
     from watchword.credentials import load_credentials
 
     try:

@@ -144,7 +144,7 @@ _CODES = {code.value[0]: code for code in grpc.StatusCode}
 def _error(code: grpc.StatusCode, details: Details, endpoint: str) -> errors.WatchwordError:
     message = details.message or f"{endpoint} answered {code.name}"
     if code in RETRIED:
-        return _unavailable(code, details, endpoint)
+        return _build_unavailable_error(code, details, endpoint)
     if code is grpc.StatusCode.INVALID_ARGUMENT:
         return _invalid_argument(details, message)
     if code in _PLAIN:
@@ -165,7 +165,7 @@ def _invalid_argument(details: Details, message: str) -> errors.InvalidArgument:
     return errors.InvalidArgument(message, field=name, reason=details.reason, advice=advice)
 
 
-def _unavailable(code: grpc.StatusCode, details: Details, endpoint: str) -> errors.Unavailable:
+def _build_unavailable_error(code: grpc.StatusCode, details: Details, endpoint: str) -> errors.Unavailable:
     """The error for a request without a decision. A node's own errors have a reason, and those of gRPC have none."""
     if code is grpc.StatusCode.RESOURCE_EXHAUSTED:
         return errors.Overloaded(

@@ -132,7 +132,7 @@ class Lookups:
                     self._host(host).addresses = tuple(str(ip_address(str(each))) for each in addresses)
 
     def forget_threads(self) -> None:
-        """A forked process has none of its parent's threads, so their lookups would never end."""
+        """Forget the running lookups after a fork, because the child has none of its parent's threads."""
         for entry in self._hosts.values():
             entry.lookup = None
 
@@ -168,7 +168,7 @@ class Lookups:
 
 
 def _open_without_waiting(path: str, flags: int) -> int:
-    """Root reads the node's file, which the node's user could replace by a pipe or a link."""
+    """Open a file safely as root, even if the node's user has replaced it with a pipe or a link."""
     return os.open(path, flags | os.O_NONBLOCK | os.O_NOFOLLOW)
 
 

@@ -57,7 +57,7 @@ class Host:
 
     @property
     def outdated_mark(self) -> Path:
-        """It exists from a failover or a rejoin until root's profile has been replaced."""
+        """A file that exists from a failover or a rejoin until root's profile has been replaced."""
         return self.profile.with_name("outdated")
 
     @property

@@ -25,7 +25,7 @@ def resolver_options(resolv_conf: str, inherited: str) -> str:
 
 
 def shorten_resolver_timeout() -> None:
-    """Call this before the first lookup."""
+    """Set RES_OPTIONS for this process and its children. Call this before the first lookup."""
     with suppress(OSError):
         if options := resolver_options(RESOLV_CONF.read_text(errors="replace"), os.environ.get("RES_OPTIONS", "")):
             os.environ["RES_OPTIONS"] = options

@@ -102,7 +102,7 @@ class Bucket:
         return Stored(name, listed["Size"], int(listed["LastModified"].timestamp()), version)
 
     def download(self, stored: Stored, path: Path) -> None:
-        """The file gets the time at which it was stored."""
+        """Download a file, and set its modification time to when it was stored."""
         self._request(partial(self._download, stored, path))
 
     def _request(self, call: Callable[[], T]) -> T:

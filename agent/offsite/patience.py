@@ -16,7 +16,7 @@ PAUSE_S_MAX: Final = 5.0
 
 @dataclass(slots=True)
 class Patience:
-    """For how long after its first failure a request is repeated. Several threads may use it."""
+    """Repeats a request for a limited time after its first failure. Several threads may use it."""
 
     seconds: float = 2.0
     on_wait: Callable[[], None] = lambda: None

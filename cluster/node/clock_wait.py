@@ -50,7 +50,7 @@ def for_time_service(
     return None if is_confirmed() else Wait("time_service", FOR_TIME_SERVICE)
 
 
-def for_slow_clock(wall_ms: int, valid_from_ms: int, stamp_ms: int) -> Wait | None:
+def plan_wait_for_slow_clock(wall_ms: int, valid_from_ms: int, stamp_ms: int) -> Wait | None:
     """`valid_from_ms` is the beginning of the node's certificate, and `stamp_ms` the last time in its data."""
     says = f"this machine's clock says {at(wall_ms):%Y-%m-%d %H:%M} UTC"
     then = "correct the clock, and the node starts by itself"
@@ -81,7 +81,9 @@ def wait_for_clock(
         # Only a service starts with the boot: a demo or a drill doesn't wait.
         uptime_s = time_service.uptime_s() if manager.is_present else None
         waiting = for_time_service(uptime_s, time_service.time_service, is_confirmed)
-        slow = for_slow_clock(system_wall_ms(), valid_from_ms, stamp_ms)  # last, as asking the others takes time
+        slow = plan_wait_for_slow_clock(
+            system_wall_ms(), valid_from_ms, stamp_ms
+        )  # last, as asking the others takes time
         return slow or waiting
 
     # The handler only takes a note, because Python ignores an exception that interrupts a finalizer.

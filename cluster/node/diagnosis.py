@@ -22,7 +22,7 @@ from typing import Final
 import msgspec
 
 from cluster.node.certificates.checks import UNREADABLE, check_own, leads_to
-from cluster.node.certificates.listening import heard_here_only, listen
+from cluster.node.certificates.listening import explain_loopback, listen
 from cluster.node.certificates.renewal import DAYS_LOW
 from cluster.node.certificates.tls_files import TlsFiles, load_tls_files, peer_contexts
 from cluster.node.certificates.x509 import days_left, identity_of
@@ -342,7 +342,7 @@ def sync_times(directory: Path, clock: Callable[[], float]) -> list[float]:
 
 
 def check_port(option: str, address: Address, *, running: bool) -> Check:
-    if (why := heard_here_only(address)) is not None:
+    if (why := explain_loopback(address)) is not None:
         return Check(option, Verdict.WARN, why)
     try:
         listen(address, option).close()

@@ -36,7 +36,7 @@ class DnsWatch:
         self._worked_at = monotonic()
 
     def problem(self, hosts: Iterable[str]) -> str | None:
-        """Call this regularly. A name without any address counts at once, because its node can't be reached."""
+        """Describe lookups that keep failing. Call this regularly. A name without any address is reported at once."""
         failing = sorted((bool(lookups.known(each)), why) for each in hosts if (why := lookups.failure(each)))
         if not failing:
             self._worked_at = self._monotonic()

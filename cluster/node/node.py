@@ -413,7 +413,7 @@ class Node:
         return own | self._consensus.links.hosts
 
     def _known_hosts(self) -> set[str]:
-        """These add the nodes that it fences, and those that commands on this machine connect to."""
+        """The needed hosts, the nodes that this one fences, and those that commands on this machine connect to."""
         state = self._consensus.state
         _, fenced = notice_of(state, self._clock.wall_ms(), self._rivals) or (None, ())
         clients = (each.client_address for each in member_reads.members(state).values())

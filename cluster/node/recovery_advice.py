@@ -97,12 +97,12 @@ def changed_address(
                 f"{option} is {listening}, but this machine does not have that IP address; if it has changed, put the"
                 f" new one into {configuration.path}, then {advice}"
             )
-        if known := _known_otherwise(listening, recorded, configuration.certificate_file):
+        if known := _find_other_address(listening, recorded, configuration.certificate_file):
             return f"{option} is {listening}, but {known}; unless the node is behind NAT, {advice}"
     return None
 
 
-def _known_otherwise(listening: Address, recorded: str | None, certificate_file: Path) -> str | None:
+def _find_other_address(listening: Address, recorded: str | None, certificate_file: Path) -> str | None:
     if recorded:
         known = parse_address(recorded)
         if known.port != listening.port or not _is_same_host(known.host, listening.host):
@@ -115,10 +115,10 @@ def _known_otherwise(listening: Address, recorded: str | None, certificate_file:
 
 
 def _is_same_host(one: str, other: str) -> bool:
-    return one.lower() == other.lower() or not _resolved(one).isdisjoint(_resolved(other))
+    return one.lower() == other.lower() or not _resolve(one).isdisjoint(_resolve(other))
 
 
-def _resolved(host: str) -> set[str]:
+def _resolve(host: str) -> set[str]:
     try:
         return {str(ip_address(each)) for each in lookups.resolve_blocking(host)}
     except OSError:

@@ -88,7 +88,7 @@ class ClusterViews:
         ]
         for each in peers:
             each.problems.extend(map(_problem, self.peer_problems.of(each.member_id)))
-        own = self._own(status, members.get(status.member_id, self._unlisted), status.member_id in voters)
+        own = self._build_own_status(status, members.get(status.member_id, self._unlisted), status.member_id in voters)
         for each in (own, *peers):
             each.location = locations.record_of(consensus.state, each.id).name
         return cluster_pb2.GetStatusResponse(
@@ -122,7 +122,7 @@ class ClusterViews:
         options = self._consensus.options
         return Member(options.name, options.peer_address, options.client_address, voter=False)
 
-    def _own(self, status: EngineStatus, member: Member, votes: bool) -> cluster_pb2.NodeStatus:
+    def _build_own_status(self, status: EngineStatus, member: Member, votes: bool) -> cluster_pb2.NodeStatus:
         consensus = self._consensus
         data_file = consensus.data_files.current
         # Out of service, the node still receives log entries, but applies none.

@@ -21,7 +21,7 @@ ABSENT_S: Final = 5.0  # a member that took longer for an entry was away, which 
 
 @dataclass(slots=True)
 class _Stopwatch:
-    """Times one entry after another, until a member has stored it."""
+    """Measures how long a member takes to store an entry, one entry at a time."""
 
     index: int
     since: float | None = None
@@ -58,7 +58,7 @@ class DiskPace:
     def observe(
         self, last_index: int, synced_index: int, matches: Mapping[str, int], majority: int, now: float
     ) -> str | None:
-        """Note how far the disks are, and return the peer that should lead instead, if any.
+        """Record which entries each member has stored, and return the peer that should lead instead, if any.
 
         `matches` has the other voters that are connected.
         """

@@ -109,7 +109,7 @@ def _record_break_in(state: State, draft: Transaction, now_ms: int) -> None:
 
 
 def _note_later_secrets(later: LaterUse, draft: Transaction) -> None:
-    """The intruder also knows what was stored after the recovery point, and the operator may store that again."""
+    """Mark the secrets from after the recovery point as exposed, in case the operator stores them again."""
     tokens = dict(later.tokens)
     if (last := later.state) is not None:
         site_secrets.note_exposed(last, draft)

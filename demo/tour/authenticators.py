@@ -18,7 +18,7 @@ class Authenticators:
     def __init__(self, file: Path, client: Client) -> None:
         self._file, self._client = file, client
 
-    def of(self, user: str) -> pyotp.TOTP:
+    def load_app(self, user: str) -> pyotp.TOTP:
         apps = msgspec.json.decode(self._file.read_bytes(), type=dict[str, str]) if self._file.exists() else {}
         if user not in apps:
             raise NotSignedIn(f"The demo has no authenticator app of {user}. Delete its folder, and start it again.")
@@ -33,4 +33,4 @@ class Authenticators:
         current = int(time.time()) // STEP_S
         if used > current:
             raise NotSignedIn(f"Each code works only once. Wait {STEP_S} seconds for a new one.")
-        return self.of(user).generate_otp(max(current, used + 1))
+        return self.load_app(user).generate_otp(max(current, used + 1))

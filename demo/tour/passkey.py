@@ -38,7 +38,7 @@ class OperatorPasskey:
 
     async def sign_in_url(self) -> str:
         """Return the URL that passes a new signature to the console. Raises NotSignedIn or WatchwordError."""
-        seed = sha256(b"passkey" + self._apps.of(USER).byte_secret()).digest()  # so it survives a restart
+        seed = sha256(b"passkey" + self._apps.load_app(USER).byte_secret()).digest()  # so it survives a restart
         key = ec.derive_private_key(int.from_bytes(seed[:-1], "big"), ec.SECP256R1())
         passkey = Browser(self._web.url, sha256(seed).digest(), domain=NAME, key=key)
         async with self._enrolling:

@@ -154,7 +154,7 @@ class DemoPages:
         sample = application.sample
         return [
             Route(sample.path, partial(self._sign_in, application), methods=["GET", "POST"]),
-            Route(sample.callback, partial(self._returned, application)),
+            Route(sample.callback, partial(self._handle_callback, application)),
             Route(f"{sample.path}/home", partial(self._home, application)),
             Route(f"{sample.path}/sign-out", partial(self._sign_out, application), methods=["POST"]),
             Route(sample.signed_out, partial(self._signed_out, application)),
@@ -178,7 +178,7 @@ class DemoPages:
             await asyncio.sleep(LOOK_S)
 
     async def _read_progress(self, progress: Progress) -> None:
-        """The cluster knows which steps are done, also after a restart or a change in the console."""
+        """Read the completed steps from the cluster, so that they survive a restart and follow the console."""
         try:
             user = (await self._client.get_user(NEWCOMER)).user
         except NotFound:
@@ -348,7 +348,7 @@ class DemoPages:
         except NotSignedIn as why:
             return self._sample_page(application, "application.html", 503, problem=str(why))
 
-    async def _returned(self, application: SampleApplication, request: Request) -> Response:
+    async def _handle_callback(self, application: SampleApplication, request: Request) -> Response:
         query, sample = request.query_params, application.sample
         try:
             session = await application.finish(query.get("state", ""), query.get("code", ""))

@@ -31,7 +31,7 @@ class Measurement(NamedTuple):
 
 
 class SampleProgram:
-    """It rests while its chart is not visible, so that it doesn't bury the other sign-ins."""
+    """The program pauses while its chart is hidden, so that its sign-ins don't crowd out the others."""
 
     def __init__(self) -> None:
         self.recent = deque[Measurement](maxlen=KEPT)

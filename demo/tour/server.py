@@ -21,12 +21,12 @@ BODY_BYTES_MAX = 4096
 async def serve(demo: Demo, client: Client, handset: Handset) -> None:
     """Run until canceled."""
     pages, address = DemoPages(demo, client, handset), urlsplit(demo.url)
-    app = guarded(Starlette(routes=pages.routes()), demo.url, demo.web.url)
+    app = add_request_guard(Starlette(routes=pages.routes()), demo.url, demo.web.url)
     settings = uvicorn.Config(app, str(address.hostname), address.port or 0, log_config=None, lifespan="off", ws="none")
     await asyncio.gather(Server(settings).serve(), pages.watch(), pages.follow_progress(), pages.run_program())
 
 
-def guarded(app: ASGIApp, url: str, web_url: str) -> ASGIApp:
+def add_request_guard(app: ASGIApp, url: str, web_url: str) -> ASGIApp:
     """Wrap an application. The check of Host prevents DNS rebinding, and that of Origin forged forms."""
     added = {
         "content-security-policy": (

@@ -1,4 +1,4 @@
-"""Takes the recipients of data from a site file that an intruder may have changed. It is pure."""
+"""Removes the recipients of data from a site file that an intruder may have changed. It is pure."""
 
 from contextlib import suppress
 
@@ -6,7 +6,7 @@ from cluster.state.site.declarations import CONFIRMED, confirmable_tables
 from frontends.site import reading, texts
 
 
-def cleaned(file: bytes) -> bytes:
+def clean_site_file(file: bytes) -> bytes:
     """A site file without backup recipients, whose off-site storage and syslog server are unconfirmed."""
     try:
         before, tables = reading.parsed(file), reading.parsed(file)

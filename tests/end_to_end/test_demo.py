@@ -16,7 +16,7 @@ from starlette.responses import PlainTextResponse
 from demo.telephones.handset import Handset
 from demo.tour.chart import Mark, chart_of
 from demo.tour.sample_program import Measurement
-from demo.tour.server import guarded
+from demo.tour.server import add_request_guard
 from tests.end_to_end.ssh_tunnel import tunnel
 from tests.support.end_to_end.running import Cluster
 from tests.support.end_to_end.tour import (
@@ -54,7 +54,7 @@ REPORT_CALLS = """document.addEventListener("readystatechange", () => {
     ],
 )
 async def test_only_the_own_page_is_answered(method: str, headers: dict[str, str], status: int) -> None:
-    app = guarded(PlainTextResponse("done"), URL, "https://localhost:7418")
+    app = add_request_guard(PlainTextResponse("done"), URL, "https://localhost:7418")
     async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url=URL) as http:
         answer = await http.request(method, "/", headers=headers)
     assert answer.status_code == status

@@ -8,7 +8,7 @@ from cluster.state.sessions import links, sessions
 from cluster.state.site.declarations import drop_unconfirmed
 from cluster.state.tokens import deleted_tokens
 from datastore.wrapping import KeyRing
-from frontends.site.cleaning import cleaned
+from frontends.site.cleaning import clean_site_file
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 
@@ -39,7 +39,7 @@ MUTANTS = tuple(
         ("earlier-revisions", cleaning.clean_site, "(REVISIONS)", "(REVISIONS)[-1:]", _SITE, "recipient back"),
         ("forged-date", state._record_break_in, "dated(token) != token", "False", "root_hides_nothing_from_the_list",
          "it is off the list"),
-        ("confirmed-already", cleaned, "= False", "= True", _SITE, "it would run"),
+        ("confirmed-already", clean_site_file, "= False", "= True", _SITE, "it would run"),
         ("runs-unconfirmed", drop_unconfirmed, "del parent[service]", "pass", _SITE, "it would run"),
     )
 )

@@ -44,7 +44,7 @@ MUTANTS = tuple(
         ("lenient-acr", AcrValues.methods, "if strict:", "if False:", _ACR),
         ("cookie-as-passkey", OidcPages._finish, "question.first and answered.remembered_s", "False", _ACR),
         ("app-as-pop", claims.amr_of, "method == APP", "False", _AMR),
-        ("barred-without-password", assessing.assessed, "access.password and (user", "(user", _BARRED),
+        ("barred-without-password", assessing.assess_sign_in, "access.password and (user", "(user", _BARRED),
         ("stranger-reports", around_factor.report, "if question.without_password", "if False", _FRAUD),
     )
 )

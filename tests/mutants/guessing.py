@@ -33,7 +33,7 @@ MUTANTS = (
     *_of(BLIND, "services/test_pins.py::test_a_full_queue_is_no_way_to_guess_without_being_counted",
          ("guess-full-queue", PinMemory.forget, ".pop(", ".get(", "DID NOT RAISE")),
     *_of("users are told of new methods", "rules/test_new_method_notices.py::test_the_user_is_told_once",
-         ("notice-none", new_methods.follow, "not _is_told", "_is_told", "not told once")),
+         ("notice-none", new_methods.follow, "not _is_notice_handled", "_is_notice_handled", "not told once")),
     *_of(REVIEW, "sign_in/test_review.py::test_the_review_predicts_real_sign_ins[radius relay hold-no-pin]",
          ("review-any-method", applications.offer_of, "if has_prompts:", "if True:", "prediction differs")),
     *_of("an undone change disconnects nobody",

@@ -145,7 +145,7 @@ RULES = (
     _row(
         "name_without_password",
         SILENT,
-        editing(assessing.assessed, "if access.password else", "if True else"),
+        editing(assessing.assess_sign_in, "if access.password else", "if True else"),
         "enforcement:without_a_password",
     ),
     _row(

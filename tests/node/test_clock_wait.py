@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.node import time_service
-from cluster.node.clock_wait import for_slow_clock, for_time_service
+from cluster.node.clock_wait import for_time_service, plan_wait_for_slow_clock
 from cluster.node.time_service import TimeService, confirms
 from watchword.v1.cluster_pb2 import GetStatusResponse
 
@@ -36,9 +36,9 @@ def test_only_a_serving_node_with_the_same_time_confirms_a_clock():
 
 
 def test_a_clock_behind_the_certificate_or_the_data_is_named():
-    assert "says 2027-01-15 08:00 UTC, but the node's certificate" in for_slow_clock(NOW, NOW + 1, 0).text
-    assert "3600 s behind the last entry" in for_slow_clock(NOW, 0, NOW + 3_600_000).text
-    assert for_slow_clock(NOW, NOW, NOW + 2_000) is None
+    assert "says 2027-01-15 08:00 UTC, but the node's certificate" in plan_wait_for_slow_clock(NOW, NOW + 1, 0).text
+    assert "3600 s behind the last entry" in plan_wait_for_slow_clock(NOW, 0, NOW + 3_600_000).text
+    assert plan_wait_for_slow_clock(NOW, NOW, NOW + 2_000) is None
 
 
 @pytest.mark.parametrize(

@@ -23,7 +23,7 @@ from cluster.node.restore.state_copy import Recovered
 from cluster.raft.entries import pack_groups
 from cluster.raft.messages import Group
 from cluster.services.members.backup import description_of
-from cluster.services.problems.backups import of_folders
+from cluster.services.problems.backups import find_folder_problems
 from cluster.state.clients.commands import ReportHolder, StepAuthority
 from cluster.state.clients.reads import issuing_key
 from cluster.state.clients.records import Step
@@ -169,7 +169,7 @@ class AgingSite:
 
     @property
     def loss(self):
-        return next(of_folders(self.state), None)
+        return next(find_folder_problems(self.state), None)
 
     @property
     def period(self):

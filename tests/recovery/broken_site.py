@@ -353,7 +353,7 @@ class Recovery:
         if any(each.name == "vpn" for each in self.left()):
             site.set_secret(site.random(16).hex().encode())
         for owner in remaining.owners_after(site.state, b""):
-            name, items = remaining.of_owner(site.state, exposure.open_break_in(site.state), owner)
+            name, items = remaining.list_owner_items(site.state, exposure.open_break_in(site.state), owner)
             if items and not (accepts and site.chance.random() < 0.5):
                 site.commit(ReplaceExposed(name, tuple(Also), owner[1:] if owner[:1] == remaining.DELETED else b""))
                 self.intruder.act()

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from cluster.node.bootstrap import configuration_text
-from cluster.node.certificates.listening import heard_here_only
+from cluster.node.certificates.listening import explain_loopback
 from cluster.node.configuration.options import parse_configuration
 from cluster.node.diagnosis import Verdict, check_port
 from cluster.node.errors import AddressError
@@ -80,4 +80,4 @@ def test_a_name_that_resolves_to_loopback_is_refused_if_the_node_listens_on_it(
     assert "vpn-1 is 127.0.1.1 on this machine" in capsys.readouterr().err
     warned = check_port("client_address", Address("vpn-1", 7400), running=False)
     assert (warned.verdict, "correct /etc/hosts" in warned.text) == (Verdict.WARN, True)
-    assert heard_here_only(Address("localhost", 7400)) is None
+    assert explain_loopback(Address("localhost", 7400)) is None

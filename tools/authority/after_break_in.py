@@ -4,7 +4,7 @@ from contextlib import suppress
 from typing import Final
 
 from cluster.state.break_in.commands import FinishNewKeys
-from frontends.site.cleaning import cleaned
+from frontends.site.cleaning import clean_site_file
 from tools.output import Output
 from tools.prompt import confirmed, is_interactive
 from tools.site import changes
@@ -34,9 +34,9 @@ async def announce(client: Client, output: Output, *, yes: bool) -> bool:
     return confirmed("Is the new key-encryption key stored away from the machines?", yes or not is_interactive())
 
 
-async def cleaned_revisions(client: Client) -> dict[int, bytes]:
+async def clean_revisions(client: Client) -> dict[int, bytes]:
     history = (await client.get_site()).history
-    return {each.number: cleaned((await client.get_site(each.number)).file) for each in history}
+    return {each.number: clean_site_file((await client.get_site(each.number)).file) for each in history}
 
 
 async def resume_site(client: Client, output: Output) -> None:

@@ -273,6 +273,6 @@ class _Run:
                 return waiting
             if self.status.after_break_in and (waiting := [it for it in self._of("node") if not it.has_no_recipients]):
                 return waiting
-            cleaned = await after_break_in.cleaned_revisions(client) if self.is_recovery else None
+            cleaned = await after_break_in.clean_revisions(client) if self.is_recovery else None
             await client.step_authority(DONE, self._root, self._key.certificate, self._key.private_key, cleaned=cleaned)
         return []

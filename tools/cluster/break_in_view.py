@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 from tools.output import Output
 from tools.times import moment
 from watchword.break_in import NOUNS, REVIEWS, listed
+from watchword.plurals import counted
 
 if TYPE_CHECKING:
     from watchword.v1.break_in_pb2 import BreakInItem, ExposedOwner, GetBreakInResponse
@@ -121,7 +122,7 @@ def plan_document(plan: "Sequence[ExposedOwner]", *, replaced: bool) -> dict[str
 
 
 def _named(owners: "Sequence[ExposedOwner]") -> str:
-    names = [(each.user_id or "an unassigned token") + " (deleted)" * each.deleted for each in owners]
+    names = [(each.user_id or "an unassigned token") + (" (deleted)" if each.deleted else "") for each in owners]
     if len(names) <= NAMES_SHOWN:
         return ", ".join(names)
     return f"{', '.join(names[:3])} and {len(names) - 3:,} more (--json lists all)"
@@ -159,6 +160,6 @@ def result_lines(done: "Sequence[ExposedOwner]") -> Iterator[str]:
     if retired := _retired(done, "retired", "without-method"):
         yield f"Retired {retired}."
     if links := sum(each.outcome == "link" for each in done):
-        yield f"Queued {links:,} setup link{'s' * (links > 1)}. `watchword mail status` shows the progress."
+        yield f"Queued {counted(links, 'setup link')}. `watchword mail status` shows the progress."
     yield from _outcome_lines(done, _LEFT_ALONE)
     yield "To see what is left, run: watchword break-in status"

@@ -14,6 +14,7 @@ from tools.cluster.key_view import key_document
 from watchword.client import name_of
 from watchword.errors import WatchwordError
 from watchword.health import period_of
+from watchword.plurals import counted
 from watchword.problems import serves
 from watchword.v1 import cluster_pb2 as cluster
 from watchword.v1.keys_pb2 import KeyStatus
@@ -105,7 +106,7 @@ class ClusterView:
             return f"the cluster can lose no node, as far as can be seen here: its leader{leader} does not answer"
         if self.failure_tolerance == 0:
             return "the cluster can lose no node: if one more fails, nobody can sign in"
-        return f"the cluster can lose {self.failure_tolerance} more node{'s' * (self.failure_tolerance > 1)}"
+        return f"the cluster can lose {counted(self.failure_tolerance, 'more node')}"
 
 
 def view_of(answers: Mapping[str, Answer]) -> ClusterView:
@@ -285,5 +286,5 @@ def _archive(archive: cluster.ArchiveStatus) -> dict[str, Any]:
 
 
 def hashed_digest(node: cluster.NodeStatus) -> bytes:
-    """During an upgrade from release 0.7.0 or earlier, nodes send the digest itself."""
+    """Return the hash of a node's digest. Nodes of release 0.7.0 or earlier send the digest itself."""
     return node.digest if node.digest_is_hashed else hash_to_show(node.digest)

@@ -96,7 +96,7 @@ async def _offer_revocations(
     place: Place, session: Session, own: Recovered | None, kept: Path, *, repeat: bool
 ) -> tuple[dict[str, Any], list[str]]:
     """Offer those of the backup folder's history, if it has another one. The failover stands even if this fails."""
-    again = "watchword rejoin --compare" + f" --dir {place.node.directory}" * (place.host is None)
+    again = "watchword rejoin --compare" + (f" --dir {place.node.directory}" if place.host is None else "")
     try:
         if foreign_entry((own := own or place.read(kept)).state) is None:
             return {}, []

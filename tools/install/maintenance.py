@@ -150,7 +150,7 @@ async def leave(host: Host, output: Output, trail: LastTrail, *, force: bool) ->
     host.finish()
     lines = [f"{name} has left the cluster." if is_removed else f"Watchword is stopped on {name}."]
     if not is_removed:
-        removal = f"  watchword machine remove {name}" + " --with-node" * had_node
+        removal = f"  watchword machine remove {name}" + (" --with-node" if had_node else "")
         lines += ["If other machines of the cluster are left, run on one of them:", removal]
     lines += [
         "Data, keys and the audit trail are kept. Delete them when you no longer need them:",

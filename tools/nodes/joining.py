@@ -21,7 +21,7 @@ from agent.machine import service
 from agent.machine.client_files import key_pem, profile_text, request_of
 from agent.machine.ownership import hand_over
 from cluster.node import bootstrap
-from cluster.node.certificates.listening import heard_here_only, try_listening
+from cluster.node.certificates.listening import explain_loopback, try_listening
 from cluster.node.certificates.x509 import identity_of, node_identity
 from cluster.node.clock import system_wall_ms
 from cluster.node.errors import NodeError
@@ -230,7 +230,7 @@ def _init(options: Options, kek_file: Path | None, output: Output) -> int:
     }
     output.answer(document, *_next_steps(document, start_line(options, kek_file)))
     _advise_on_kek(options, kek_file, output)
-    if not options.node.listen and (why := heard_here_only(options.node.client)) is not None:
+    if not options.node.listen and (why := explain_loopback(options.node.client)) is not None:
         output.note(f"{why} before another node joins")
     return ExitCode.OK
 

@@ -56,7 +56,9 @@ def _renew(configuration: LoadedConfiguration, now_ms: int) -> int:
     keks = load_keks(configuration, files)
     opened = open_node(files, configuration.directory, keks[0], os.urandom, keep, other_keks=keks[1:])
     try:
-        tls = _renewed(load_tls_files(*configuration.tls_files, keks), opened, now_ms, configuration.certificate_file)
+        tls = _renew_certificate(
+            load_tls_files(*configuration.tls_files, keks), opened, now_ms, configuration.certificate_file
+        )
     finally:
         opened.journal.close()
     try:
@@ -67,7 +69,7 @@ def _renew(configuration: LoadedConfiguration, now_ms: int) -> int:
     return validity(tls.chain_pem).until_ms
 
 
-def _renewed(tls: TlsFiles, opened: OpenedNode, now_ms: int, path: Path) -> TlsFiles:
+def _renew_certificate(tls: TlsFiles, opened: OpenedNode, now_ms: int, path: Path) -> TlsFiles:
     """The files with a new certificate that the node can start with. Raises CertificateError."""
     key = client_reads.issuing_key(opened.state)
     if not key.private_key:

@@ -22,7 +22,7 @@ from cluster.state.clients.records import IssuingKey
 from cluster.state.core.records import REQUEST_KEY_BYTES
 from cluster.state.rekeyed_state import NewKeys
 from datastore.private_files import replace_file
-from frontends.site.cleaning import cleaned
+from frontends.site.cleaning import clean_site_file
 from tools.install import kits
 from tools.restore import break_in_report
 from tools.restore.addresses import site_file_of
@@ -43,7 +43,7 @@ def new_keys(cluster_id: str, now_ms: int, random: Callable[[int], bytes] = os.u
         IssuingKey(issuing.key_pem, issuing.chain_pem, root.chain_pem),
         random(REQUEST_KEY_BYTES),
         lambda name: generated_value(name, random, now_ms),
-        cleaned,
+        clean_site_file,
     )
 
 
@@ -53,7 +53,7 @@ def _report_file(host: Host) -> Path:
 
 def keep_report(host: Host, state: State, now_ms: int) -> None:
     """Store what the operator must know about `state`. The new node no longer has all of it."""
-    report = break_in_report.report_of(state, cleaned(site_file_of(state)), now_ms)
+    report = break_in_report.report_of(state, clean_site_file(site_file_of(state)), now_ms)
     replace_file(_report_file(host), msgspec.json.encode(report))
 
 

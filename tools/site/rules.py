@@ -333,7 +333,8 @@ def _matches(found: "ExplainRulesResponse") -> list[str]:
         why = "report only" if each.report_only and not is_decided else "not reached"
         if each.applies or each.rule == found.rule:
             why, is_decided = "must be satisfied" if is_combined else "decides", not (each.unknown or each.continues)
-            why = "an earlier rule overrides its skip" if each.overridden else why + ", and continues" * each.continues
+            suffix = ", and continues" if each.continues else ""
+            why = "an earlier rule overrides its skip" if each.overridden else why + suffix
         notes = [", ".join(each.missed) or why, *(_UNKNOWN.get(name, name) for name in each.unknown)]
         lines.append(f"{'miss' if each.missed else 'hit':6}{each.rule} ({'; '.join(notes)})")
         if each.schedule:

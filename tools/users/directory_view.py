@@ -139,7 +139,7 @@ def print_comparison(
     lines += problem_lines(problems_document(compared.problems), len(compared.problems))
     if unmatched:
         lines.append(f"unmatched users, who are neither synchronized nor local: {len(unmatched)}")
-        lines += [f"  {each}" for each in unmatched[:SHOWN_MAX]] + ["  …"] * (len(unmatched) > SHOWN_MAX)
+        lines += [f"  {each}" for each in unmatched[:SHOWN_MAX]] + (["  …"] if len(unmatched) > SHOWN_MAX else [])
         lines.append("delete those who have left; if one has no account: watchword user local USER")
     if waiting:
         lines.append(

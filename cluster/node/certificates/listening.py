@@ -50,10 +50,10 @@ def bound_addresses(address: Address) -> list[Address]:
     """
     if address.host == ALL_ADDRESSES:
         return [Address("::" if socket.has_dualstack_ipv6() else "0.0.0.0", address.port)]  # noqa: S104 - as configured
-    return _at_port(lookups.resolve_blocking(address.host), address.port)
+    return _build_addresses(lookups.resolve_blocking(address.host), address.port)
 
 
-def _at_port(hosts: Iterable[str], port: int) -> list[Address]:
+def _build_addresses(hosts: Iterable[str], port: int) -> list[Address]:
     return [Address(each, port) for each in sorted(hosts, key=lambda each: ":" in each)]
 
 
@@ -75,7 +75,7 @@ async def _name_problem(host: str) -> str | None:
     if host == ALL_ADDRESSES or is_ip_address(host):
         return None
     try:
-        first = _at_port(await lookups.resolve(host), 0)[0]
+        first = _build_addresses(await lookups.resolve(host), 0)[0]
         with socket.socket(socket.AF_INET6 if ":" in first.host else socket.AF_INET) as probe:
             probe.bind(first)
     except socket.gaierror:
@@ -85,7 +85,7 @@ async def _name_problem(host: str) -> str | None:
     return None
 
 
-def heard_here_only(address: Address) -> str | None:
+def explain_loopback(address: Address) -> str | None:
     """Explain why other machines cannot reach a host name that resolves to loopback here; None if they can.
 
     Debian maps a machine's own name to 127.0.1.1 in /etc/hosts. `localhost` is assumed to be intentional.
@@ -107,7 +107,7 @@ def try_listening(address: Address, option: str, advice: str, *, everywhere: boo
     Raises:
         AddressError: it could not, or other machines could not reach it.
     """
-    if not everywhere and (why := heard_here_only(address)) is not None:
+    if not everywhere and (why := explain_loopback(address)) is not None:
         raise AddressError(f"{option} {address}: {why}; {advice}")
     listen(address, option, advice).close()
     if everywhere:

@@ -156,11 +156,15 @@ class SiteWithBreakIn(SiteService):
         """Returns None if the owner has no exposed secret."""
         state, letter = self._gateway.state, owner[:1]
         break_in = exposure.open_break_in(state)
-        user_id, items = remaining.of_owner(state, break_in, owner) if break_in else ("", [])
+        user_id, items = remaining.list_owner_items(state, break_in, owner) if break_in else ("", [])
         if not (secrets := replacing.chosen(items, tuple(Also))):
             return None
         covered = replacing.chosen(items, also)
-        lost = lost_methods.without_method(state, applications, user_id, covered) if letter == remaining.USER else []
+        lost = (
+            lost_methods.find_unusable_applications(state, applications, user_id, covered)
+            if letter == remaining.USER
+            else []
+        )
         entra = state.read(NEEDS, b"entra")
         message = messages.ExposedOwner(
             owner=owner,

@@ -30,7 +30,7 @@ def applications_of(state: State, tables: Mapping[str, Options]) -> dict[str, Ap
     return found
 
 
-def without_method(
+def find_unusable_applications(
     state: State, applications: Mapping[str, Application], user_id: str, retired: Sequence[Item]
 ) -> list[str]:
     """The applications at which the user has a method now, and has none afterward, from some network or at some time.
@@ -41,7 +41,7 @@ def without_method(
     if all(each.kind is Kind.PINS for each in retired):
         return []
     key, now_ms, draft = user_id.encode(), state.position.stamp_ms, state.draft()
-    left = remaining.of_user(state, key)
+    left = remaining.list_user_items(state, key)
     for each in left:
         draft.delete(TOKENS, each.name.encode())
     working = working_factors.methods(draft, key, now_ms, slack_ms=working_factors.SET_UP_MS)

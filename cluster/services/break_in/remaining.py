@@ -48,11 +48,11 @@ def owners_after(state: State, after: bytes) -> list[bytes]:
     return [*islice(found, PAGE)]
 
 
-def of_owner(state: State, break_in: BreakIn, owner: bytes) -> tuple[str, list[Item]]:
+def list_owner_items(state: State, break_in: BreakIn, owner: bytes) -> tuple[str, list[Item]]:
     """The owner's user name, and what is left to do there."""
     letter, key = owner[:1], owner[1:]
     if letter == USER and state.packed(USERS, key) is not None:
-        return key.decode(), of_user(state, key)
+        return key.decode(), list_user_items(state, key)
     if letter == DELETED and (deleted := state.read(DELETED_USERS, key)):
         return deleted.user_id, exposure.of_deleted(break_in, deleted)
     if letter == STOCK and (token_id := state.read(SERIAL_NUMBERS, key)):
@@ -62,7 +62,7 @@ def of_owner(state: State, break_in: BreakIn, owner: bytes) -> tuple[str, list[I
     return "", []
 
 
-def of_user(state: State, key: bytes) -> list[Item]:
+def list_user_items(state: State, key: bytes) -> list[Item]:
     if (break_in := exposure.open_break_in(state)) is None:
         return []
     return [*exposure.of_user(state, key, state.position.stamp_ms), *_store_apps(state, break_in, key)]
@@ -80,7 +80,7 @@ def _store_apps(state: State, break_in: BreakIn, key: bytes) -> Iterator[Item]:
 def of_owners(state: State, break_in: BreakIn, owners: list[bytes]) -> Generator[None, None, list[BreakInItem]]:
     found: list[BreakInItem] = []
     for owner in owners:
-        user_id, items = of_owner(state, break_in, owner)
+        user_id, items = list_owner_items(state, break_in, owner)
         found += (_described(state, user_id, each, is_deleted=owner[:1] == DELETED) for each in items)
         yield
     return found
@@ -93,7 +93,8 @@ def _described(state: State, user_id: str, item: Item, *, is_deleted: bool) -> B
         message.detail = "deleted user"
     elif token := state.read(TOKENS, name.encode()):
         is_app = state.packed(APP_DEVICES, name.encode()) is not None
-        message.detail, message.added_ms = "app: " * is_app + (token.serial or token.name), token.created_ms
+        message.detail = ("app: " if is_app else "") + (token.serial or token.name)
+        message.added_ms = token.created_ms
     elif name:
         details = state.read(USER_DETAILS, user_id.encode()) or NOBODY
         fields = {each for each in ADDRESSES if getattr(details, each) == name}
@@ -147,7 +148,7 @@ def _secrets(state: State, break_in: BreakIn, kind: Kind) -> Iterator[BreakInIte
             command = f"secret rotate {name}"
         else:
             is_file = use == "file" or any(each.partition(" ")[0].endswith(".key") for each in secret.uses)
-            command = f"secret {'remove' if use == 'unused' else 'set'} {name}" + " --file PATH" * is_file
+            command = f"secret {'remove' if use == 'unused' else 'set'} {name}" + (" --file PATH" if is_file else "")
         yield BreakInItem(kind=kind, name=name, detail=f"watchword {command}", added_ms=secret.set_ms)
 
 
@@ -179,7 +180,7 @@ def counted(state: State, break_in: BreakIn) -> Generator[None, None, Counter[st
     counts, owners = Counter(each.kind for each in items), [b""]
     while owners := owners_after(state, owners[-1]):
         for owner in owners:
-            counts.update(each.kind for each in of_owner(state, break_in, owner)[1])
+            counts.update(each.kind for each in list_owner_items(state, break_in, owner)[1])
             yield
     return counts
 

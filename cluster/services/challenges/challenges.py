@@ -21,7 +21,7 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.disconnects.calls import DisconnectCalls
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.roles import may_know_reasons
-from cluster.services.rules.assessing import assessed
+from cluster.services.rules.assessing import assess_sign_in
 from cluster.services.sign_in import hashing
 from cluster.services.sign_in.authentication import access_of, origin_of
 from cluster.services.sign_in.hashing import HashPool
@@ -137,7 +137,7 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
 
     async def Assess(self, request: messages.AssessRequest, context: Context) -> messages.Requirement:
         confine(self._gateway.state, current_caller().identity, request)
-        return await assessed(self._gateway, request, context, self._others)
+        return await assess_sign_in(self._gateway, request, context, self._others)
 
     async def Begin(self, request: messages.BeginRequest, context: Context) -> messages.Challenge:
         state = self._gateway.state

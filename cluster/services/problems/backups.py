@@ -10,7 +10,7 @@ from watchword.problems import warning
 from watchword.v1.problems_pb2 import SiteProblem
 
 
-def of_folders(reads: Reads) -> Iterator[SiteProblem]:
+def find_folder_problems(reads: Reads) -> Iterator[SiteProblem]:
     """One problem stands for all nodes, since they usually share the folder."""
     members = members_of(reads)
     found = {members[key].name: each for key, each in open_losses(reads).items()}

@@ -21,7 +21,7 @@ SLOWER_WHEN_DONE: Final = 20  # work can return, for example with a deleted user
 
 
 def missing_kit(state: State) -> Iterator[SiteProblem]:
-    """This is no part of the recovery's list, so that `break-in accept` doesn't end it."""
+    """Report a missing recovery kit as a separate problem, so that `break-in accept` doesn't end it."""
     if (break_in := state.read(BREAK_IN, SINGLE)) and break_in.needs_kit and not state.count(KIT):
         yield warning("kit_missing", "no recovery kit opens the backups since the break-in; run: watchword kit create")
 

@@ -78,7 +78,9 @@ class SiteWithProblems(SiteWithBreakIn):
         status, state, of_file = self._source.cluster_status(), self._gateway.state, [*self._of_file]
         of_file += host_name.problems(self._web.address, state.settings, found)
         with suppress(ValueError):  # a node that joins has no certificate of the CA yet
-            of_file += nodes.of_authority(self._authority.valid_until_ms(issuing_key(state)), self._wall_ms())
+            of_file += nodes.find_authority_problems(
+                self._authority.valid_until_ms(issuing_key(state)), self._wall_ms()
+            )
         of_file += own_accounts.problems(self._own_accounts, state)
         of_file += (*self._break_in.problems(), *missing_kit(state))
         if status.quorum:  # otherwise this node may be the one that is cut off from the machines

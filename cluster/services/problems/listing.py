@@ -35,7 +35,7 @@ def all_problems(
     found = [
         *nodes.of_status(status, created_ms, now_ms),
         *comparisons.of_records(state, now_ms),
-        *backups.of_folders(state),
+        *backups.find_folder_problems(state),
         *site.of_site(machines),
         *of_file,
         *site.of_kit(machines, status.keys.kek_id, now_ms),

@@ -39,8 +39,8 @@ def of_status(status: GetStatusResponse, created_ms: int, now_ms: int) -> Iterat
         )
 
 
-def of_authority(until_ms: int, now_ms: int) -> Iterator[SiteProblem]:
-    """`until_ms` is when the issuing CA expires."""
+def find_authority_problems(until_ms: int, now_ms: int) -> Iterator[SiteProblem]:
+    """Warn before the issuing CA expires at `until_ms`."""
     if until_ms - now_ms <= AUTHORITY_WARNING_MS:
         level = critical if until_ms - now_ms <= AUTHORITY_CRITICAL_MS else warning
         text = "the cluster's CA is expiring, which will stop all nodes and restores: run `watchword authority replace`"

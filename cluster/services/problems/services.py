@@ -79,8 +79,8 @@ _memory: Final = msgspec.msgpack.Decoder(_Memory)
 def of_state(state: State, now_ms: int) -> Iterator[SiteProblem]:
     yield from _of_connectors(state, now_ms)
     yield from _of_mail(state, now_ms)
-    yield from _of_directories(state)
-    yield from _of_disconnects(state, OF_SITE, "undo the change")
+    yield from _find_directory_problems(state)
+    yield from _find_waiting_disconnects(state, OF_SITE, "undo the change")
     yield from unmatched.problems(state)
     yield from islice(groups.problems(state, now_ms), review.WARNINGS_MAX)
     yield from _of_phones(state)
@@ -154,10 +154,11 @@ def _of_mail(state: State, now_ms: int) -> Iterator[SiteProblem]:
         yield warning("mail_waits", text, since_ms=mail.created_ms, count=mail_reads.waiting(state))
 
 
-def _of_disconnects(state: State, lease: str, otherwise: str) -> Iterator[SiteProblem]:
+def _find_waiting_disconnects(state: State, lease: str, otherwise: str) -> Iterator[SiteProblem]:
     for each in receipts.waiting(state, lease):
         subject = f"{lease} {each.application} {each.run}"
-        approve = f"watchword directory approve {each.run}" + f" --lease {lease}" * (lease not in {DIRECTORY, OF_SITE})
+        option = "" if lease in {DIRECTORY, OF_SITE} else f" --lease {lease}"
+        approve = f"watchword directory approve {each.run}{option}"
         text = (
             f"{counted(each.users, 'user')} left the permitted groups of {each.application}, and may"
             f" still be connected:"
@@ -166,7 +167,7 @@ def _of_disconnects(state: State, lease: str, otherwise: str) -> Iterator[SitePr
         yield warning("disconnects_wait", text, subject=subject, run=each.run, count=each.users)
 
 
-def _of_directories(state: State) -> Iterator[SiteProblem]:
+def _find_directory_problems(state: State) -> Iterator[SiteProblem]:
     for key in state.keys(CONNECTORS):
         connector, name = state.read(CONNECTORS, key), key.decode()
         memory = _memory_of(state, name)
@@ -174,7 +175,7 @@ def _of_directories(state: State) -> Iterator[SiteProblem]:
         if connector is not None and run is not None and run.run and run.run != connector.approved:
             text = f"{counted(run.departures, 'user')} left {directory}: approve the change, or fix the directory"
             yield warning("run_waits", text, subject=name, run=run.run, count=run.departures, since_ms=memory.begun_ms)
-        yield from _of_disconnects(state, name, f"fix {directory}")
+        yield from _find_waiting_disconnects(state, name, f"fix {directory}")
         if memory.error:
             text = f"{directory} can't be synchronized: {memory.error}"
             level = critical if ACCOUNT_REFUSED in memory.error else warning
@@ -230,7 +231,7 @@ def of_api_key(state: State, name: str, now_ms: int) -> Iterator[SiteProblem]:
     if key is None or key.revoked_ms:
         return
     is_temporary = key.expires_ms - key.created_ms <= ENDS_SOON_MS
-    if now_ms - FORGOTTEN_MS * (not is_temporary) < key.expires_ms < now_ms + ENDS_SOON_MS:
+    if now_ms - (0 if is_temporary else FORGOTTEN_MS) < key.expires_ms < now_ms + ENDS_SOON_MS:
         text = f"the API key {name} is expiring: add another with `watchword api-key add`, and then revoke this one"
         level = critical if key.expires_ms < now_ms + ENDS_CRITICAL_MS and not is_temporary else warning
         yield level("api_key_ends", text, until_ms=key.expires_ms, subject=name)

@@ -35,7 +35,7 @@ from watchword.v1 import challenges_pb2 as messages
 from watchword.v1 import people_pb2
 
 
-async def assessed(
+async def assess_sign_in(
     gateway: StateGateway,
     request: messages.AssessRequest,
     context: aio.ServicerContext[Any, Any],

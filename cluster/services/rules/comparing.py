@@ -261,7 +261,7 @@ class Comparison:
             rule, user_id = self._rules[key[1]], self._users.typical[devices]
             found = _Terms()
             if application is not None:
-                grant = granted(state, application, rule, user_id, self._now_ms, is_exempt=case.are_exempt[side])
+                grant = compute_grant(state, application, rule, user_id, self._now_ms, is_exempt=case.are_exempt[side])
                 rule = enforcement.narrowed(Verdict(rule), application.access).rule or Rule("")
                 allowed = frozenset(filter(rule.allows, _BY_STRENGTH))
                 offered = methods_for(state, application, user_id.encode())
@@ -301,7 +301,7 @@ class Comparison:
         return found
 
 
-def granted(
+def compute_grant(
     state: State, application: Application, rule: Rule | None, user_id: str, now_ms: int, *, is_exempt: bool = False
 ) -> Grant:
     """What a user has under the deciding rule, after a correct password. `is_exempt`: see `exempt_networks`."""

@@ -95,10 +95,10 @@ def tried(sides: Sides, samples: traits.Samples, now_ms: int, *, waits: bool = T
             rows += yield from _disconnected(users, name, options, unread)
         if keeps_rules or (name in before.of_site and name not in after.of_site):
             continue
-        stranded += _stranded(name, each.findings)
-        warnings += _without_method(name, each.without_method, now_ms)
+        stranded += _warn_of_stranded_users(name, each.findings)
+        warnings += _warn_of_missing_methods(name, each.without_method, now_ms)
         warnings += review.of_application(state, index, name, options, now_ms)
-        tightened += _tightened(index, name, options, *each.tightened)
+        tightened += _warn_of_tightening(index, name, options, *each.tightened)
         yield
     covered = {(each.rule, each.detail) for each in warnings if each.kind == "never_matches"}
     first = [each for each in first if each.kind != "preempted" or (each.rule, each.detail) not in covered]
@@ -212,7 +212,7 @@ def _by_application(
             by_networks = lenient or has_address(after.applications.get(name, {}))
             known[alike] = _Counts(
                 (yield from Comparison(users, name, applications, unread, now_ms).findings(kinds)),
-                (yield from totals.without_method(state, users, name, kinds, now_ms, lenient=by_networks)),
+                (yield from totals.count_without_method(state, users, name, kinds, now_ms, lenient=by_networks)),
                 (yield from totals.tightened(users, name, kinds, now_ms)) if lenient else (0, 0),
             )
         found[name] = known[alike]
@@ -263,7 +263,7 @@ def _overlapping(index: RuleIndex, counts: Mapping[str, _Counts]) -> Generator[N
     ]
 
 
-def _stranded(name: str, findings: Mapping[Finding, Users]) -> Iterator[RuleWarning]:
+def _warn_of_stranded_users(name: str, findings: Mapping[Finding, Users]) -> Iterator[RuleWarning]:
     for each in sorted(one for one in findings if isinstance(one, Stranding)):
         users = population.count(findings[each])
         text = (
@@ -272,7 +272,7 @@ def _stranded(name: str, findings: Mapping[Finding, Users]) -> Iterator[RuleWarn
         yield RuleWarning(kind="ends_without_method", subject=name, users=users, from_ms=each.at_ms, text=text)
 
 
-def _without_method(name: str, counts: Mapping[int, int], now_ms: int) -> Iterator[RuleWarning]:
+def _warn_of_missing_methods(name: str, counts: Mapping[int, int], now_ms: int) -> Iterator[RuleWarning]:
     before = 0
     for at_ms, users in counts.items():
         if users != before and users:
@@ -282,7 +282,7 @@ def _without_method(name: str, counts: Mapping[int, int], now_ms: int) -> Iterat
         before = users
 
 
-def _tightened(index: RuleIndex, name: str, options: Options, users: int, rules: int) -> Iterator[RuleWarning]:
+def _warn_of_tightening(index: RuleIndex, name: str, options: Options, users: int, rules: int) -> Iterator[RuleWarning]:
     if users:
         when = "whenever their IP address is unknown" if has_address(options) else "at every sign-in"
         names = listed([rule.name for rule in index.rules_of((rules & ~index.skipping) or rules)])

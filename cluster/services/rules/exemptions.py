@@ -81,7 +81,7 @@ def by_application(
 
 
 def bypass_use(sides: Sides, user_id: str, now_ms: int) -> Generator[None, None, BypassUse]:
-    """Find out where a user's bypass works. The sides are those of a state from `with_bypass`."""
+    """Find out where a user's bypass works. The sides are those of a state from `simulate_bypass`."""
     found = yield from by_application(sides, iter([[(user_id.encode(), None)]]), now_ms)
     takes = {name or OTHER_APPLICATIONS: Way("bypass") in ways for name, ways in found.items() if name != CONSOLE}
     applications = takes.keys() - {PORTAL, OTHER_APPLICATIONS} or {OTHER_APPLICATIONS}
@@ -92,7 +92,7 @@ def bypass_use(sides: Sides, user_id: str, now_ms: int) -> Generator[None, None,
     )
 
 
-def with_bypass(state: State, user_id: str, now_ms: int) -> State:
+def simulate_bypass(state: State, user_id: str, now_ms: int) -> State:
     """The state as it would be if the user had a bypass. Nothing is stored."""
     draft = state.draft()
     draft.write(BYPASSES, user_id.encode(), Bypass(b"", b"", now_ms + 60_000, "", "", without_code=True))

@@ -58,7 +58,7 @@ class Overlaps:
         for place in _places(matching & ~verdict.applied):
             if self._after.rules[place].action is not Action.DENY:
                 yield Overlap(
-                    place, last, "preempted", "final" * (self._after.rules[last].action is not Action.REQUIRE)
+                    place, last, "preempted", "" if self._after.rules[last].action is Action.REQUIRE else "final"
                 )
             elif verdict.rule and verdict.rule.action is not Action.DENY and not self._is_intended(place, last):
                 yield Overlap(place, last, "overruled")
@@ -116,7 +116,7 @@ def warning_about(index: RuleIndex, overlap: Overlap, users: int, applications: 
     is_uncounted = overlap.kind == "overruled" and overlap.is_unconfirmed
     variant = "unconfirmed" if is_uncounted else overlap.variant
     text = _TEXTS[overlap.kind, variant].format(
-        users="up to " * overlap.is_unconfirmed + counted(users, "user"),
+        users=("up to " if overlap.is_unconfirmed else "") + counted(users, "user"),
         place=f' in "{subject}"' if subject else "",
         other=f'"{other}"',
     )

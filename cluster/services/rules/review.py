@@ -93,7 +93,7 @@ def of_list(
 def of_waiting(awaited: Sequence[str]) -> Iterator[RuleWarning]:
     if awaited:
         text = f"the change takes effect once the directory connector has read {listed(awaited)}; check that it runs"
-        detail = ", ".join(awaited[:3]) + ", …" * bool(awaited[3:])
+        detail = ", ".join(awaited[:3]) + (", …" if awaited[3:] else "")
         yield RuleWarning(kind="waits", subject=awaited[0], text=text, variant="dry_run", detail=detail)
 
 

@@ -196,7 +196,7 @@ class RulesService(group_calls.GroupCalls):
             applications_with_portal, policies.site_file(await self._gateway.fresh(context))
         )
         place = AccessContext(application, request.address, True)
-        return explained(self._gateway.state, user_id, place, tables.get(application, {}))
+        return explain_sign_in(self._gateway.state, user_id, place, tables.get(application, {}))
 
     async def ListForwarded(
         self, request: messages.ListForwardedRequest, context: Context
@@ -272,7 +272,9 @@ class RulesService(group_calls.GroupCalls):
         return messages.ReportGroupsResponse()
 
 
-def explained(state: State, user_id: str, place: AccessContext, options: Options) -> messages.ExplainRulesResponse:
+def explain_sign_in(
+    state: State, user_id: str, place: AccessContext, options: Options
+) -> messages.ExplainRulesResponse:
     """Explain a sign-in with the functions that decide it."""
     index, now_ms, key = state.access_rules, state.position.stamp_ms, user_id.encode()
     verdict = enforcement.verdict_at(state, index, place, user_id, now_ms)

@@ -12,7 +12,7 @@ from cluster.state.rules.deciding import UserFacts, decide
 from cluster.state.rules.worst_case import results_of
 
 
-def without_method(
+def count_without_method(
     state: State, users: Population, application: str, kinds: dict[int, Users], now_ms: int, *, lenient: bool
 ) -> Generator[None, None, dict[int, int]]:
     """Count the users who need a second factor and have none that is allowed: now, and after each `until`."""

@@ -42,7 +42,7 @@ class Traits(NamedTuple):
 Samples: TypeAlias = Iterable[Iterable[tuple[bytes, Traits | None]]]
 
 
-def of_user(state: State, key: bytes, user: User, details: UserDetails) -> Traits:
+def read_traits(state: State, key: bytes, user: User, details: UserDetails) -> Traits:
     tokens = frozenset(
         (of_token(record), state.packed(APP_DEVICES, each) is not None)
         for each in map(str.encode, user.token_ids)
@@ -96,7 +96,9 @@ def everyone(state: State, apart: set[bytes]) -> Samples:
 def of_keys(state: State, keys: Iterable[bytes], apart: set[bytes]) -> Samples:
     for key in keys:
         if (user := state.read(USERS, key)) is not None:
-            yield [(key, None if key in apart else of_user(state, key, user, state.read(USER_DETAILS, key) or NOBODY))]
+            yield [
+                (key, None if key in apart else read_traits(state, key, user, state.read(USER_DETAILS, key) or NOBODY))
+            ]
 
 
 def users_after(state: State, after: bytes) -> Iterator[bytes]:

@@ -108,7 +108,9 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
         await session_cookie.check_services(self._gateway.state, command.services)  # a node may not ask for a fresh one
         result = await self._gateway.change(command, request.request_id, context)
         prefix = client_prefix(self._gateway.state.identity.cluster_id)
-        return self._signed(f"{prefix}{MACHINE}{command.name}/{command.ANSWER.of(result)}", key, request.request_id)
+        return self._sign_certificate(
+            f"{prefix}{MACHINE}{command.name}/{command.ANSWER.of(result)}", key, request.request_id
+        )
 
     async def IssueCertificate(
         self, request: messages.IssueCertificateRequest, context: Context
@@ -117,7 +119,7 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
         command = IssueToMachine(services_in(request.services), sha256(key).digest())
         await self._gateway.change(command, request.request_id, context)
         identity = "/".join(filter(None, (current_caller().identity, "+".join(command.services))))
-        return self._signed(identity, key, request.request_id)
+        return self._sign_certificate(identity, key, request.request_id)
 
     async def RenewExpired(
         self, request: messages.RenewExpiredRequest, context: Context
@@ -132,14 +134,14 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
         await self._gateway.change(command, request.request_id, context)
         serial = serial_of(current_caller().identity, request.request_id, command.key_digest)
         if (found := client_reads.client_with(self._gateway.state, client_name(identity), serial)) is None:
-            return self._signed(identity, key, request.request_id)  # an agent's certificates have no records
+            return self._sign_certificate(identity, key, request.request_id)  # an agent's certificates have no records
         terms = Terms(identity, serial, found[1].issued_ms, found[1].valid_until_ms)
         return messages.MachineCertificate(
             certificate_chain=self._authority.sign_client(issuing, key, terms),
             root_certificate=issuing.root_certificate,
         )
 
-    def _signed(self, identity: str, key: bytes, request_id: str) -> messages.MachineCertificate:
+    def _sign_certificate(self, identity: str, key: bytes, request_id: str) -> messages.MachineCertificate:
         return machine_certificate(self._gateway.state, self._authority, identity, key, request_id)
 
     async def Follow(self, request: messages.FollowRequest, context: Context) -> messages.SiteProgress:

@@ -181,7 +181,7 @@ class ConsoleService(ConsoleReads):
 
     async def _bypass_use(self, user_id: str) -> messages.BypassUse:
         now_ms = max(self._wall_ms(), self._gateway.state.position.stamp_ms)
-        policy = policies.in_effect(exemptions.with_bypass(self._gateway.state, user_id, now_ms), now_ms)
+        policy = policies.in_effect(exemptions.simulate_bypass(self._gateway.state, user_id, now_ms), now_ms)
         sides = await asyncio.to_thread(population.sides_of, policy, policy)
         return await in_slices(exemptions.bypass_use(sides, user_id, now_ms))
 

@@ -330,7 +330,7 @@ class UserIndex:
         if link is not None and not link.holder and not link.for_pin:
             known |= _INVITED
         texts = key.decode(), fold(details.mail), details.phone, details.backup_phone, _spellings(details.display_name)
-        own = traits.of_user(state, key, user, details)
+        own = traits.read_traits(state, key, user, details)
         alike = Traits(*[self._traits.setdefault(each, len(self._traits)) for each in own])
         return _User("\t".join(texts), groups, known, alike)
 
@@ -387,7 +387,7 @@ class UserIndex:
         few: set[bytes] | None = None
         if small := [each for each in search.states if each in _IS_IN]:
             few = set()
-            for some in _in_small_table(state, small, now_ms):
+            for some in _scan_small_table(state, small, now_ms):
                 few.update(some)
                 yield ()
             numbers = {hash(key) % PARTS for key in few}.intersection(numbers)
@@ -405,7 +405,7 @@ class UserIndex:
         set_up = _set_up(state, now_ms)
         for which in STATES:
             if which in _IS_IN:
-                for some in _in_small_table(state, [which], now_ms):
+                for some in _scan_small_table(state, [which], now_ms):
                     counts[which] += len(some)
                     yield
                 continue
@@ -454,7 +454,7 @@ class UserIndex:
         return [each for each in STATES if each in known or (each in _IS_IN and _IS_IN[each][1](state, key, now_ms))]
 
 
-def _in_small_table(state: State, states: Sequence[int], now_ms: int) -> Generator[Sequence[bytes], None, None]:
+def _scan_small_table(state: State, states: Sequence[int], now_ms: int) -> Generator[Sequence[bytes], None, None]:
     """Yield the keys of the users who are in all of these states, in batches."""
     seen: set[bytes] = set()
     for table in _IS_IN[states[0]][0]:

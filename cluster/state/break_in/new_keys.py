@@ -105,7 +105,7 @@ def follow(transaction: Transaction, break_in: BreakIn, result: Result, context:
 
 
 def _is_first_step(reads: Reads) -> bool:
-    """Only the first step is refused. Later ones lock out a thief who keeps undoing the rotation."""
+    """Whether the replacement has just begun. Later steps must work even if a thief undoes the key rotation."""
     return authority.replacement(reads).step is Step.TRUST
 
 

@@ -51,7 +51,7 @@ def change_break_in(transaction: Transaction, command: ChangeBreakIn, context: C
 
 
 def _end_exposed_access(transaction: Transaction) -> None:
-    """No list shows these links and sessions, and without the open break-in they would have their full rights."""
+    """End the exposed links and sessions, which would regain their full rights once the break-in is closed."""
     for key in transaction.keys(LINKS):
         if (link := transaction.read(LINKS, key)) and exposure.is_exposed(transaction, link):
             links.end(transaction, link.user_id)

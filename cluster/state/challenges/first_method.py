@@ -66,7 +66,8 @@ def _allowed_instead(
 def _impossible(reads: Reads, screen: Screen) -> set[Proof]:
     settings = reads.read(SETTINGS, SINGLE)
     lacks_number = not screen.shows_number and (settings is None or settings.app_number)
-    return {*[Proof.PASSKEY] * (not screen.passkeys), *[Proof.APP] * bool(lacks_number)}
+    methods = set() if screen.passkeys else {Proof.PASSKEY}
+    return methods | {Proof.APP} if lacks_number else methods
 
 
 def _is_windows_logon(reads: Reads, application: str) -> bool:

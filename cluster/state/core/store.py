@@ -278,7 +278,8 @@ class Transaction:
         for (name, key), packed in self.writes.items():
             if name == table.name:
                 for sign, each in ((1, packed), (-1, self._store.packed(table, key))):
-                    count += sign * (each is not None and term in table.terms(key, each))
+                    if each is not None and term in table.terms(key, each):
+                        count += sign
         return count
 
     def unchanged(self) -> "Transaction":

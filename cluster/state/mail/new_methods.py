@@ -42,7 +42,7 @@ def follow(before: Reads, transaction: Transaction, command: Command, result: Re
         key = new.user_id.encode()
         if not working_factors.has_enrolled(before, key) or not outbox.is_set_up(transaction):
             continue
-        if not _is_told(transaction, command, result, new):
+        if not _is_notice_handled(transaction, command, result, new):
             earlier, details = (each.read(USER_DETAILS, key) or NOBODY for each in (before, transaction))
             failed = outbox.notify_of(
                 transaction, new.user_id, details, new.changed, context, new.device, also_at=earlier.mail
@@ -86,7 +86,7 @@ def _recovery_codes(reads: Reads, key: bytes) -> set[bytes]:
     return set(codes.fingerprints) if (codes := reads.read(RECOVERY_CODES, key)) else set()
 
 
-def _is_told(transaction: Transaction, command: Command, result: Result, new: _NewMethod) -> bool:
+def _is_notice_handled(transaction: Transaction, command: Command, result: Result, new: _NewMethod) -> bool:
     """Whether the command has dealt with the notice. An enrollment sends only one, for its first method."""
     mails = (transaction.read(MAILS, key) for table, key in transaction.writes if table == MAILS.name)
     if any(each and each.user_id == new.user_id and new.changed in each.changed for each in mails):

@@ -129,7 +129,7 @@ class KnownGroups:
         self.is_tightened = not SETTINGS.decode(settings).lenient_directory
         self._expects_first = needs and not directories  # the site's connector has not run yet
         self._none_runs = needs and not any(each.is_running for each in directories)
-        self._sources = (LOCAL, *self.directories, *[DIRECTORY] * self._expects_first)
+        self._sources = (LOCAL, *self.directories, *([DIRECTORY] if self._expects_first else []))
 
     # Names
 
@@ -171,7 +171,7 @@ class KnownGroups:
             if (report := self.reports.get(group := SourcedGroup(lease, name))) and report.exists
             if is_inherited or (each.counts_for_own and not self.is_gone(group))
         )
-        return (*[LOCAL] * reads.has(USER_DETAILS, group_term(name)), *having)
+        return (LOCAL, *having) if reads.has(USER_DETAILS, group_term(name)) else tuple(having)
 
     def is_ambiguous(self, reads: Reads, group: SourcedGroup) -> bool:
         """Whether this is a bare name that can't be bound, because several groups have it."""

@@ -199,7 +199,8 @@ class UserImport:
 
     async def _change(self, cluster: Cluster, checkpoint: Checkpoint, lease: HeldLease | None) -> Outcome:
         # A request with another lease epoch or approval needs another request id. Repeating a change is harmless.
-        run = f"{checkpoint.run}.{lease.epoch}" if lease is not None else checkpoint.run + "a" * self.is_approved
+        suffix = "a" if self.is_approved else ""
+        run = f"{checkpoint.run}.{lease.epoch}" if lease is not None else checkpoint.run + suffix
         count = wrong = 0
         store_at_s, pace = -math.inf, Pace(cluster, self._monotonic, self._sleep)
         checked, size = self._checked, self._file.size_bytes
