@@ -9,6 +9,7 @@
     python -m bench --targets --only flood     some of them: flood, slow-directory, usual-load, log-entries, search,
                                                status, cost, first-pin, library, single-calls or lost-leader
     python -m bench.size --help                memory, disk and jobs of a large site
+    python -m bench.recovery --help            backups, new nodes, drills and restores of a large site
 
 headline         a busy minute behind HAProxy, with data files written and the leader killed
 calls            fdatasync, an empty gRPC call, sign-ins
@@ -16,7 +17,6 @@ streams          sign-ins on streams
 pin              sign-ins with PIN and code, compared with the PIN's hash alone
 rules            the nodes' processor time for a sign-in with 200 access rules, compared with none
 follower-killed  the delay of calls
-recovery         from a backup to a node that serves, by number of users
 people           sign-ins while a directory's connector adds people
 tokens           sign-ins while an import adds tokens
 users            sign-ins while an import adds users
@@ -45,7 +45,6 @@ from typing import Any
 import grpc
 
 from bench import (
-    backups,
     disk,
     empty_call,
     endurance,
@@ -78,7 +77,6 @@ PARTS = (
     "pin",
     "rules",
     "follower-killed",
-    "recovery",
     "people",
     "tokens",
     "users",
@@ -173,16 +171,6 @@ async def measure_follower_killed(directory: Path) -> dict[str, Any]:
     return {"follower_killed": await follower_killed.measure_new(directory / "follower-killed")}
 
 
-async def measure_recovery(directory: Path) -> dict[str, Any]:
-    found = {}
-    for users in backups.RECOVERED_USERS:
-        print(f"  lost and restored with {users} users", flush=True)
-        place = directory / f"recovery-{users}"
-        place.mkdir()
-        found[str(users)] = await backups.measure_recovery(place, users)
-    return {"recovery": found}
-
-
 async def measure_user_changes(directory: Path) -> dict[str, Any]:
     print(f"  {user_changes.SYNCED_USERS} people are added, {user_changes.PAIRS} periods with and without", flush=True)
     return {"people": await user_changes.measure_new(directory / "people")}
@@ -245,8 +233,6 @@ async def measure(options: argparse.Namespace, directory: Path) -> dict[str, Any
         results |= await measure_rules(directory)
     if "follower-killed" in parts:
         results |= await measure_follower_killed(directory)
-    if "recovery" in parts:
-        results |= await measure_recovery(directory)
     if "people" in parts:
         results |= await measure_user_changes(directory)
     results |= {what: await measure_import(directory, what) for what in user_changes.IMPORTS if what in parts}

@@ -163,6 +163,13 @@ class ClusterUnderTest:
         process.kill()
         process.wait()
 
+    def kill_all(self) -> None:
+        """The same for all nodes, of which some may have ended."""
+        while self._processes:
+            _, process = self._processes.popitem()
+            process.kill()
+            process.wait()
+
     def stop(self) -> None:
         """Stop all running nodes with SIGTERM."""
         processes, self._processes = self._processes, {}
@@ -191,17 +198,17 @@ class ClusterUnderTest:
         """To any server with a certificate of this cluster."""
         return aio.secure_channel(endpoint, self._credentials, options=CHANNEL_OPTIONS)
 
-    async def ready(self, *names: str) -> dict[str, Started]:
+    async def ready(self, *names: str, timeout_s: float | None = READY_S, poll_s: float = POLL_S) -> dict[str, Started]:
         """Wait until these nodes, or all nodes, serve."""
-        async with asyncio.timeout(READY_S):
-            found = await asyncio.gather(*(self._ready(name) for name in names or self.endpoints))
+        async with asyncio.timeout(timeout_s):
+            found = await asyncio.gather(*(self._ready(name, poll_s) for name in names or self.endpoints))
         return dict(zip(names or self.endpoints, found, strict=True))
 
-    async def _ready(self, name: str) -> Started:
+    async def _ready(self, name: str, poll_s: float) -> Started:
         began = self._began[name]
         while not _listens(self.endpoints[name]):
             self._check_alive(name)
-            await asyncio.sleep(POLL_S)
+            await asyncio.sleep(poll_s)
         listens_s = time.monotonic() - began
         async with self.channel(name) as channel:
             health = health_pb2_grpc.HealthStub(channel)
@@ -212,7 +219,7 @@ class ClusterUnderTest:
                 )
                 if answer.status == health_pb2.HealthCheckResponse.SERVING:
                     return Started(listens_s, time.monotonic() - began)
-                await asyncio.sleep(POLL_S)
+                await asyncio.sleep(poll_s)
 
     def _check_alive(self, name: str) -> None:
         process = self._processes[name]

@@ -112,7 +112,7 @@ async def _written(
 ) -> None:
     """Let all nodes write a data file, while people sign in."""
     wanted = cluster.log_count("data_file_written") + len(cluster.endpoints)
-    _set_age(cluster, NEVER_S, NOW_S)
+    set_age(cluster, NEVER_S, NOW_S)
     found.during.append([])
     asked, began = time.monotonic(), 0.0
     while cluster.log_count("data_file_written") < wanted:
@@ -121,12 +121,12 @@ async def _written(
         if began == 0.0 and writing:
             began = time.monotonic()
         if writing == len(cluster.endpoints):
-            _set_age(cluster, NOW_S, NEVER_S)  # none shall begin another one
+            set_age(cluster, NOW_S, NEVER_S)  # none shall begin another one
         took_s = await sign_ins(SLICE_S)
         if began:
             found.during[-1] += took_s
     found.written_s.append(time.monotonic() - (began or asked))
-    _set_age(cluster, NOW_S, NEVER_S)
+    set_age(cluster, NOW_S, NEVER_S)
     while _writing(cluster):  # with few people, a quick node may have begun another one
         await sign_ins(SLICE_S)
 
@@ -136,7 +136,7 @@ def _writing(cluster: ClusterUnderTest) -> int:
     return len(list(cluster.directory.glob("node-*/mfa.data.*.tmp")))
 
 
-def _set_age(cluster: ClusterUnderTest, before_s: int, after_s: int) -> None:
+def set_age(cluster: ClusterUnderTest, before_s: int, after_s: int) -> None:
     """Change an option that running nodes follow."""
     for name in cluster.endpoints:
         file = cluster.directory / name / CONFIGURATION_FILE

@@ -7,13 +7,19 @@ of the server delays every call that is due in it. A closed loop would hide that
 from __future__ import annotations
 
 import asyncio
+import gc
 import random
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections import Counter
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import count, pairwise
+from typing import Any
 
-from bench.figures import Spread
+from bench.figures import Spread, percentile
+
+SLICE_S = 5.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +68,39 @@ async def run(
                 await asyncio.sleep(late)
             group.create_task(one(number, due_s))
     return [calls[number] for number in range(len(due))]
+
+
+class SignIns:
+    """Sign-ins at a steady rate. `calls` has the Unix time at which each was due, and its duration or its error."""
+
+    def __init__(self) -> None:
+        self.calls: list[tuple[float, Call]] = []
+
+    @asynccontextmanager
+    async def meanwhile(self, sign_in: Callable[[int], Awaitable[None]], a_second: float) -> AsyncIterator[None]:
+        async def one_slice(seed: int) -> None:
+            began, due = time.time(), arrivals(a_second, SLICE_S, seed)
+            self.calls.extend([(began + each.due_s, each) for each in await run(due, sign_in)])
+
+        async def repeat() -> None:
+            for seed in count():
+                gc.freeze()  # otherwise this process would pause for longer and longer
+                group.create_task(one_slice(seed))
+                await asyncio.sleep(SLICE_S)
+
+        async with asyncio.TaskGroup() as group:
+            repeating = group.create_task(repeat())
+            yield
+            repeating.cancel()
+
+    @property
+    def errors(self) -> Counter[str]:
+        return Counter(call.error for _, call in self.calls if call.error)
+
+    def during(self, *periods: tuple[float, float]) -> dict[str, Any]:
+        took = [c.took_s for at, c in self.calls if not c.error and any(first <= at <= last for first, last in periods)]
+        seconds = sum(last - first for first, last in periods)
+        return {"seconds": seconds, "sign_ins": len(took)} | {f"p{n}_ms": percentile(took, n) * 1e3 for n in (50, 99)}
 
 
 def longest_gap_s(calls: Sequence[Call]) -> float:

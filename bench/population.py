@@ -55,10 +55,10 @@ def populated(first: State, users: int, pin: PinHash | None = None, further: Ite
     at = first.position
     record = b"" if pin is None else _encode(Pin(pin, at.stamp_ms))
     pins = [(PINS.name, user_id(number).encode(), record) for number in range(users if record else 0)]
-    return State.load(at, sorted([*first.records(), *_records(users, at.stamp_ms), *pins, *further]))
+    return State.load(at, sorted([*first.records(), *users_and_tokens(users, at.stamp_ms), *pins, *further]))
 
 
-def _records(users: int, now_ms: int) -> Iterator[Record]:
+def users_and_tokens(users: int, now_ms: int) -> Iterator[Record]:
     for number in range(users):
         user = User(enabled=True, created_ms=now_ms, token_ids=(token_id(number),))
         token = Token(
@@ -78,19 +78,19 @@ def _records(users: int, now_ms: int) -> Iterator[Record]:
 class LoadUser:
     """A person with a token, who uses each code once."""
 
-    __slots__ = ("_counter", "_last", "_otp", "user_id")
+    __slots__ = ("_last", "_otp", "counter", "user_id")
 
-    def __init__(self, number: int) -> None:
+    def __init__(self, number: int, counter: int = 0) -> None:
         self.user_id = user_id(number)
         self._otp = Otp(secret_of(number), Algorithm.SHA1, 6)
-        self._counter = 0
+        self.counter = counter
         self._last = ""
 
     def next_code(self) -> str:
         """The next code. Equal consecutive codes (one in a million) are skipped, since the cluster rejects a replay."""
-        while (code := code_at(self._otp, self._counter)) == self._last:
-            self._counter += 1
-        self._counter += 1
+        while (code := code_at(self._otp, self.counter)) == self._last:
+            self.counter += 1
+        self.counter += 1
         self._last = code
         return code
 

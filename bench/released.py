@@ -7,6 +7,7 @@ always today's. As a program, this module makes a cluster's files in the format 
 from __future__ import annotations
 
 import asyncio
+import compileall
 import json
 import subprocess
 import sys
@@ -18,6 +19,15 @@ from cluster.node import bootstrap
 
 LATEST = "0.5.0"
 NARROW, NARROW_COMMIT = "0.6.0", "d8e5538c"  # the last release that took single calls one at a time
+
+
+def unpack(directory: Path) -> Path:
+    """Return a new folder with the last release's packages, which are compiled as in an installation."""
+    from tests.released.releases import HERE, PREVIOUS, extract  # noqa: PLC0415 - the release has no tests
+
+    extract(HERE / PREVIOUS / "program.tar.xz", directory / PREVIOUS)
+    compileall.compile_dir(directory / PREVIOUS, quiet=1)
+    return directory / PREVIOUS
 
 
 async def both(directory: Path, users: int, with_pins: bool = False, old: str = LATEST) -> list[ClusterUnderTest]:

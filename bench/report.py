@@ -38,7 +38,6 @@ def lines(results: dict[str, Any]) -> Iterator[str]:
             f"follower killed {follower['times']} times: {follower['failed']} failed calls, slowest call slower by"
             f" {follower['median_ms']:.0f} ms (median), {follower['worst_ms']:.0f} ms (worst)"
         )
-    yield from _recovery(results.get("recovery", {}))
     yield from _added(results.get("people", {}), "a directory's people")
     yield from _added(results.get("tokens", {}), "a file's tokens")
     yield from _added(results.get("users", {}), "a file's users")
@@ -183,15 +182,3 @@ def _phones(calls: dict[str, Any]) -> Iterator[str]:
             f" from # to the answer p50 {calls['told_p50_ms']:.0f} ms, p95 {calls['told_p95_ms']:.0f} ms;"
             f" the connector takes {calls['connector_cores']:.2f} cores"
         )
-
-
-def _recovery(recovery: dict[str, Any]) -> Iterator[str]:
-    """The rates in MiB/s do not include the start of the command."""
-    if recovery:
-        heads = ("backup MiB", "create MiB/s", "verify MiB/s", "restore MiB/s", "cp+sync+sha256sum", "serves again, s")
-        yield f"\n{'users':>10} " + " ".join(f"{head:>17}" for head in heads)
-    for users, each in recovery.items():
-        mib, start_s = each["backup_mib"], each["command_s"]
-        rates = [mib / max(each[f"{word}_s"] - start_s, 0.001) for word in ("create", "verify", "restore")]
-        figures = (mib, *rates, mib / each["cp_sync_sha256sum_s"], each["recovery_s"])
-        yield f"{int(users):10,} " + " ".join(f"{figure:17.1f}" for figure in figures)

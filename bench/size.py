@@ -12,14 +12,13 @@ from __future__ import annotations
 
 import argparse
 import asyncio
-import gc
 import json
 import os
 import tempfile
 import time
 from collections import Counter
-from collections.abc import AsyncIterator, Iterable
-from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from collections.abc import Iterable
+from contextlib import AsyncExitStack, suppress
 from itertools import count
 from pathlib import Path
 from typing import Any, Final
@@ -27,11 +26,12 @@ from typing import Any, Final
 import msgspec
 import psutil
 
-from bench import callers, large_site, open_loop
+from bench import large_site
 from bench.backups import MIB, profile_file, watchword
 from bench.cluster_under_test import KEK_FILE
-from bench.figures import medians, percentile
+from bench.figures import medians
 from bench.load import CAPACITY_CALLERS, CAPACITY_S, closed_loop
+from bench.open_loop import SLICE_S, SignIns
 from cluster.node.events.trail import DIRECTORY as EVENTS
 from cluster.state.apply import State
 from cluster.state.core.store import IDENTITY
@@ -50,42 +50,8 @@ EVERY_S: Final = 60  # a backup and a data file, so that they coincide with the 
 SAMPLE_S: Final = 0.1
 CHANGES: Final = 5
 LOAD_SHARE: Final = 0.4
-SLICE_S: Final = 5.0
 
 Figures = dict[str, Any]
-
-
-class SignIns:
-    """Sign-ins at a steady rate. `calls` has the Unix time at which each was due, and its duration or its error."""
-
-    def __init__(self) -> None:
-        self.calls: list[tuple[float, open_loop.Call]] = []
-
-    @asynccontextmanager
-    async def meanwhile(self, sign_in: callers.SignIn, a_second: float) -> AsyncIterator[None]:
-        async def one_slice(seed: int) -> None:
-            began, due = time.time(), open_loop.arrivals(a_second, SLICE_S, seed)
-            self.calls.extend([(began + each.due_s, each) for each in await open_loop.run(due, sign_in)])
-
-        async def repeat() -> None:
-            for seed in count():
-                gc.freeze()  # otherwise this process would pause for longer and longer
-                group.create_task(one_slice(seed))
-                await asyncio.sleep(SLICE_S)
-
-        async with asyncio.TaskGroup() as group:
-            repeating = group.create_task(repeat())
-            yield
-            repeating.cancel()
-
-    @property
-    def errors(self) -> Counter[str]:
-        return Counter(call.error for _, call in self.calls if call.error)
-
-    def during(self, *periods: tuple[float, float]) -> Figures:
-        took = [c.took_s for at, c in self.calls if not c.error and any(first <= at <= last for first, last in periods)]
-        seconds = sum(last - first for first, last in periods)
-        return {"seconds": seconds, "sign_ins": len(took)} | {f"p{n}_ms": percentile(took, n) * 1e3 for n in (50, 99)}
 
 
 def _mib(files: Iterable[Path]) -> float:

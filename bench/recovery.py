@@ -1,0 +1,171 @@
+"""How long a recovery takes, and how much memory it needs.
+
+    python -m bench.recovery --users 10000 100000 1000000 --last-release 100000
+
+restore        from `restore` to the first accepted sign-in, with an hour of
+               archive at ten sign-ins a second
+drill          `drill --from` the same folder
+backup         `backup create --without-key` at an idle node
+busy-backup    the same with ten sign-ins a second, as in all later steps
+join           from the start of a second node until it accepts a sign-in
+writing-join   the same for a third one, while the leader writes its data file
+killed-leader  the leader of the three nodes is killed
+
+The exit code is 1 if a step fails, or if a required target is missed.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import json
+import os
+import shutil
+import tempfile
+import time
+import traceback
+from collections.abc import Awaitable, Iterator
+from contextlib import ExitStack, closing
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+from bench import released
+from bench.cluster_under_test import SOURCE
+from bench.expectations import Expectation
+from bench.figures import median, pace_ms
+from bench.recovery_steps import STEPS, Site
+
+USUAL, MILLION = 100_000, 1_000_000  # the users for which the targets are set
+CHECKOUT, RELEASE = "checkout", "release"
+RELEASE_RATIOS_MAX: Final = {"restore": 0.7, "drill": 0.5, "backup": 0.6}
+JOIN_RATIO_MAX, P99_RATIO_MAX, MILLION_RATIO_MAX, NODE_MIB_MAX = 2.0, 1.5, 12.0, 4_096
+REQUIRED: Final = "must: "
+
+Figures = dict[str, dict[str, Any]]  # by site, such as "checkout-100000", and then by name
+
+
+def judge(figures: Figures) -> Iterator[Expectation]:
+    """The targets whose figures were measured. No sign-in may fail with any number of users."""
+    usual, million, old = (
+        figures.get(f"{name}-{users}", {}) for name, users in ((CHECKOUT, USUAL), (CHECKOUT, MILLION), (RELEASE, USUAL))
+    )
+
+    def compare(what: str, value: float | None, base: float | None, limit: float) -> Iterator[Expectation]:
+        if value is not None and base is not None:
+            yield Expectation(what, value / base, limit)
+
+    what = f"{REQUIRED}writing-join, against a quiet join"
+    yield from compare(what, usual.get("writing_join_s"), usual.get("join_s"), JOIN_RATIO_MAX)
+    for step, limit in RELEASE_RATIOS_MAX.items():
+        yield from compare(f"{step}, against the last release", usual.get(f"{step}_s"), old.get(f"{step}_s"), limit)
+    what = "p99 during a backup, against none"
+    yield from compare(what, usual.get("busy_backup_p99_ms"), usual.get("no_backup_p99_ms"), P99_RATIO_MAX)
+    for step in (*RELEASE_RATIOS_MAX, "join", "writing-join"):
+        what, name = f"{step} with a million users, against 100,000", f"{step.replace('-', '_')}_s"
+        yield from compare(what, million.get(name), usual.get(name), MILLION_RATIO_MAX)
+    if "node_peak_mib" in million:
+        yield Expectation(f"{REQUIRED}a node's peak with a million users, MiB", million["node_peak_mib"], NODE_MIB_MAX)
+    for site, own in figures.items():
+        yield from (Expectation(f"{REQUIRED}{site} {name}", own[name], 0) for name in own if name.endswith("_failed"))
+
+
+class Results:
+    """Prints and stores each figure at once. Those of other sites stay in the file, so sizes can run one by one."""
+
+    def __init__(self, file: Path) -> None:
+        file.parent.mkdir(parents=True, exist_ok=True)
+        self._file, self._measured = file, Figures()
+        self._earlier: Figures = json.loads(file.read_bytes()) if file.exists() else {}
+
+    @property
+    def figures(self) -> Figures:
+        return self._earlier | self._measured
+
+    def save(self, site: str, name: str, value: Any) -> None:
+        """A figure of memory keeps its highest value."""
+        own = self._measured.setdefault(site, {})
+        value = round(value, 2) if isinstance(value, float) else value
+        if name.endswith("_mib") and value <= own.get(name, 0):
+            return
+        own[name] = value
+        print(f"{time.strftime('%H:%M:%S')} {site:17} {name:28} {value}", flush=True)
+        self._file.write_text(json.dumps(self.figures, indent=1) + "\n", encoding="utf-8")
+
+
+async def attempt(site: Site, name: str, step: Awaitable[None]) -> bool:
+    """Run a step, and return whether it succeeded."""
+    name = name.replace("-", "_")
+    site.save(f"{name}_speed_test_ms", median(pace_ms() for _ in range(21)))
+    try:
+        async with asyncio.timeout(site.step_s_max):
+            await step
+        site.save_memory()
+    except Exception as error:  # noqa: BLE001 - the other steps still run
+        traceback.print_exc()
+        site.save(f"{name}_error", repr(error))
+        return False
+    return True
+
+
+async def measure(options: argparse.Namespace, users: int, scratch: Path, results: Results) -> bool:
+    """Return whether all steps succeeded. The releases take turns, since the machine's speed varies."""
+    sources = {RELEASE: released.unpack(scratch)} if users in options.last_release else {}
+    sites, succeeded = {}, []
+    with ExitStack() as stack:
+        for name, source in (sources | {CHECKOUT: SOURCE}).items():
+            label = f"{name}-{users}"
+            stored = (options.keep or scratch).resolve() / f"{label}-{options.archive_seconds}s"
+            site = Site(source, stored, scratch / label, users, options.load_seconds, partial(results.save, label))
+            succeeded.append(await attempt(site, "generate", site.generate(options.archive_seconds)))
+            if succeeded[-1]:
+                sites[name] = stack.enter_context(closing(site))
+        for step, run in STEPS.items():
+            if step not in RELEASE_RATIOS_MAX and RELEASE in sites:
+                sites.pop(RELEASE).close()
+            if step in options.only:
+                succeeded += [await attempt(site, step, run(site)) for site in sites.values()]
+    return all(succeeded)
+
+
+def parse_options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    add, file = parser.add_argument, SOURCE / "bench" / "results" / f"recovery-{time.strftime('%Y-%m-%dT%H%M%S')}.json"
+    add("--users", type=int, nargs="+", default=[USUAL], metavar="N", help="default: 100000")
+    add("--last-release", type=int, nargs="+", default=[], metavar="N", help="compare with it at these sizes")
+    add("--only", nargs="*", choices=STEPS, default=[*STEPS], metavar="STEP", help="with none, only generate the files")
+    add("--keep", type=Path, metavar="DIR", help="keep the generated backups, archives and keys here, and reuse them")
+    add("--json", type=Path, default=file, metavar="FILE", help="its figures of other sizes are kept and judged too")
+    add("--archive-seconds", type=int, default=3_600, metavar="N", help="default: 3600")
+    add("--load-seconds", type=float, default=60, metavar="N", help="of sign-ins for each p99, at least; default: 60")
+    options = parser.parse_args()
+    if not set(options.last_release) <= set(options.users):
+        parser.error("--last-release takes numbers that --users has too")
+    return options
+
+
+def main() -> int:
+    options = parse_options()
+    results, has_failed = Results(options.json), False
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # an installed program isn't compiled at each start
+    if options.keep:
+        options.keep.mkdir(parents=True, exist_ok=True)
+    for users in options.users:
+        scratch = Path(tempfile.mkdtemp(prefix="watchword-bench-", dir=options.keep)).resolve()
+        if asyncio.run(measure(options, users, scratch, results)) and not any(
+            name.endswith("_reasons") for name in results.figures[f"{CHECKOUT}-{users}"]
+        ):
+            shutil.rmtree(scratch)
+        else:
+            has_failed = True
+            print(f"A step or a sign-in has FAILED. The nodes' files and logs stay in {scratch}", flush=True)
+    print(f"\n{'':52}{'at most':>8}{'measured':>10}")
+    for each in judge(results.figures):
+        print(f"{each.what:52}{each.expected:8g}{round(each.measured, 2):10g} {'holds' if each.holds else 'MISSED'}")
+        has_failed |= each.what.startswith(REQUIRED) and not each.holds
+    print(f"\nwritten to {options.json}")
+    return int(has_failed)
+
+
+if __name__ == "__main__":
+    raise SystemExit(main())
