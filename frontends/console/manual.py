@@ -20,7 +20,7 @@ MANUAL: Final = "/console/manual"
 OUTSIDE: Final = ("CHANGELOG.md", "SECURITY.md")  # of the files outside docs/, these are installed too
 # By the entry in the navigation.
 OF_SECTIONS: Final = {
-    "": "console.md#find-out-why-a-user-cant-sign-in",
+    "": "everyday.md",
     "/sign-ins": "console.md#search-sign-ins-and-changes",
     "/audit": "console.md#search-sign-ins-and-changes",
     "/reports": "everyday.md#create-reports-for-an-audit",

@@ -104,9 +104,7 @@ async def identity_of(client: "Client") -> "Identity":
 @command(exports, "open")
 def open_(
     session: Session,
-    file: Annotated[
-        Path, typer.Argument(metavar="FILE", help="A file that `watchword export create` wrote.", show_default=False)
-    ],
+    file: Annotated[Path, typer.Argument(metavar="FILE", help="An export of users or of tokens.", show_default=False)],
     out: Annotated[Path, typer.Option("--out", help="A new file for the CSV.", metavar="FILE", show_default=False)],
     kek: KekOption = None,
 ) -> ExitCode:

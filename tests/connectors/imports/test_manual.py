@@ -52,6 +52,8 @@ def test_imports_by_command_and_through_a_folder(
     assert "user_changed" not in run("events search --kind user_changed --json")
     run(give.removesuffix(" --with-secrets"), 2)
     assert run(give).startswith("wrote 1 token to")
+    run("export open tokens.sealed --kek recovery.key --out leaving.csv")
+    assert f"anna,totp,{SECRET}," in (tmp_path / "leaving.csv").read_text(), "another product can read the secrets"
     assert run(take).startswith("1 of 1"), "the user has the token already"
     _further_options(run)
     _hand_out(run, stock)
