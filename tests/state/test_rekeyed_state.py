@@ -41,7 +41,9 @@ from watchword.break_in import NOUNS
 
 STOLEN, PLANTED = b"the intruder knows this", "recipient:1:planted"
 END = b"-----END CERTIFICATE-----\n"
-NEW = NewKeys(IssuingKey(b"new", b"new", b"new"), b"n" * 32, lambda name: f"new {name}".encode(), break_in.cleaned)
+NEW = NewKeys(
+    IssuingKey(b"new", b"new", b"new"), b"n" * 32, lambda name: f"new {name}".encode(), break_in.clean_site_file
+)
 KEPT_OPEN = "the intruder's key is still stored"
 
 # The generated secrets, without their prefix. One that an application trusts must be in `signing_keys`.
@@ -163,7 +165,7 @@ def test_no_revision_sends_data_to_a_destination_that_is_not_confirmed(site):
     ],
 )
 def test_no_spelling_keeps_a_destination(file):
-    tables = reading.parsed(cleaned := break_in.cleaned(file.encode()))
+    tables = reading.parsed(cleaned := break_in.clean_site_file(file.encode()))
     assert b"planted" not in cleaned
     assert (tables["backups"]["offsite"]["confirmed"], tables["syslog"]["confirmed"]) == (False, False)
 
@@ -206,7 +208,9 @@ def test_users_keep_their_permanent_ids_and_devices():
 def test_the_report_lists_every_secret_that_stays(site):
     site.add_machine("dmz-1", "portal")
     site.set_secret("spare", b"x")
-    report = break_in_report.report_of(site.state, break_in.cleaned(addresses.site_file_of(site.state)), site.now_ms)
+    report = break_in_report.report_of(
+        site.state, break_in.clean_site_file(addresses.site_file_of(site.state)), site.now_ms
+    )
     by_kind = {kind: {each.name for each in report.secrets if each.kind == kind} for kind in ("application", "file")}
     assert by_kind == {
         "application": {"vpn", "wiki", "adfs"},
