@@ -196,6 +196,11 @@ class DataFileReader:
         return self._sealed.header.kek_ids
 
     @property
+    def progress(self) -> tuple[int, int]:
+        """The number of bytes that were read, and the file's size."""
+        return self._sealed.offset, self._sealed.size
+
+    @property
     def summary(self) -> DataFileSummary:
         """The file's summary, available once `records` is exhausted."""
         assert self._summary is not None, "the summary is known after the last record"

@@ -159,7 +159,7 @@ class SealedReader:
             self._stored = read_header(path, self._file)
             check_header(path, self._stored.header, kind, schema_max, expected_identity)
             self.data_key = open_data_key(path, self._stored.header, keys)
-            self._size = self._file.size()
+            self.offset, self.size = 0, self._file.size()
         except DatastoreError:
             self._file.close()
             raise
@@ -175,7 +175,7 @@ class SealedReader:
         last = False
         while not last:
             sealed = self._file.read_at(offset, SEALED_CHUNK_BYTES)
-            last = offset + SEALED_CHUNK_BYTES >= self._size
+            last = offset + SEALED_CHUNK_BYTES >= self.size
             if len(sealed) < TAG_BYTES or (last and number and len(sealed) == TAG_BYTES):
                 raise Damaged(
                     self.path, offset, f"the file is truncated: it ends before its last chunk, at chunk {number}"
@@ -187,6 +187,7 @@ class SealedReader:
                     self.path, offset, self._why(decrypt_as=not last, number=number, sealed=sealed)
                 ) from error
             offset, number = offset + len(sealed), number + 1
+            self.offset = offset
 
     def objects(self, object_bytes_max: int) -> Iterator[object]:
         """The contents as msgpack objects of at most `object_bytes_max` bytes. Raises Damaged."""

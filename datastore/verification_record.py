@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from datastore.datafile import Pause, no_pause
 from datastore.errors import DatastoreError, NotFound
 from datastore.files import Files, read_file, write_file
 
@@ -80,12 +81,13 @@ def remove_record(files: Files, path: str) -> None:
         files.remove(record_path(path))
 
 
-def sha256_of(files: Files, path: str) -> str:
+def sha256_of(files: Files, path: str, pause: Pause = no_pause) -> str:
     """Compute the SHA-256 of a file on the disk, in hex."""
     files.forget_cached(path)
     sha256, offset = hashlib.sha256(), 0
     with contextlib.closing(files.open(path, writable=False)) as file:
         while data := file.read_at(offset, _READ_BYTES):
+            pause()
             sha256.update(data)
             offset += len(data)
     return sha256.hexdigest()

@@ -14,7 +14,7 @@ class Progress:
 
     def __init__(self, what: str) -> None:
         self._what = what
-        self._is_shown = sys.stderr is not None and sys.stderr.isatty()
+        self.is_shown = sys.stderr is not None and sys.stderr.isatty()
         self._next_at = 0.0
         self._is_on_screen = False
 
@@ -43,7 +43,7 @@ class Progress:
 
     def _show(self, how_far: str) -> None:
         now = time.monotonic()
-        if self._is_shown and now >= self._next_at:
+        if self.is_shown and now >= self._next_at:
             self._next_at = now + INTERVAL_S
             self._write(f"\r\x1b[K{self._what}: {how_far}")
             self._is_on_screen = True

@@ -15,6 +15,7 @@ from typing import Final
 
 from agent.machine.interrupts import interruptible
 from agent.machine.volumes import is_new_volume
+from cluster.node.progress import read_progress
 from datastore.private_files import replace_file
 from watchword.errors import FailedPrecondition, NotAllowed
 
@@ -199,8 +200,17 @@ class Host:
         return [line.split()[0] for line in listed.decode(errors="replace").splitlines()]
 
     def systemctl(self, *words: str) -> None:
-        """Raises FailedPrecondition."""
-        if _systemctl(*words).returncode:
+        """Raises FailedPrecondition. The node's start may take any time, as long as it makes progress."""
+        before = read_progress(self.node)
+        try:
+            done = _systemctl(*words)
+        except FailedPrecondition:
+            is_start = words[-1] == NODE and words[0] in {"start", "restart", "enable"}
+            if not is_start or read_progress(self.node) == before:
+                raise
+            self.systemctl("start", NODE)  # this waits for the start that is under way
+            return
+        if done.returncode:
             raise FailedPrecondition(
                 f"`systemctl {' '.join(words)}` has failed",
                 reason="UNIT_FAILED",

@@ -21,6 +21,7 @@ from cluster.node.certificates.x509 import (
     node_identity,
 )
 from cluster.node.directory import DATA_FILE, journal_directory
+from cluster.node.progress import OnProgress, no_progress
 from cluster.node.storage.state_file import write_snapshot
 from cluster.state.apply import State
 from cluster.state.clients.records import IssuingKey
@@ -119,10 +120,11 @@ def write_state(
     keys: KeyRing,
     random: Random,
     now_ms: int,
+    on_progress: OnProgress = no_progress,
 ) -> None:
     """Write a member's first data file, and the journal that follows it. Both are durable on return."""
-    at = state.position
-    write_snapshot(files, str(directory / DATA_FILE), identity, keys, random, state.snapshot(), now_ms)
+    at, path = state.position, str(directory / DATA_FILE)
+    write_snapshot(files, path, identity, keys, random, state.snapshot(), now_ms, on_progress=on_progress)
     Journal.create(files, journal_directory(directory), identity, member_id, keys, random, at.index, at.term).close()
     files.sync_directory(str(directory))
 

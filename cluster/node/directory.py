@@ -15,6 +15,7 @@ DATA_FILE = "mfa.data"
 JOURNAL = "journal"
 EVENTS = "events"
 PID_FILE = "pid"
+PROGRESS = "progress"
 # A verified snapshot from a peer, until the journal that begins with it is on disk (DESIGN.md).
 RECEIVED = f"{DATA_FILE}.received"
 # The directory in which `watchword node recover` prepares the files of the new member.

@@ -8,6 +8,8 @@ and drops a few hundred. With the default settings, garbage collection took a si
 import ctypes
 import gc
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Final
 
 # How long one thread may run while another one waits. At the default of 5 ms, the thread that syncs the journal often
@@ -30,6 +32,18 @@ def prepare() -> None:
     gc.collect()
     gc.freeze()
     gc.set_threshold(YOUNG_OBJECTS, *gc.get_threshold()[1:])
+
+
+@contextmanager
+def without_collections() -> Iterator[None]:
+    """Suspend garbage collection while data is loaded. Each collection would traverse all records that were read."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
 
 
 def release_memory() -> None:

@@ -104,7 +104,7 @@ from watchword.lookups import host_of
 HEALTH_INTERVAL_S = 0.05
 POLICY_INTERVAL_S = 1.0
 TRANSFER_S = 2.0
-LAST_DATA_FILE_S = 30.0
+LAST_DATA_FILE_S = 45.0  # half of the time that systemd and the containers allow for a stop
 LAST_EVENTS_S = 1.0
 LAST_ARCHIVE_S = 2.0
 
@@ -211,7 +211,7 @@ class Node:
         configuration = prepared.configuration
         self._configuration = configuration
         self._options = configuration.options
-        self._opened = prepared.opened
+        self._opened, self._is_temporary = prepared.opened, prepared.is_temporary
         self._clock = prepared.clock
         self._clock_trusted = True
         self._log = log
@@ -297,7 +297,7 @@ class Node:
             is_revoked=self._is_revoked,
             sessions=ConsoleSessions(self._gateway, self._clock.wall_ms),
             api_keys=ApiKeysService(self._gateway, self._clock.wall_ms),
-            is_current=lambda: self._consensus.state.position.index > 0 and self._views.is_ready(),
+            is_current=self._views.is_ready,
             incarnation=f"{self._opened.identity.incarnation_counter}-{self._opened.identity.incarnation_id}",
             log=self._log,
             on_call=measures.called,
@@ -621,7 +621,8 @@ class Node:
         if self._automatic_backups is not None:
             await self._automatic_backups.last_turn(LAST_ARCHIVE_S)
             self._automatic_backups.close()
-        await self._write_last_data_file()
+        if not self._is_temporary:
+            await self._write_last_data_file()
         await self._consensus.close()
         if not await asyncio.to_thread(self._events.close):
             self._log.warning("events_left_to_the_journal", waiting=self._events.waiting)
@@ -629,8 +630,7 @@ class Node:
         self._log.info("stopped")
 
     async def _write_last_data_file(self) -> None:
-        """Write a final data file to speed up the next start. Nothing is lost without it."""
-        self._consensus.data_files.hurry()
+        """Write a final data file to speed up the next start. Nothing is lost without it, so a slow one is dropped."""
         try:
             async with asyncio.timeout(LAST_DATA_FILE_S):
                 await self._consensus.written_out()

@@ -15,6 +15,7 @@ from cluster.node.configuration.options import LoadedConfiguration
 from cluster.node.directory import DirectoryLock, check_writable
 from cluster.node.errors import CertificateError, ConfigurationError, DataRefusedError, NewerDataError
 from cluster.node.key_ring import load_keks
+from cluster.node.progress import ProgressFile
 from cluster.node.recovery_advice import expired_certificate, older_copy
 from cluster.node.repair_at_start import open_repairing
 from cluster.node.storage.last_known_good import explained
@@ -40,6 +41,7 @@ class Prepared:
     tls: TlsFiles
     clock: NodeClock
     repaired_from: Path | None = None  # the copy that has replaced a damaged data file
+    is_temporary: bool = False  # it never starts again, like the node of a drill
 
 
 def prepare(
@@ -66,7 +68,10 @@ def prepare(
     kek, *others = load_keks(configuration, files)
     keep = configuration.options.snapshots.generations
     keys, repaired_from = KeyRing(kek, new_data_key(os.urandom), held=tuple(others)), None
-    open_files = partial(open_node, files, configuration.directory, kek, os.urandom, keep, other_keks=tuple(others))
+    directory, progress = configuration.directory, ProgressFile(configuration.directory)
+    open_files = partial(
+        open_node, files, directory, kek, os.urandom, keep, other_keks=tuple(others), on_progress=progress.report
+    )
     try:
         if repair:
             opened, repaired_from = open_repairing(open_files, files, configuration.directory, keys, clock.wall_ms())
@@ -77,6 +82,8 @@ def prepare(
     except (Damaged, NotFound, ForeignFile, DataRefusedError) as error:
         error.args = (explained(error, files, configuration.directory, keys, configuration.path),)
         raise
+    finally:
+        progress.end()
     check_trial(opened.state, configuration)
     tls = load_tls_files(*configuration.tls_files, (kek, *others))
     wait(opened, tls)

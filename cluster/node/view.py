@@ -22,6 +22,7 @@ from cluster.state.clients.reads import list_leases
 from cluster.state.core import features
 from cluster.state.core.digest import hash_to_show
 from cluster.state.core.store import SINGLE
+from cluster.state.genesis import UNFILLED_INDEX
 from cluster.state.members import locations
 from cluster.state.members import reads as member_reads
 from cluster.state.members.reads import key_status
@@ -40,8 +41,6 @@ ROLES: Final = {
     "candidate": cluster_pb2.NODE_ROLE_CANDIDATE,
     "non-voter": cluster_pb2.NODE_ROLE_NON_VOTER,
 }
-
-SIGN_INS_WITHIN_MS = 5_000
 
 
 class ClusterViews:
@@ -70,7 +69,7 @@ class ClusterViews:
 
     def _is_fit(self) -> bool:
         consensus = self._consensus
-        if consensus.failed or consensus.replica.out_of_service:
+        if consensus.failed or consensus.replica.out_of_service or consensus.state.position.index == UNFILLED_INDEX:
             return False
         return not log_ahead_ms(consensus.state.position.stamp_ms, consensus.clock.wall_ms())
 
@@ -107,7 +106,7 @@ class ClusterViews:
             command_version=consensus.state.identity.command_version,
             keys=keys_message(key_status(consensus.state, consensus.keys.kek.id)),
             last_backup=last_backup(consensus.state),
-            has_sign_ins=consensus.clock.wall_ms() - consensus.state.signed_in_ms < SIGN_INS_WITHIN_MS,
+            has_sign_ins=consensus.pace.has_sign_ins,
             waiting_changes=consensus.state.count(WAITING_CHANGES),
             outdated_certificates=self.presented.outdated(consensus.state),
             unsafe_settings=[

@@ -187,7 +187,6 @@ EVENT_TEXT_BYTES_MAX: Final = 512
 
 # Backups. Each occupies a file on the node's disk until the client has read it.
 BACKUPS_MAX: Final = 4  # at a time, on one node
-BACKUP_S_MAX: Final = 3600.0  # from the request to the last byte
 BACKUP_PROGRESS_S: Final = 0.25
 BACKUP_PART_BYTES_MAX: Final = 64 * 1024
 BACKUP_READ_BYTES: Final = 16 * BACKUP_PART_BYTES_MAX

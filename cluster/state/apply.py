@@ -11,9 +11,10 @@ Two errors end apply:
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from copy import copy
 from dataclasses import dataclass
+from itertools import chain
 from typing import Any, Final, Protocol, TypeVar
 
 import msgspec
@@ -52,7 +53,7 @@ from cluster.state.core.vocabulary import Vocabulary
 from cluster.state.disconnects import triggers as disconnects
 from cluster.state.first_factor.records import LOCKOUT_POLICIES
 from cluster.state.handlers import CURRENT
-from cluster.state.loading import load_store
+from cluster.state.loading import fill_store
 from cluster.state.mail import new_methods
 from cluster.state.members import membership
 from cluster.state.members.records import BACKUP_FOLDERS, COMPARED, COMPARISON
@@ -140,7 +141,11 @@ class Snapshot:
 
     def records(self, pause: Callable[[], None] = no_pause) -> Iterator[Record]:
         """All records, sorted by table and key. `pause` is called regularly during long sorts."""
-        for name in sorted((*self.tables, REQUESTS, CLIENTS)):
+        return self.records_in((*self.tables, REQUESTS, CLIENTS), pause)
+
+    def records_in(self, names: Iterable[str], pause: Callable[[], None] = no_pause) -> Iterator[Record]:
+        """As `records`, for some tables only."""
+        for name in sorted(names):
             if name in self.tables:
                 for key, packed in sorted_items(self.tables[name], pause):
                     yield name, key, packed
@@ -201,7 +206,22 @@ class State:
     @classmethod
     def load(cls, position: At, records: Iterable[Record], vocabulary: Vocabulary = CURRENT) -> "State":
         """Build a state from stored records. Raises NewerState or DamagedState."""
-        store, requests = load_store(records, frozenset((REQUESTS, CLIENTS)))
+        return cls._load_into(Store(), position, records, vocabulary)
+
+    def copy(
+        self, position: At | None = None, replaced: Collection[str] = (), records: Iterable[Record] = ()
+    ) -> "State":
+        """Return an independent state in which the `replaced` tables have only `records`. Raises as `load`.
+
+        The other tables are checked and indexed already, so they take hardly any time or memory.
+        """
+        requests = self.snapshot().records_in({REQUESTS, CLIENTS}.difference(replaced))
+        store = self._store.copy_without(replaced)
+        return self._load_into(store, position or self._position, chain(records, requests), CURRENT)
+
+    @classmethod
+    def _load_into(cls, store: Store, position: At, records: Iterable[Record], vocabulary: Vocabulary) -> "State":
+        requests = fill_store(store, records, frozenset((REQUESTS, CLIENTS)))
         memory = RequestMemory(store.single(REQUEST_KEY).key)
         for record in requests:
             memory.insert(*record)

@@ -125,17 +125,22 @@ class Violation(NamedTuple):
         return f"table {self.table!r}: {self.what}"
 
 
-def violations(state: State) -> Iterator[Violation]:
+def violations(
+    state: State, on_progress: Callable[[int, int], None] = lambda _done, _total: None
+) -> Iterator[Violation]:
     """Yield all violations; a valid state has none. Never raises an error."""
     yield from _of_the_whole(state)
+    done, total = 0, sum(state.count(table) for table, _ in _CHECKS)
     for table, check in _CHECKS:
-        for key in state.keys(table):
-            record = state.read(table, key)
-            what = check(state, key, record)
-            if what is not None:
-                yield Violation(table.name, what)
+        found: list[tuple[bytes, str]] = []
+        for piece in filter(None, state.pieces(table)):
+            found += [(key, what) for key, each in piece.items() if (what := check(state, key, table.decode(each)))]
+            on_progress(done := done + len(piece), total)
+        yield from (Violation(table.name, what) for _, what in sorted(found))
+    users = set(state.keys(USERS))
     for table in _OF_USERS:
-        yield from _of_unknown_users(state, table)
+        if unknown := sum(len(set(piece) - users) for piece in filter(None, state.pieces(table))):
+            yield Violation(table.name, f"{unknown} records belong to no user")
     yield from _of_members(state)
 
 
@@ -157,12 +162,6 @@ def _of_the_whole(state: State) -> Iterator[Violation]:
     for table, most in RECORDS_MAX:
         if state.count(table) > most:
             yield Violation(table.name, f"the table has more than {most} records")
-
-
-def _of_unknown_users(state: State, table: Table[Any]) -> Iterator[Violation]:
-    unknown = sum(1 for key in state.keys(table) if state.read(USERS, key) is None)
-    if unknown:
-        yield Violation(table.name, f"{unknown} records belong to no user")
 
 
 def _of_members(state: State) -> Iterator[Violation]:
@@ -222,7 +221,7 @@ def _failures(_state: State, _key: bytes, failures: Failures) -> str | None:
 def _attempts(_state: State, _key: bytes, attempts: list[Attempt]) -> str | None:
     if len(attempts) > ATTEMPTS_KEPT:
         return f"a user has more than {ATTEMPTS_KEPT} attempts"
-    return "an attempt has an unknown reason" if any(each.reason not in _REASONS for each in attempts) else None
+    return "an attempt has an unknown reason" if {each.reason for each in attempts} - _REASONS else None
 
 
 def _user_mails(state: State, key: bytes, mail_ids: tuple[bytes, ...]) -> str | None:

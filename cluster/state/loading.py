@@ -27,14 +27,17 @@ Columns = tuple[list[bytes], list[bytes]]  # the keys of a table, and the packed
 AT_ONCE: Final = 1_000
 
 
-def load_store(records: Iterable[Record], foreign: frozenset[str]) -> tuple[Store, list[Record]]:
-    """Return a store with these records, and separately the records of the `foreign` tables, which it does not hold.
+def fill_store(store: Store, records: Iterable[Record], foreign: frozenset[str]) -> list[Record]:
+    """Fill empty tables with these records. Returns those of the `foreign` tables, which a store does not hold.
 
     Raises NewerState or DamagedState.
     """
     columns: defaultdict[str, Columns] = defaultdict(lambda: ([], []))
     others: list[Record] = []
     owners = _Owners()
+    for held in (USERS, TOKENS):
+        for piece in filter(None, store.pieces(held)):
+            owners.add(held.name, list(piece), _decoded(held.name, piece, piece.values()))
     records = iter(records)
     while batch := list(islice(records, AT_ONCE)):
         for name, group in groupby(batch, itemgetter(0)):
@@ -43,9 +46,9 @@ def load_store(records: Iterable[Record], foreign: frozenset[str]) -> tuple[Stor
                 continue
             _, keys, values = zip(*group, strict=True)
             owners.add(name, keys, _decoded(name, keys, values))
+            store.index(name, zip(keys, values, strict=True))
             columns[name][0].extend(keys)
             columns[name][1].extend(values)
-    store = Store()
     while columns:
         name, (stored_keys, packed) = columns.popitem()
         contents = CopyOnWriteDict.of(stored_keys, packed)
@@ -58,7 +61,7 @@ def load_store(records: Iterable[Record], foreign: frozenset[str]) -> tuple[Stor
     if (setting := settings_out_of_range(store.single(SETTINGS))) is not None:
         raise DamagedState(SETTINGS.name, f"{setting} is out of range")
     owners.check(store)
-    return store, others
+    return others
 
 
 def _decoded(name: str, keys: Iterable[bytes], values: Iterable[bytes]) -> list[Any]:

@@ -78,10 +78,11 @@ def rekey(state: State, new: NewKeys, later: LaterUse | None = None) -> State:
     _record_break_in(state, draft, now_ms)
     if later is not None:
         _note_later_secrets(later, draft)
-    # The remembered requests are digests under the former request key.
-    kept = (each for each in state.records() if each[0] not in {REQUESTS, CLIENTS} and each[:2] not in draft.writes)
+    changed = {table for table, _ in draft.writes}
+    kept = (each for each in state.snapshot().records_in(changed) if each[:2] not in draft.writes)
     written = ((table, key, packed) for (table, key), packed in draft.writes.items() if packed is not None)
-    return State.load(state.position, sorted(chain(kept, written)))
+    # The remembered requests are dropped, since they are digests under the former request key.
+    return state.copy(replaced={*changed, REQUESTS, CLIENTS}, records=chain(kept, written))
 
 
 def _record_break_in(state: State, draft: Transaction, now_ms: int) -> None:

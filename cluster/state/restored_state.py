@@ -23,7 +23,7 @@ from cluster.state.codes_used_later import LaterUse, furthest
 from cluster.state.core import digest, features
 from cluster.state.core.commands import VERSION
 from cluster.state.core.requests import CLIENTS, GENERATION_MS, REQUESTS
-from cluster.state.core.store import IDENTITY, SINGLE, Table
+from cluster.state.core.store import IDENTITY, SINGLE, TABLES, Table
 from cluster.state.disconnects.records import DISCONNECTS, SWEEPS
 from cluster.state.first_factor.records import TRIES
 from cluster.state.mail.records import LOCKOUT_NOTICES, LONG_LOCK_NOTICES
@@ -151,10 +151,19 @@ def reincarnate(
     assert successor.incarnation_counter > state.identity.incarnation_counter, "a restore begins a new incarnation"
     assert 0 <= options.counter_jump <= COUNTER_JUMP_MAX, "the jump is within its bounds"
     work = _Work(state, successor, options, later or LaterUse())
-    records = sorted(work.records())
+    tables: dict[str, list[Record]] = {name: [] for name in work.tables}
+    for record in work.records():
+        tables[record[0]].append(record)
+    changed = [name for name, records in tables.items() if name not in TABLES or _differs(state, name, records)]
     at = state.position
     running = digest.reincarnated(at.running_digest, successor.incarnation_counter, successor.incarnation_id)
-    return State.load(Position(at.index, at.term, work.now_ms, running), records), work.closed
+    records = (record for name in changed for record in tables[name])
+    return state.copy(Position(at.index, at.term, work.now_ms, running), changed, records), work.closed
+
+
+def _differs(state: State, name: str, records: list[Record]) -> bool:
+    table = TABLES[name]
+    return len(records) != state.count(table) or any(state.packed(table, key) != packed for _, key, packed in records)
 
 
 class _Work:
@@ -177,7 +186,7 @@ class _Work:
         self._former: dict[bytes, FormerMember] = {}
         self._asked: Counter[bytes] = Counter()
         self._codes: defaultdict[bytes, list[RecoveryCodes]] = defaultdict(list)  # the codes that are closed
-        self._tables: dict[str, Callable[[bytes, bytes], Iterator[Record]]] = {
+        self.tables: dict[str, Callable[[bytes, bytes], Iterator[Record]]] = {
             BACKUP_FOLDERS.name: self._backup_folder,
             BYPASSES.name: self._bypass,
             CLOSED_CODES.name: self._closed_codes,
@@ -197,6 +206,7 @@ class _Work:
             REPLACEMENT.name: _replacement,
             ROLES.name: self._client,
             TOKENS.name: self._token,
+            **{each.name: partial(_kept, each.name) for each in (BOUND_NAMES, ORIGINS, TRIAL)},  # these only gain one
             # The only member is a new one. It starts with a new data key, under the key that the restore was given.
             MEMBER_REPORTS.name: _gone,
             KEY_ROTATIONS.name: _gone,
@@ -220,17 +230,15 @@ class _Work:
             CLIENTS: self._request_client,
         }
         if options.trial is not None:
-            self._tables[MACHINES.name] = _gone
+            self.tables[MACHINES.name] = _gone
         if self._earlier:  # these would silence warnings, or refuse passwords, until the clock has caught up
-            self._tables |= {each.name: _gone for each in (ACKNOWLEDGMENTS, LOCKOUT_NOTICES, LONG_LOCK_NOTICES, TRIES)}
+            self.tables |= {each.name: _gone for each in (ACKNOWLEDGMENTS, LOCKOUT_NOTICES, LONG_LOCK_NOTICES, TRIES)}
 
     def records(self) -> Iterator[Record]:
-        for table, key, packed in self._state.records():
-            change = self._tables.get(table)
-            if change is None:
-                yield table, key, packed
-            else:
-                yield from change(key, packed)
+        """The new records of all `tables`."""
+        converted = (name for name, change in self.tables.items() if change is not _gone)
+        for table, key, packed in self._state.snapshot().records_in(converted):
+            yield from self.tables[table](key, packed)
         successor = self._successor
         yield MEMBERS.name, successor.member_id.encode(), _encode(successor.member)
         if self._options.trial is not None:
@@ -334,7 +342,7 @@ class _Work:
         )
         records: list[tuple[str, bytes]] = []
         for table, record in deleted.records:
-            change = None if table == CLOSED_CODES.name else self._tables.get(table)
+            change = None if table == CLOSED_CODES.name else self.tables.get(table)
             records += [(table, each[2]) for each in change(b"", record)] if change else [(table, record)]
         self.closed = report
         key = deleted_users.key_at(
@@ -423,6 +431,10 @@ def _replacement(key: bytes, packed: bytes) -> Iterator[Record]:
     """An unfinished replacement of the authority returns to its first step: the new node has an old certificate."""
     found = REPLACEMENT.decode(packed)
     yield REPLACEMENT.name, key, _encode(replace(found, step=Step.TRUST) if found.is_under_way else found)
+
+
+def _kept(table: str, key: bytes, packed: bytes) -> Iterator[Record]:
+    yield table, key, packed
 
 
 def _gone(_key: bytes, _packed: bytes) -> Iterator[Record]:

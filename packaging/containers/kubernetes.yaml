@@ -105,7 +105,7 @@ spec:
           startupProbe:
             httpGet: {path: /healthz, port: metrics}
             periodSeconds: 2
-            failureThreshold: 150
+            failureThreshold: 43200  # more data takes longer, and a start that is stuck ends by itself
           livenessProbe:
             httpGet: {path: /healthz, port: metrics}
             timeoutSeconds: 5

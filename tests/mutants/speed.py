@@ -1,7 +1,12 @@
-"""Mutants for unanswered commit notices, paced background work, and the room for sign-ins in progress."""
+"""Mutants for unanswered commit notices, background work, recovery, and the room for sign-ins in progress."""
 
 from cluster.node.backup.directory import BackupDirectory
+from cluster.node.pace import Pace
+from cluster.node.progress import Patience
+from cluster.node.storage.data_files import DataFiles
+from cluster.node.view import ClusterViews
 from cluster.raft.follower import Follower
+from cluster.state.core.term_index import TermIndex
 from cluster.state.sign_in.continuations import limits_at
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
@@ -23,7 +28,53 @@ _NOTICES = (
     ),
 )
 
+_TRANSFER = "node/test_snapshots.py::test_a_snapshot_is_sent_and_installed_while_both_nodes_write_a_data_file"
+# The name, the edit, the test, and its message.
+_RECOVERY = (
+    (
+        "idle_node_pauses",
+        editing(Pace.pause, "self.has_sign_ins", "True"),
+        "node/test_pace.py::test_work_pauses_in_proportion_while_users_sign_in_and_otherwise_not_at_all",
+        "an idle node has paused",
+    ),
+    ("snapshot_waits_behind_pauses", editing(DataFiles.take_over, "self.hurry()", "pass"), _TRANSFER, "behind pauses"),
+    (
+        "snapshot_waits_for_an_entry",
+        editing(DataFiles.write, "self.journal_synced(self._synced)", "pass"),
+        _TRANSFER,
+        "waits for another entry",
+    ),
+    (
+        "stop_waits_for_the_data_file",
+        editing(DataFiles._pause, "raise _Abandoned", "pass"),
+        "node/test_pace.py::test_a_stop_abandons_an_unfinished_data_file_and_loses_nothing",
+        "the stop has waited",
+    ),
+    (
+        "empty_node_is_ready",
+        editing(ClusterViews._is_fit, "== UNFILLED_INDEX", "< 0"),
+        "node/test_pace.py::test_a_node_without_its_data_is_not_ready_although_its_log_has_caught_up",
+        "an empty node is ready",
+    ),
+    (
+        "failing_transfer_counts_as_progress",
+        editing(Patience.has_run_out, "done > ", "done != "),
+        "tools/test_long_work.py::test_a_join_waits_only_while_the_node_gets_further",
+        "DID NOT RAISE",
+    ),
+    (
+        "copies_share_an_index",
+        editing(TermIndex.copy, "set(keys)", "keys"),
+        "state/test_copies.py::test_a_change_of_one_state_reaches_no_record_order_or_index_of_the_other",
+        "the copy has changed",
+    ),
+)
+
 MUTANTS = (
+    *(
+        Mutant(name, "recovery works with any amount of data", edit, Test(f"tests/{test}"), message)
+        for name, edit, test, message in _RECOVERY
+    ),
     *(
         Mutant(
             f"follower_ignores_{name}",

@@ -61,6 +61,8 @@ class Stage:
     directory: Path
     files: FullDisk
     worker: Worker = field(default_factory=Worker)
+    transfers: Worker = field(default_factory=Worker)
+    pauses: list[None] = field(default_factory=list)
     taken: list[State] = field(default_factory=list)
     published: list[int] = field(default_factory=list)
     failures: list[Exception] = field(default_factory=list)
@@ -71,6 +73,8 @@ class Stage:
             files=self.files,
             opened=self.node,
             worker=self.worker,
+            transfers=self.transfers,
+            pause=lambda: self.pauses.append(None),
             written=lambda: self.node.journal.written,
             random=os.urandom,
             wall_ms=lambda: NOW,
@@ -78,7 +82,6 @@ class Stage:
             on_published=self.published.append,
             on_failure=self.failures.append,
             log=make_logger(io.StringIO(), "info"),
-            pause=lambda _: None,
             may_publish=lambda _: self.may_publish,
         )
 
@@ -96,5 +99,6 @@ class Stage:
 
     def close(self) -> None:
         self.worker.run()
+        self.transfers.run()
         self.data_files.close()
         close(self.node)

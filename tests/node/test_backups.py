@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 import structlog
 
+from cluster.node.backup import on_demand_backups
 from cluster.node.backup.file_check import check_backup
 from cluster.node.backup.on_demand_backups import RESERVE_BYTES, BackupJob, OnDemandBackups
 from cluster.services import limits
@@ -20,6 +21,7 @@ from datastore.errors import StorageFailed
 from datastore.files import RealFiles
 from datastore.generations import Generations
 from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
+from tests.node.endpoints import until
 from tests.support.node.backups import CREATED_MS, identity_of, new_ring
 from tests.support.state.fixtures import Driver
 from tests.support.state.populated import busy
@@ -41,7 +43,7 @@ class Place:
         self.before_step: Callable[[], None] = lambda: None
 
     def backups(self, state: State, files: RealFiles | None = None) -> OnDemandBackups:
-        def pause(_seconds: float) -> None:
+        def pause() -> None:
             assert self.go.wait(LIMIT_S)
             self.before_step()
 
@@ -253,3 +255,21 @@ async def test_the_loop_runs_while_a_large_backup_is_written(place: Place) -> No
     assert turns == 100
     assert view.counts["users"] == 2_000
     await cleared(backups)
+
+
+async def test_a_backup_has_no_deadline_but_fails_when_it_stands_still(place, monkeypatch):
+    state, allowed, steps = busy().state, threading.Semaphore(0), []
+    place.before_step = lambda: (steps.append(1), allowed.acquire())
+    monkeypatch.setattr(on_demand_backups, "STALLED_S", 0.01)
+    backups = place.backups(state)
+    with backups.make(state.snapshot(), []) as making:
+        for number in (1, 2, 3):
+            await until(lambda number=number: len(steps) == number)
+            assert await making.made(0.01) is None
+            if number < 3:
+                allowed.release()
+        with pytest.raises(BackupFailed):
+            await making.made(0.01)
+    allowed.release()
+    await cleared(backups)
+    assert place.files == []

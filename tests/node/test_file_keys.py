@@ -87,6 +87,7 @@ class Machine:
             files=files,
             opened=self.node,
             worker=Direct(),
+            transfers=Direct(),
             written=lambda: self.journal.written,
             random=self.random,
             wall_ms=lambda: START_MS,
@@ -94,7 +95,6 @@ class Machine:
             on_published=self.journal.remove_segments,
             on_failure=self.failures.append,
             log=log,
-            pause=lambda _: None,
         )
         self.keys = FileKeys(
             self.node,

@@ -88,7 +88,7 @@ def parts(giver: Stage, size: int = 700) -> tuple[SnapshotMeta, list[tuple[int, 
             found.append((offset, data))
 
         giver.data_files.read(meta, offset, min(size, meta.size_bytes - offset), keep)
-    giver.worker.run()
+    giver.transfers.run()
     assert sum(len(data) for _, data in found) == meta.size_bytes
     return meta, found
 
@@ -97,7 +97,7 @@ def send(taker: Stage, meta: SnapshotMeta, chunks: list[tuple[int, bytes]]) -> l
     stored: list[bool] = []
     for offset, data in chunks:
         taker.data_files.receive(meta, offset, data, stored.append)
-        taker.worker.run()
+        taker.transfers.run()
     return stored
 
 
@@ -112,7 +112,7 @@ def install(taker: Stage, meta: SnapshotMeta, *, commit: bool = True) -> Verifie
             taker.node.journal.install(meta.index, meta.term)
 
     taker.data_files.install(meta, done)
-    taker.worker.run()
+    taker.transfers.run()
     return got[0]
 
 
@@ -141,6 +141,27 @@ def test_hazard_19_a_peers_snapshot_becomes_the_data_file_after_its_journal_is_o
     assert again.state.running_digest == giver.node.state.running_digest
     assert again.journal.base_index == 10
     close(again)
+
+
+def test_a_snapshot_is_sent_and_installed_while_both_nodes_write_a_data_file(stages: list[Stage]) -> None:
+    giver, taker = stages
+    giver.advance(9)
+    giver.write()
+    for stage in stages:
+        stage.advance(2)
+        assert stage.data_files.write(stage.node.state.snapshot())
+    meta, chunks = parts(giver)
+    assert send(taker, meta, chunks) == [True] * len(chunks)
+    assert install(taker, meta) is not None
+    taker.node.journal.sync()
+    taker.data_files.journal_synced(taker.node.journal.synced)
+    taker.worker.run()
+    assert taker.data_files.current.position.index == 10, "the snapshot waits for another entry"
+    assert not taker.pauses, "the snapshot has waited behind pauses"
+    assert taker.data_files.write(taker.taken[0].snapshot())
+    for stage in stages:
+        stage.close()
+    assert taker.pauses, "the next data file yields again"
 
 
 def test_a_snapshot_that_the_engine_does_not_need_is_removed(stages: list[Stage]) -> None:
@@ -210,7 +231,7 @@ def test_the_data_file_before_the_current_one_can_still_be_read(stages: list[Sta
         stage.write()
     for meta in metas:
         stage.data_files.read(meta, 0, 8, answers.append)
-        stage.worker.run()
+        stage.transfers.run()
     assert [answer is not None for answer in answers] == [False, False, True]
     for each in stages:
         each.close()
@@ -296,9 +317,9 @@ def test_a_received_snapshot_replaces_a_damaged_data_file(stages: list[Stage]) -
         taker.node.journal.install(meta.index, meta.term)
 
     taker.data_files.receive(meta, 0, (giver.directory / "mfa.data").read_bytes(), lambda _: None)
-    taker.worker.run()
+    taker.transfers.run()
     taker.data_files.install(meta, take)
-    taker.worker.run()
+    taker.transfers.run()
     taker.node.journal.sync()
     taker.data_files.journal_synced(taker.node.journal.synced)
     taker.worker.run()

@@ -63,7 +63,6 @@ class AgingSite:
 
     def __init__(self, folder, monkeypatch, seed=0):
         monkeypatch.setattr(automatic_backups, "WorkerThread", lambda _: Worker())
-        monkeypatch.setattr(automatic_backups, "time", SimpleNamespace(sleep=lambda _: None))
         for name in ("fsync", "fdatasync", "posix_fadvise"):
             monkeypatch.setattr(os, name, lambda *_: None)
         self.chance, self.clock, self.folder, self.share = Random(seed), Clock(), folder, folder / "share"
@@ -135,6 +134,7 @@ class AgingSite:
             clock=clock or self.clock,
             keys=self.ring,
             journal=self,
+            pace=SimpleNamespace(pause=lambda: None),
             observation=self,
             engine=SimpleNamespace(leads=leads),
             replica=SimpleNamespace(digest_at=lambda _index: None),
@@ -195,7 +195,6 @@ class AgingSite:
             random=os.urandom,
             wall_ms=self.clock.wall_ms,
             log=self.log,
-            pause=lambda _: None,
         )
         made = node.write(self.state.snapshot(), (self.recovery_key.recipient,), lambda: None)
         receiving = Receiving(BackupFiles(), target_of(str(self.share / name), replace=True), "manual")

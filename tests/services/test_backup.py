@@ -69,7 +69,7 @@ class Stage:
         )
         self.write_s = LIMIT_S
 
-    def _pause(self, _seconds: float) -> None:
+    def _pause(self) -> None:
         assert self.go.wait(LIMIT_S)
 
     def services(self, gate: object, log: object) -> Services:

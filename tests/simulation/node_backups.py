@@ -140,7 +140,6 @@ class NodeBackups:
             wall_ms=wall_ms,
             log=log,
             free=lambda _directory: 1 << 60,
-            pause=lambda _seconds: None,
         )
         self.backup_worker = MountWorker(machine, process, mount.work_s)
 

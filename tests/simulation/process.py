@@ -82,6 +82,7 @@ class Process:
             files=machine.files,
             opened=opened,
             worker=file_worker,
+            transfers=Worker(machine, self, lambda: machine.random.uniform(*FILE_S)),
             written=lambda: self.journal.written,
             random=machine.random.randbytes,
             wall_ms=machine.clock.wall_ms,
@@ -89,7 +90,6 @@ class Process:
             on_published=self._data_file_published,
             on_failure=_fail_stop,
             log=cast("FilteringBoundLogger", TraceLog(machine)),
-            pause=lambda seconds: None,
         )
         at, (voters, learners) = opened.state.position, member_reads.configuration(opened.state)
         machine.checks.installed(machine, at.index, at.running_digest)

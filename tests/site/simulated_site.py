@@ -94,6 +94,7 @@ class Node(DirectNode):
             clock=clock,
             keys=KEYS,
             journal=self,
+            pace=SimpleNamespace(pause=lambda: None),
             observation=self,
             engine=SimpleNamespace(leads=True),
             replica=SimpleNamespace(digest_at=lambda _index: None),

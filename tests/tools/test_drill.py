@@ -18,6 +18,7 @@ import pytest
 from cluster.node.restore.source import recover_source
 from cluster.state.apply import State
 from cluster.state.users.records import USERS
+from datastore import datafile
 from datastore.backup_files import BackupFiles
 from datastore.errors import Damaged
 from datastore.files import RealFiles
@@ -213,6 +214,24 @@ def test_different_data_at_the_same_entry_is_noticed(
         drilled = watchword("--from", backup)[1]
         assert (drilled["ok"], drilled["digest_equal"]) == (False, False)
         assert "differs from the source at entry 5" in drilled["message"]
+
+
+def test_a_record_that_is_missing_from_the_new_data_file_is_noticed(node, watchword, tmp_path, monkeypatch):
+    backup, write = node.backup(tmp_path / "b", 5), datafile._write_records
+
+    def write_fewer(writer, batches):
+        return write(writer, ([each for each in batch if each[1] != b"user-3"] for batch in batches))
+
+    monkeypatch.setattr(datafile, "_write_records", write_fewer)
+    assert "data file differs from the restored data" in watchword("--from", backup)[1].get("message", "it has passed")
+
+
+def test_a_drill_loads_the_data_once_and_its_node_writes_no_data_file(node, watchword, tmp_path, place, monkeypatch):
+    backup, load, stop, loads, names = node.backup(tmp_path / "b", 5), State.load, IsolatedNode.stop, [], []
+    monkeypatch.setattr(State, "load", lambda *arguments: loads.append(1) or load(*arguments))
+    monkeypatch.setattr(IsolatedNode, "stop", lambda it: stop(it) or names.extend(place.rglob("mfa.data*")))
+    assert watchword("--from", backup)[1]["ok"]
+    assert (len(loads), [each.name for each in names]) == (1, ["mfa.data"])
 
 
 def test_the_restored_node_starts_with_no_key_on_disk_and_no_users_in_the_drill(

@@ -67,7 +67,7 @@ def test_this_machine_tells_its_memory() -> None:
 
 def test_files_in_memory_count() -> None:
     in_memory, on_disk = (needed_bytes(100 * MIB, has_files_in_memory=each) for each in (True, False))
-    assert in_memory - on_disk == 200 * MIB
+    assert in_memory - on_disk == 100 * MIB
 
 
 def test_the_newest_backup_of_the_running_incarnation_decides(node: Stopped, tmp_path: Path) -> None:

@@ -16,6 +16,7 @@ from datastore.recipients import OpeningKeys, load_recipient, recipient_text
 from datastore.wrapping import Opens
 from tools.backup.receiving import NotStored, Receiving, Target
 from tools.backup.verification import note_verification
+from tools.long_work import exiting_if_stalled
 from tools.output import Output
 from tools.progress import Progress
 from watchword.client import Client
@@ -34,7 +35,7 @@ def _recipient_text(given: str) -> str:
         return recipient_text(load_recipient(BackupFiles(given), given))
     except NotFound as error:
         raise InvalidArgument(
-            f"--recipient {one_line(given)}: this is neither a file nor recovery keys key",
+            f"--recipient {one_line(given)}: this is neither a file nor a public recovery key",
             field="recipient",
             advice=(
                 "specify the recovery.pub file from `watchword key recovery-pair`, or the key in it, which begins "
@@ -73,9 +74,11 @@ async def back_up(
     """The work of `watchword backup create`. Without a target, the backup goes to standard output."""
     if keys is not None:
         await check_keys(client, keys)
-    document = await (
-        create(client, target, recipients, keys) if target else _to_standard_output(client, recipients, keys)
-    )
+    if target is None:
+        document = await _to_standard_output(client, recipients, keys)
+    else:
+        with exiting_if_stalled(output):
+            document = await create(client, target, recipients, keys)
     await _confirm(client, document, output)
     lines = (
         (
@@ -161,7 +164,7 @@ async def _receive(
             if part.HasField("description"):
                 check_size(part.description.size_bytes)
             _show_progress(part, receiving, progress)
-        receiving.verify(keys, progress.count)
+        receiving.verify(keys, progress.part)
     path = receiving.give_name()
     described = receiving.description
     assert described is not None, "the backup was received"
@@ -171,9 +174,9 @@ async def _receive(
 
 def _show_progress(part: messages.CreateBackupResponse, receiving: Receiving, progress: Progress) -> None:
     if part.HasField("progress"):
-        progress.part(part.progress.done, part.progress.of)
+        progress.part(part.progress.done, part.progress.of, "writing")
     elif receiving.description is not None:
-        progress.part(receiving.received, receiving.description.size_bytes)
+        progress.part(receiving.received, receiving.description.size_bytes, "receiving")
 
 
 def backup_document(path: Path, described: messages.BackupDescription, *, opened: bool) -> dict[str, Any]:

@@ -4,12 +4,12 @@ import contextlib
 import hashlib
 import os
 import stat
-from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.node.backup.file_check import check_backup
 from cluster.node.errors import NodeError
+from cluster.node.progress import OnProgress, no_progress
 from datastore.backup_names import backup_name
 from datastore.errors import DatastoreError, StorageFailed, WrongKey
 from datastore.files import File, Files
@@ -119,7 +119,7 @@ class Receiving:
             raise _incomplete("the data differs from what the node had verified")
         self._ended = True
 
-    def verify(self, keys: Opens | None, on_records: Callable[[int], None] = lambda _count: None) -> None:
+    def verify(self, keys: Opens | None, on_progress: OnProgress = no_progress) -> None:
         """Sync the file to the disk, read it again, and compare it with what the node sent; with keys, open it too.
 
         Raises:
@@ -134,12 +134,12 @@ class Receiving:
         if sha256_of(self._files, self._path) != self.description.sha256.hex():
             raise _incomplete("the data read back from the disk differs from what was written; check this disk")
         if keys is not None:
-            self._open(keys, on_records)
+            self._open(keys, on_progress)
 
-    def _open(self, keys: Opens, on_records: Callable[[int], None]) -> None:
+    def _open(self, keys: Opens, on_progress: OnProgress) -> None:
         assert self.description is not None, "the backup was received"
         try:
-            checked = check_backup(self._files, self._path, keys, on_records)
+            checked = check_backup(self._files, self._path, keys, on_progress)
         except WrongKey as error:
             raise InvalidArgument(
                 f"the backup opens under {' or '.join(error.needed)}, the keys given are {' and '.join(error.held)}",

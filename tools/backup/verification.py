@@ -71,7 +71,7 @@ def verdict_of(path: Path, keys: Opens) -> Verdict:
     """
     with Progress(f"verifying {path.name}") as progress:
         try:
-            checked = check_backup(BackupFiles(path), str(path), keys, progress.count)
+            checked = check_backup(BackupFiles(path), str(path), keys, progress.part)
         except (NotFound, StorageFailed):
             raise
         except WrongKey as error:

@@ -25,9 +25,9 @@ def folder_side(place: Place, own: Recovered, foreign: ForeignEntry) -> Recovere
         raise DirectoryError(f"this node has no backup folder; run this command on {foreign.node}")
     point = Point(foreign.index, foreign.term, foreign.stamp_ms or None, foreign.digest)
     choice = Choice(own.identity.name, own.identity.cluster_id, through=point)
-    with Progress("reading") as progress:
+    with Progress("data") as progress:
         keys = OpeningKeys(tuple(place.keks()))
-        return recover_source(BackupFiles(), place.node.backups, keys, on_records=progress.count, choice=choice)
+        return recover_source(BackupFiles(), place.node.backups, keys, on_progress=progress.part, choice=choice)
 
 
 def with_used_codes(own: Recovered, folder: Recovered) -> Recovered:

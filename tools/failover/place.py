@@ -60,9 +60,9 @@ class Place:
 
     def read(self, directory: Path | None = None) -> Recovered:
         """The state in the stopped node's files, or in those that were kept."""
-        with Progress("reading") as progress:
+        with Progress("data") as progress:
             keys = OpeningKeys(tuple(self.keks()))
-            recovered = from_node(BackupFiles(), directory or self.node.directory, keys, on_records=progress.count)
+            recovered = from_node(BackupFiles(), directory or self.node.directory, keys, on_progress=progress.part)
         check_not_trial(recovered.state)
         return recovered
 

@@ -15,6 +15,7 @@ from cluster.node.configuration.options import LoadedConfiguration, load_configu
 from tools.cluster.renewal import installed
 from tools.cluster.view import Answer, not_asked, view_of
 from tools.install import starting
+from tools.long_work import showing_node_progress
 from tools.nodes.last_trail import LastTrail, last_trail
 from tools.nodes.node_operator import remove_node
 from tools.output import ExitCode, Output
@@ -75,10 +76,11 @@ async def _restart_node(host: Host, node: LoadedConfiguration, output: Output, *
     before = await _answers(host, node)
     if before and len(view_of(before).nodes) < 3:
         output.note("With fewer than three nodes, sign-ins stop for a moment.")
-    host.systemctl("restart", NODE)
-    if not before or view_of(before).quorum:
-        advice = f"restart no other machine yet; for the cause, run: watchword diagnose --config {host.config}"
-        await starting.until(is_back, "the node has not begun to serve again", advice)
+    with showing_node_progress(node.directory):
+        host.systemctl("restart", NODE)
+        if not before or view_of(before).quorum:
+            advice = f"restart no other machine yet; for the cause, run: watchword diagnose --config {host.config}"
+            await starting.until(is_back, "the node has not begun to serve again", advice, node=node.directory)
 
 
 async def _answers(host: Host, node: LoadedConfiguration) -> dict[str, Answer]:

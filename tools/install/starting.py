@@ -1,8 +1,8 @@
 """Starts a machine's node and agent, and waits until they work."""
 
 import asyncio
-import time
 from collections.abc import Awaitable, Callable
+from pathlib import Path
 from typing import Final, TypeVar
 
 import tomli_w
@@ -11,10 +11,12 @@ from agent.directory import OPTIONS_FILE
 from agent.machine.host import AGENT, NODE, Host
 from agent.machine.own_profiles import repair_root_profile
 from cluster.node.configuration.options import load_configuration
+from cluster.node.progress import Patience
 from cluster.node.time_service import time_service_notice
 from datastore.private_files import replace_file
 from frontends.site import reading
 from tools.cluster.services_view import services_of
+from tools.long_work import showing_node_progress
 from tools.nodes.join_codes import bootstrap_address, create_code
 from tools.nodes.node_operator import write_operator_profile
 from tools.output import Output, continued
@@ -29,20 +31,25 @@ POLL_S: Final = 0.25
 JOINING_MACHINES: Final = 2
 
 
-async def until(condition: Callable[[], Awaitable[T]], what: str, advice: str, wait_s: float = WAIT_S) -> T:
+async def until(
+    condition: Callable[[], Awaitable[T]], what: str, advice: str, wait_s: float = WAIT_S, node: Path | None = None
+) -> T:
     """The first result of `condition` that is true. Raises Unavailable.
 
     A node that has not caught up yet may not know the caller, so a refusal counts as not yet, too.
+    The time begins anew whenever the node in the directory `node` makes progress with its data.
     """
-    deadline = time.monotonic() + wait_s
+    patience = Patience(node, wait_s)
     while True:
         try:
             if result := await condition():
                 return result
         except (Unavailable, NotAllowed):
             pass
-        if time.monotonic() > deadline:
-            raise Unavailable(f"{what} within {wait_s:.0f} s", advice=advice)
+        if patience.has_run_out():
+            raise Unavailable(
+                f"{what}{', and made no progress for' if node else ' within'} {wait_s:.0f} s", advice=advice
+            )
         await asyncio.sleep(POLL_S)
 
 
@@ -62,9 +69,10 @@ async def start_node(host: Host, name: str) -> None:
         own = (each for each in answers if not isinstance(each, Exception) and each.node.id == name)
         return any(each.quorum and each.node.voter and each.node.serving for each in own)
 
-    host.start(NODE)
     advice = f"check that the machines reach each other's ports, run: watchword diagnose --config {host.config}"
-    await until(serves, "the node has not begun to serve", advice)
+    with showing_node_progress(host.node):
+        host.start(NODE)
+        await until(serves, "the node has not begun to serve", advice, node=host.node)
 
 
 async def warn_of_time_service(output: Output) -> None:

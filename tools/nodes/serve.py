@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import sys
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import NoReturn
@@ -31,6 +32,7 @@ from cluster.node.signals import ignore_sighup, reopen_on_reload
 from cluster.node.startup import prepare
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
+from tools.long_work import exiting_if_stalled, showing_node_progress
 from tools.nodes.errors import print_node_error
 from tools.output import Output, shown_path
 from watchword.errors import one_line
@@ -43,14 +45,21 @@ REASONS = {
 
 
 def serve_command(
-    config: Path, *, output: Output, accept_clock: bool = False, repair: bool = False, is_alone: bool = True
+    config: Path,
+    *,
+    output: Output,
+    accept_clock: bool = False,
+    repair: bool = False,
+    is_alone: bool = True,
+    is_temporary: bool = False,
 ) -> int:
     """Run a node and return its exit code. `is_alone` is false if another command reports on it in this terminal."""
     ignore_sighup()
     try:
         configuration = load_configuration(config)
         check_key_source(configuration)
-        with handing_over(configuration.directory):
+        showing = showing_node_progress(configuration.directory) if is_alone else contextlib.nullcontext()
+        with handing_over(configuration.directory), showing:
             log_file = open_log(str(configuration.log_file)) if configuration.log_file else None
             reopen_on_reload(log_file, str(configuration.log_file))
             threshold = Threshold(configuration.options.log.level)
@@ -58,10 +67,11 @@ def serve_command(
             take_standard_logs(log)
             manager = ServiceManager.of(os.environ, os.getpid())
             wait = partial(wait_for_clock, manager=manager, log=log, say=_say if log_file else lambda _: None)
-            prepared = prepare(configuration, accept_clock=accept_clock, repair=repair, wait=wait)
+            with exiting_if_stalled(output, EXIT_UNEXPECTED):  # with this code, systemd starts the node again
+                prepared = prepare(configuration, accept_clock=accept_clock, repair=repair, wait=wait)
             if is_alone:
                 _say_that_it_runs(configuration)
-            code, storage_error, number = run(prepared, manager, log, threshold)
+            code, storage_error, number = run(replace(prepared, is_temporary=is_temporary), manager, log, threshold)
             if code == EXIT_DATA_REFUSED:
                 mark_older_copy(RealFiles(), configuration.directory)
     except (NodeError, DatastoreError) as error:

@@ -14,13 +14,14 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 from cluster.node.bootstrap import NewNode
+from cluster.node.progress import Patience
 from cluster.node.restore.plan import Plan
 from cluster.state.core.names import Address
 from datastore.keys import key_text, new_kek
+from tools.long_work import showing_node_progress
 from tools.nodes.node_process import load_node, serve
 from tools.restore.drill_place import awaited, interrupted_after
 from tools.restore.drill_steps import RestoreDiffers
@@ -31,7 +32,7 @@ from watchword.profile import Profile
 
 NAME = "drill"
 KEK_VARIABLE = "WATCHWORD_DRILL_KEK"
-READY_S = 600.0
+READY_S = 600.0  # since the node last made progress
 POLL_S = 0.05
 END_S = 90.0
 LAST_WORDS_BYTES = 4096
@@ -71,7 +72,8 @@ class IsolatedNode:
                 start_new_session=True,  # Ctrl-C must reach only the drill, which then stops the node
                 umask=0o077,
             )
-        awaited(self._until_serving(credentials))
+        with showing_node_progress(self._directory):
+            awaited(self._until_serving(credentials))
 
     @property
     def _configuration(self) -> Path:
@@ -79,15 +81,15 @@ class IsolatedNode:
 
     async def _until_serving(self, credentials: Credentials) -> None:
         assert self._process is not None, "it was started"
-        deadline = time.monotonic() + READY_S
+        patience = Patience(self._directory, READY_S)
         async with self.client(credentials) as client:
             while not await _serves(client):
                 code = self._process.poll()
                 if code is not None:
                     self._process = None
                     raise RestoreDiffers(f"the restored node ended with exit code {code}: {self._last_line}")
-                if time.monotonic() > deadline:
-                    raise RestoreDiffers(f"the restored node did not serve within {READY_S:.0f} s: {self._last_line}")
+                if patience.has_run_out():
+                    raise RestoreDiffers(f"the restored node made no progress for {READY_S:.0f} s: {self._last_line}")
                 await asyncio.sleep(POLL_S)
 
     @property
@@ -129,7 +131,7 @@ def main(parent: int, configuration: str) -> int:
     if os.getppid() != parent:
         return 1  # the drill has already exited
     load_node()
-    return serve(Path(configuration))
+    return serve(Path(configuration), is_temporary=True)
 
 
 if __name__ == "__main__":

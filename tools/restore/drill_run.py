@@ -3,9 +3,9 @@
 | why the drill stops | what remains |
 |---|---|
 | a failed step, or a signal | nothing: the node is stopped, and the directory removed |
-| `kill -9` | the directory, which only its user can read; the next drill removes it |
+| `kill -9`, or storage that hangs | the directory, which only its user can read; the next drill removes it |
 
-Each step that loads the users lets go of them at its end, so that they are never in memory twice.
+The drill loads the users once, and releases them before it starts the node, so that they are never in memory twice.
 """
 
 from __future__ import annotations
@@ -15,10 +15,11 @@ import os
 import shutil
 import time
 from dataclasses import dataclass
+from itertools import chain, repeat
 from pathlib import Path
 from typing import Any
 
-from cluster.node.backup.file_check import check_backup
+from cluster.node.backup.file_check import check_state
 from cluster.node.clock import system_wall_ms
 from cluster.node.directory import DATA_FILE
 from cluster.node.interpreter import release_memory
@@ -29,9 +30,10 @@ from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import Position, State
 from cluster.state.core import digest
 from cluster.state.core.records import SCHEMA_VERSION
-from cluster.state.core.store import LARGE_IN_ORDER, OF_A_USER, TABLES
+from cluster.state.core.requests import CLIENTS, REQUESTS
+from cluster.state.core.store import LARGE_IN_ORDER, OF_A_USER
 from cluster.state.tokens.records import PASSKEYS, TOKENS
-from datastore.datafile import DataFileSummary, Identity, state_digest
+from datastore.datafile import paced, read_data_file, state_digest
 from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys, RecoveryKey, recipient_text
 from tools.backup import creation
@@ -40,7 +42,9 @@ from tools.backup.receiving import target_of
 from tools.cluster.view import hashed_digest
 from tools.install import kit_offsite
 from tools.install.kit_file import Kit
+from tools.long_work import exiting_if_stalled
 from tools.output import ExitCode, is_terminal
+from tools.progress import Progress
 from tools.restore import drill_stored, memory
 from tools.restore.drill_canary import node_credentials, operator_at, sign_in
 from tools.restore.drill_node import IsolatedNode, new_node
@@ -103,23 +107,14 @@ class Findings:
     digest_equal: bool | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class Restored:
-    """What a restore has read and made. The digests are those of all records."""
-
-    source: Position
-    source_digest: bytes
-    identity: Identity
-    digest: bytes
-    has_site: bool
-
-
 def drill_command(session: Session, asked: Asked) -> ExitCode:
     names = [VERIFY, RESTORE, COMPARE, START, SIGN_IN, TEAR_DOWN]
     asks_cluster = asked.is_stored or asked.source is None
     steps = Steps([BACKUP, *names] if asks_cluster else names, time.monotonic, lambda name: _announce(name, session))
     findings = Findings()
-    with ended_in_order(), new_place() as place:
+    # Another program fetches the off-site copies, with its own timeouts.
+    limit = exiting_if_stalled(session.output) if asked.offsite_kit is None else contextlib.nullcontext()
+    with limit, ended_in_order(), new_place() as place:
         _run_steps(session, asked, place, steps, findings)
     document = document_of(steps, findings)
     if asks_cluster:
@@ -180,11 +175,10 @@ def _restore_and_sign_in(drill: Drill, steps: Steps, findings: Findings) -> None
     as_of_ms = steps.run(VERIFY, lambda: drill.verify(began_ms))
     findings.recovery_point_s = max(0, system_wall_ms() - as_of_ms) / 1000
     began = time.monotonic()
-    restored = steps.run(RESTORE, drill.restore)
-    if restored.has_site:
+    if steps.run(RESTORE, drill.restore):
         steps.add_before_last(SITE)
     findings.digest_equal = False
-    rest = steps.run(COMPARE, lambda: drill.compare(restored))
+    rest = steps.run(COMPARE, drill.compare)
     findings.digest_equal = True
     steps.run(START, lambda: drill.start(rest))
     steps.run(SIGN_IN, lambda: drill.sign_in(rest))
@@ -202,9 +196,10 @@ class Drill:
         self._place = place
         self._backup = asked.source
         self._isolated: IsolatedNode | None = None
-        self._recovered: Recovered | None = None  # until it is restored
+        self._recovered: Recovered | None = None  # until it is compared
+        self._restored: State | None = None  # likewise
         self._verified: tuple[Position, bytes] | None = None  # of a single file, with the digest of its records
-        self._reported: bytes | None = None  # the digest that the node reported with the backup
+        self._reported: tuple[str, int, str] | None = None  # with a new backup: its cluster, log index and digest
         self._stored: drill_stored.Stored | None = None
 
     def take_backup(self) -> None:
@@ -214,7 +209,8 @@ class Drill:
                 return
         (self._place / "backup").mkdir(mode=0o700)
         document = awaited(self._take_backup())
-        self._backup, self._reported = Path(document["file"]), bytes.fromhex(document["digest"])
+        self._backup = Path(document["file"])
+        self._reported = document["cluster_id"], document["index"], document["digest"]
 
     def _find_stored(self) -> drill_stored.Stored | None:
         """None if the site has no folder for backups."""
@@ -242,8 +238,9 @@ class Drill:
         recipients = [recipient_text(key.recipient) for key in keys.keys if isinstance(key, RecoveryKey)]
         async with self._session.client(endpoint=self._asked.endpoint) as client:
             target = target_of(str(self._place / "backup"))
+            await creation.check_keys(client, keys)  # the next step opens the backup
             return await creation.create(
-                client, target, recipients, keys, lambda size: memory.check(size, self._session.output)
+                client, target, recipients, None, lambda size: memory.check(size, self._session.output)
             )
 
     def verify(self, began_ms: int) -> int:
@@ -251,12 +248,11 @@ class Drill:
         request, stored = Request(self._backup, self._asked.keys), self._stored
         if stored is not None:
             request = Request(stored.folder, self._asked.keys, Wanted(choice=drill_stored.running(stored.incarnation)))
-        release_memory()
         self._recovered = drill_stored.drilled(request, self._session.output, began_ms, stored.index if stored else 0)
         state, summary = self._recovered.state, self._recovered.summary
         if summary is None:
             return state.position.stamp_ms
-        if self._reported is not None and summary.digest != self._reported:
+        if self._reported not in {None, (summary.identity.cluster_id, summary.position.index, summary.digest.hex())}:
             raise RestoreDiffers("the backup differs from what the node reported")
         # A backup with an older schema is converted while it is read, after its own digest was checked.
         records = summary.digest if summary.schema == SCHEMA_VERSION else state_digest(state.records())
@@ -265,40 +261,44 @@ class Drill:
         # Changes made during a new backup may be missing from it, so measure from its start.
         return summary.created_ms if self._reported is None else began_ms
 
-    def restore(self) -> Restored:
-        recovered, self._recovered = self._recovered, None
-        assert recovered is not None, "it was verified"
+    def restore(self) -> bool:
+        """Returns whether the restored state has a site file."""
+        assert self._recovered is not None, "it was verified"
         self._isolated = IsolatedNode(self._place / "node", new_node(), self._place / "output")
-        made = restore(RealFiles(), recovered, self._isolated.plan, os.urandom, system_wall_ms())
-        source, state = recovered.state, made.state
-        source_digest = state_digest(source.records()) if self._verified else b""
-        return Restored(source.position, source_digest, made.identity, state_digest(state.records()), has_site(state))
+        with Progress("data") as progress:
+            plan, now_ms = self._isolated.plan, system_wall_ms()
+            self._restored = restore(RealFiles(), self._recovered, plan, os.urandom, now_ms, progress.part).state
+        return has_site(self._restored)
 
-    def compare(self, restored: Restored) -> State:
+    def compare(self) -> State:
         """Compare the source with the restored state, the new node's data file and, if possible, the live nodes.
 
-        Returns the state in that file, without its users.
+        Returns the restored state without its users.
         """
         assert self._isolated is not None, "it was restored"
+        assert self._recovered is not None, "it was verified"
+        assert self._restored is not None, "it was restored"
+        source, restored, plan = self._recovered.state, self._restored, self._isolated.plan
+        self._recovered = self._restored = None
         # An archive is compared with its digests while it is read.
-        if self._verified is not None and self._verified != (restored.source, restored.source_digest):
+        if self._verified is not None and self._verified != (source.position, state_digest(source.records())):
             raise RestoreDiffers(f"the restored data differs from the source at entry {self._verified[0].index}")
-        release_memory()
-        plan = self._isolated.plan
-        written = check_backup(RealFiles(), str(plan.directory / DATA_FILE), OpeningKeys((plan.kek,)))
-        _goes_on_from(restored, written.summary)
+        path = str(plan.directory / DATA_FILE)
+        with Progress("data") as progress:
+            check_state(restored, path, progress.part)
+            _check_data_file(path, OpeningKeys((plan.kek,)), source.position, restored, progress)
         if self._reported is not None or self._stored is not None:
-            awaited(self._compare_with_nodes(restored))
-        return _without_users(written.state)
+            awaited(self._compare_with_nodes(restored.identity.cluster_id, source.position))
+        return _without_users(restored)
 
-    async def _compare_with_nodes(self, restored: Restored) -> None:
+    async def _compare_with_nodes(self, cluster_id: str, at: Position) -> None:
         """Compare the backup's digest with that of each live node that reports a digest for the same log index."""
         async with self._session.client() as client:
             answers = await client.get_statuses()
         for endpoint, answer in answers.items():
-            if isinstance(answer, WatchwordError) or answer.cluster_id != restored.identity.cluster_id:
+            if isinstance(answer, WatchwordError) or answer.cluster_id != cluster_id:
                 continue
-            node, at = answer.node, restored.source
+            node = answer.node
             differs = hashed_digest(node) != digest.hash_to_show(at.running_digest)
             if node.HasField("digest_index") and node.digest_index == at.index and differs:
                 raise RestoreDiffers(f"the data of {endpoint} at entry {at.index} differs from the backup")
@@ -321,22 +321,27 @@ class Drill:
             shutil.rmtree(self._place)
 
 
-def _goes_on_from(restored: Restored, written: DataFileSummary) -> None:
-    """Check that the new node's data file continues from the source's last entry, with the new incarnation."""
-    source, identity, found = restored.source, restored.identity, written.position
+def _check_data_file(path: str, keys: OpeningKeys, source: Position, restored: State, progress: Progress) -> None:
+    """Check that the new node's data file continues from the source's last entry, and has the restored records.
+
+    The sum of the records' hashes doesn't depend on their order, so the state is not sorted a second time.
+    """
+    identity, snapshot = restored.identity, restored.snapshot()
     running = digest.reincarnated(source.running_digest, identity.incarnation_counter, identity.incarnation_id)
-    if (found.index, found.term, found.running_digest) != (source.index, source.term, running):
-        raise RestoreDiffers(f"the restored node does not continue from entry {source.index} of the source")
-    if written.digest != restored.digest:
+    with read_data_file(RealFiles(), path, keys, None) as reader:
+        found = reader.position
+        if (found.index, found.term, found.running_digest) != (source.index, source.term, running):
+            raise RestoreDiffers(f"the restored node does not continue from entry {source.index} of the source")
+        stored = sum(map(hash, paced(reader.records(), lambda: progress.part(*reader.progress, "comparing"))))
+    pieces = (zip(repeat(name), each, each.values()) for name, table in snapshot.tables.items() for each in table)
+    if stored != sum(map(hash, chain(*pieces, snapshot.records_in((REQUESTS, CLIENTS))))):
         raise RestoreDiffers("the restored node's data file differs from the restored data")
 
 
 def _without_users(state: State) -> State:
     """The settings, the rules, the clients and the site, which the later steps read beside the running node."""
     large = {*OF_A_USER, *LARGE_IN_ORDER, TOKENS, PASSKEYS, APP_DEVICES}
-    tables = (each for each in TABLES.values() if each not in large)
-    records = ((each.name, *item) for each in tables for piece in state.pieces(each) for item in piece.items())
-    return State.load(state.position, records)
+    return state.copy(replaced={REQUESTS, CLIENTS, *(each.name for each in large)})
 
 
 def document_of(steps: Steps, findings: Findings) -> dict[str, Any]:

@@ -24,7 +24,6 @@ MIB: Final = 1 << 20
 # After its own start, a drill grew by 57, 122 and 353 MiB for backups of 0, 23 and 117 MiB. These add a margin.
 FIXED_BYTES: Final = 80 * MIB
 PER_BACKUP_BYTE: Final = 2.75
-DATA_FILES: Final = 2  # of the restored node
 
 
 class TooLittleMemory(FailedPrecondition):
@@ -56,7 +55,7 @@ _CONTROLLERS: Final = (
 
 
 def needed_bytes(backup_bytes: int, *, has_files_in_memory: bool) -> int:
-    return FIXED_BYTES + round(backup_bytes * (PER_BACKUP_BYTE + DATA_FILES * has_files_in_memory))
+    return FIXED_BYTES + round(backup_bytes * (PER_BACKUP_BYTE + 1 if has_files_in_memory else PER_BACKUP_BYTE))
 
 
 def available_bytes(root: Path = Path("/")) -> int | None:

@@ -15,10 +15,8 @@ from agent.machine.ownership import hand_over
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import load_configuration
 from cluster.node.restore.plan import Plan
-from cluster.node.restore.restored_node import write_restored
 from cluster.state.core.names import Address
 from cluster.state.members import reads as member_reads
-from datastore.files import RealFiles
 from datastore.keys import key_text, new_kek
 from datastore.private_files import replace_file
 from tools.install import kits, nodes, starting
@@ -120,13 +118,12 @@ def _restore(host: Host, asked: RestoreArguments, output: Output) -> _Begun:
     made, document = steps.restored(prepared, plan, output, now_ms)
     lines = [*summary_of(document, recovered), *([checked.line()] if checked else []), NOT_FENCED]
     begun = _Begun(_arguments(asked), document | {"old_site": checked and checked.document()}, lines)
-    output.note("Writing the node's files.")
     host.begin(_command(asked))
     replace_file(host.unfinished_details, json.dumps(asdict(begun)).encode())
     if asked.after_break_in:
         break_in.keep_report(host, recovered.state, now_ms)
     sealing.store(host, key_text(plan.kek).encode())
-    write_restored(RealFiles(), plan, made, os.urandom, now_ms)
+    steps.write_node(plan, made, output, now_ms)
     begun.lines += [break_in.NO_TRAIL] if asked.after_break_in else carry_over(host.node, asked.source, made.state)
     return begun
 

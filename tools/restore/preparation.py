@@ -28,6 +28,7 @@ from datastore.backup_files import BackupFiles
 from datastore.folder_owner import is_folder
 from datastore.recipients import OpeningKeys
 from tools.install.kits import CLIENT_PREFIX
+from tools.long_work import exiting_if_stalled
 from tools.output import Output
 from tools.progress import Progress
 from tools.restore import from_offsite, memory, recovery_key_files, site_folder
@@ -89,7 +90,8 @@ class Source:
 def prepare(request: Request, purpose: Purpose, output: Output, now_ms: int) -> Prepared:
     """Read the source and judge it. Changes nothing. Raises NodeError, DatastoreError and WatchwordError."""
     until, choice = request.wanted.until, replace(request.wanted.choice, now_ms=now_ms)
-    with opened(replace(request, wanted=replace(request.wanted, choice=choice)), output) as source:
+    dated = replace(request, wanted=replace(request.wanted, choice=choice))
+    with opened(dated, output) as source, exiting_if_stalled(output):
         if purpose in {Purpose.DRY_RUN, Purpose.DRILL}:  # these run beside a node
             has_later_state = purpose is Purpose.DRY_RUN and (until != EVERYTHING or not is_folder(source.path))
             size = memory.backup_bytes(source.path, source.choice, until) * (1 + has_later_state)
@@ -143,9 +145,9 @@ def opened(request: Request, output: Output) -> Iterator[Source]:
 
 def read(source: Source, request: Request) -> Recovered:
     """The state at the request's target, which is that of the keys' cluster."""
-    with Progress("reading") as progress:
+    with Progress("data") as progress:
         files, until = source.files, request.wanted.until
-        recovered = recover_source(files, source.path, source.keys, until, progress.count, source.choice)
+        recovered = recover_source(files, source.path, source.keys, until, progress.part, source.choice)
     if source.fetched is not None:
         recovered = _with_fetched(recovered, source.fetched)
     _check_authority(recovered.state, recovered.file, request.keys)

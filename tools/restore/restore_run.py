@@ -15,7 +15,7 @@ from cluster.node.clock import system_wall_ms
 from cluster.node.errors import DataRefusedError, NewerDataError, NodeError
 from cluster.node.restore.checks import check_free
 from cluster.node.restore.plan import Plan
-from cluster.node.restore.restored_node import KEK_FILE, write_restored
+from cluster.node.restore.restored_node import KEK_FILE
 from cluster.node.restore.state_copy import Recovered
 from cluster.state.members import reads as member_reads
 from datastore.errors import DatastoreError, NewerFormat, UnusableKey, WrongKey
@@ -159,9 +159,8 @@ def _restore(session: Session, asked: RestoreArguments) -> int:
     made, document = steps.restored(prepared, plan, session.output, now_ms)
     if asked.dry_run:
         return steps.end_dry_run(prepared, document, session.output)
-    session.output.note("Writing the node's files.")
     with _written(kek, asked.write_kek):
-        write_restored(RealFiles(), plan, made, os.urandom, now_ms)
+        steps.write_node(plan, made, session.output, now_ms)
     trails = carry_over(directory, asked.source, made.state)
     hand_over(directory, directory.parent)
     lines = lines_of(document, recovered, plan, with_recovery_key=asked.recovery_key is not None)

@@ -5,10 +5,13 @@ from typing import Any
 
 from cluster.node.restore.histories import Choice
 from cluster.node.restore.plan import Plan
-from cluster.node.restore.restored_node import Restoration, restored_in_memory
+from cluster.node.restore.restored_node import Restoration, restored_in_memory, write_restored
 from cluster.node.storage.replay import Until
 from cluster.state.restored_state import Options
+from datastore.files import RealFiles
+from tools.long_work import exiting_if_stalled
 from tools.output import Output
+from tools.progress import Progress
 from tools.restore import report
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.fetching import Wanted
@@ -33,6 +36,12 @@ def restored(prepared: Prepared, plan: Plan, output: Output, now_ms: int) -> tup
     made = restored_in_memory(prepared.recovered, plan, os.urandom, now_ms)
     document = report.document_of(prepared.recovered, plan, made, now_ms)
     return made, document | {"warnings": [*prepared.warnings], "dry_run": False}
+
+
+def write_node(plan: Plan, made: Restoration, output: Output, now_ms: int) -> None:
+    output.note("Writing the node's files.")
+    with exiting_if_stalled(output), Progress("data") as progress:
+        write_restored(RealFiles(), plan, made, os.urandom, now_ms, progress.part)
 
 
 def end_dry_run(prepared: Prepared, document: dict[str, Any], output: Output) -> int:

@@ -21,9 +21,7 @@ from agent.machine.ownership import hand_over
 from agent.trial import machine
 from cluster.node.clock import system_wall_ms
 from cluster.node.restore.plan import Plan
-from cluster.node.restore.restored_node import write_restored
 from cluster.state.members.records import Trial
-from datastore.files import RealFiles
 from datastore.keys import key_text, new_kek
 from frontends.addresses import parse_network
 from frontends.errors import ConfigurationError
@@ -59,12 +57,11 @@ def rehearse(session: Session, asked: RestoreArguments, kit_file: Path) -> int:
         )
         now_ms = system_wall_ms()
         made, document = steps.restored(prepared, plan, output, now_ms)
-        output.note("Writing the node's files.")
         host.begin(COMMAND)
         sealing.store(host, key_text(plan.kek).encode())
         machine.mark(host)
         try:
-            write_restored(RealFiles(), plan, made, os.urandom, now_ms)
+            steps.write_node(plan, made, output, now_ms)
         except BaseException:
             machine.erase(host)
             raise

@@ -5,10 +5,8 @@ from __future__ import annotations
 import asyncio
 import math
 import os
-import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from structlog.typing import FilteringBoundLogger
@@ -41,7 +39,6 @@ if TYPE_CHECKING:
     from cluster.node.consensus.consensus import Consensus
 
 TICK_S: Final = 0.25
-PAUSE_S: Final = 0.001
 BEHIND: Final = "archive_behind"  # a problem in `watchword status`
 IGNORED: Final = "recipients_ignored"  # likewise
 BEHIND_S: Final = 30.0
@@ -168,7 +165,7 @@ class AutomaticBackups:
             return replace(consensus.keys, recipients=self._node_log.recipients)
 
         def pause() -> None:
-            time.sleep(PAUSE_S)
+            consensus.pace.pause()
             self._backup_work.progressed()
 
         self._workers = [*map(WorkerThread, ("archive", "backups", "sharing", "inventory"))]
@@ -195,7 +192,7 @@ class AutomaticBackups:
             interval_s=options.archive_interval_s,
             monotonic=self._monotonic,
             log=log,
-            pause=partial(time.sleep, PAUSE_S),
+            pause=consensus.pace.pause,
         )
         self._schedule = BackupSchedule(
             directory,
@@ -223,7 +220,7 @@ class AutomaticBackups:
         work, opened = SingleTaskWorker(self._workers[3], self._monotonic), self._consensus.opened
 
         def pause() -> None:
-            time.sleep(PAUSE_S)
+            self._consensus.pace.pause()
             work.progressed()
 
         return PeriodWatch(

@@ -9,7 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.node.errors import DataRefusedError
-from cluster.node.storage.state_file import OnRecords, load_data_file
+from cluster.node.progress import OnProgress, no_progress
+from cluster.node.storage.state_file import load_data_file
 from cluster.state.apply import State
 from cluster.state.invariants import violations
 from cluster.state.tokens.records import TOKENS
@@ -35,8 +36,8 @@ class CheckedBackup:
         return self.state.count(TOKENS)
 
 
-def check_backup(files: Files, path: str, keys: Opens, on_records: OnRecords = lambda _count: None) -> CheckedBackup:
-    """The backup at `path`, of any cluster. `on_records` is called from time to time with the number of records read.
+def check_backup(files: Files, path: str, keys: Opens, on_progress: OnProgress = no_progress) -> CheckedBackup:
+    """The backup at `path`, of any cluster.
 
     Raises:
         DatastoreError: the file is missing, truncated, damaged, newer, or sealed under another key.
@@ -44,8 +45,13 @@ def check_backup(files: Files, path: str, keys: Opens, on_records: OnRecords = l
         DataRefusedError: the records are not a valid state.
     """
     files.forget_cached(path)
-    state, _, reader = load_data_file(files, path, keys, None, on_records=on_records)
-    violation = next(violations(state), None)
+    state, _, reader = load_data_file(files, path, keys, None, on_progress=on_progress)
+    check_state(state, path, on_progress)
+    return CheckedBackup(state, reader.summary)
+
+
+def check_state(state: State, path: str, on_progress: OnProgress) -> None:
+    """Raises DataRefusedError if the state of the file at `path` violates an invariant."""
+    violation = next(violations(state, lambda done, total: on_progress(done, total, "checking")), None)
     if violation is not None:
         raise DataRefusedError(f"{path}: its state is invalid: {violation}; use another copy")
-    return CheckedBackup(state, reader.summary)

@@ -95,7 +95,7 @@ class Inventory:
                     self._pause()
         except WrongKey:
             record = read_record(self._files, path)
-            return header if record is None or record.sha256 == sha256_of(self._files, path) else None
+            return header if record is None or record.sha256 == sha256_of(self._files, path, self._pause) else None
         except (Damaged, NewerFormat):
             return None
         return header

@@ -11,7 +11,6 @@ from __future__ import annotations
 import asyncio
 import os
 import shutil
-import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -24,13 +23,14 @@ from cluster.node.backup.directory import CLOCK_DIFFERENCE_MS_MAX
 from cluster.node.backup.token_export import KIND, SCHEMA, TokenExport
 from cluster.node.consensus.consensus import Consensus
 from cluster.node.offload import WorkerThread, run_in
-from cluster.node.storage.state_file import PAUSE_S, write_snapshot
+from cluster.node.progress import OnProgress, no_progress
+from cluster.node.storage.state_file import write_snapshot
 from cluster.services import limits
 from cluster.services.members.backup_source import BackupFailed, BackupView, NoRecipient, NoRoom, TooManyBackups
 from cluster.state.apply import Snapshot
 from cluster.state.core.copy_on_write import Frozen
 from cluster.state.core.records import SCHEMA_VERSION
-from datastore.datafile import RECORDS_PER_PAUSE
+from datastore.datafile import Pause, no_pause
 from datastore.errors import DatastoreError, UnusableKey
 from datastore.files import File, Files, RealFiles
 from datastore.generations import Generations
@@ -44,6 +44,7 @@ T = TypeVar("T")
 
 NAME_BYTES: Final = 8
 RESERVE_BYTES: Final = 64 << 20  # stays free for the journal
+STALLED_S: Final = 300.0  # a backup has no deadline, but fails after this time without progress
 
 
 class _Abandoned(Exception):
@@ -75,6 +76,7 @@ def backups_of(
         log=log,
         data_file_bytes=lambda: consensus.data_files.current.size_bytes,
         site_recipients=recipients,
+        pause=consensus.pace.pause,
     )
 
 
@@ -94,7 +96,7 @@ class OnDemandBackups:
         data_file_bytes: Callable[[], int] = lambda: 0,
         site_recipients: Callable[[], Sequence[str]] = tuple,
         free: Callable[[str], int] = free_bytes,
-        pause: Callable[[float], None] = time.sleep,
+        pause: Pause = no_pause,
     ) -> None:
         """`data_file_bytes` is the size of the current data file, from which a backup's size is estimated."""
         self._files = files
@@ -155,8 +157,14 @@ class OnDemandBackups:
         for job in tuple(self._jobs):
             job.close()
 
-    def write(self, snapshot: Snapshot, recipients: tuple[Recipient, ...], count: Callable[[], None]) -> FinishedBackup:
-        """Runs in a worker thread. `count` is called as in `write_snapshot`."""
+    def write(
+        self,
+        snapshot: Snapshot,
+        recipients: tuple[Recipient, ...],
+        on_step: Pause,
+        on_progress: OnProgress = no_progress,
+    ) -> FinishedBackup:
+        """Runs in a worker thread. `on_step` is called after each slice of work, and may raise an error."""
         ring, at = self._keys(), snapshot.position
         keys = replace(ring, active=new_data_key(self._random, ring.active.number), recipients=recipients)
         path = self._generations.temporary_path(f"backup-{self._random(NAME_BYTES).hex()}")
@@ -165,13 +173,14 @@ class OnDemandBackups:
             created_ms = at.stamp_ms
 
         def pause() -> None:
-            self._pause(PAUSE_S)
+            self._pause()
+            on_step()
 
         summary = write_snapshot(
-            self._files, path, self._identity, keys, self._random, snapshot, created_ms, pause, count
+            self._files, path, self._identity, keys, self._random, snapshot, created_ms, pause, on_progress
         )
         try:
-            sha256, key_ids = bytes.fromhex(sha256_of(self._files, path)), header_of(self._files, path).kek_ids
+            sha256, key_ids = bytes.fromhex(sha256_of(self._files, path, pause)), header_of(self._files, path).kek_ids
             file = self._files.open(path, writable=False)
         finally:
             self._files.remove(path)  # the open handle stays readable
@@ -211,14 +220,15 @@ class BackupJob:
 
     def __init__(
         self,
-        write: Callable[[Callable[[], None]], FinishedBackup],
+        write: Callable[[Pause, OnProgress], FinishedBackup],
         record_count: int,
         log: FilteringBoundLogger,
         on_end: Callable[[BackupJob], None],
     ) -> None:
         self._log = log
         self._on_end = on_end
-        self._done, self._total = 0, record_count
+        self.progress = 0, record_count
+        self._stalled_s = 0.0
         self._closed = False
         self._file: File | None = None
         self._thread = WorkerThread("backup")
@@ -227,15 +237,18 @@ class BackupJob:
 
     # In the thread
 
-    def _write(self, write: Callable[[Callable[[], None]], FinishedBackup]) -> BackupView:
-        finished = write(self._count)
+    def _write(self, write: Callable[[Pause, OnProgress], FinishedBackup]) -> BackupView:
+        finished = write(self._note_step, self._note_progress)
         self._file = finished.file
         return finished.view
 
-    def _count(self) -> None:
+    def _note_step(self) -> None:
         if self._closed:
             raise _Abandoned
-        self._done += RECORDS_PER_PAUSE
+        self._stalled_s = 0.0
+
+    def _note_progress(self, done: int, total: int, _step: str) -> None:
+        self.progress = done, total
 
     def _close_file(self) -> None:
         if self._file is not None:
@@ -243,11 +256,11 @@ class BackupJob:
 
     # In the loop
 
-    @property
-    def progress(self) -> tuple[int, int]:
-        return min(self._done, self._total), self._total
-
     async def made(self, timeout_s: float) -> BackupView | None:
+        if self._stalled_s >= STALLED_S:
+            self._log.warning("backup_failed", reason=f"the disk has not answered for {STALLED_S:.0f} s")
+            raise BackupFailed
+        self._stalled_s += timeout_s
         done, _ = await asyncio.wait({self._view}, timeout=timeout_s)
         return await self._or_failure(self._view) if done else None
 
@@ -255,7 +268,8 @@ class BackupJob:
         if self._closed:
             raise BackupFailed
         assert self._file is not None, "a backup is read after it was made"
-        return await self._or_failure(run_in(self._thread, partial(self._file.read_at, offset, length)))
+        reading = run_in(self._thread, partial(self._file.read_at, offset, length))
+        return await self._or_failure(asyncio.wait_for(reading, STALLED_S))
 
     async def _or_failure(self, result: Awaitable[T]) -> T:
         try:
@@ -263,7 +277,7 @@ class BackupJob:
         except DatastoreError as error:
             self._log.warning("backup_failed", reason=str(error))
             raise BackupFailed from error
-        except _Abandoned as error:
+        except (_Abandoned, TimeoutError) as error:
             raise BackupFailed from error
 
     def close(self) -> None:

@@ -12,7 +12,6 @@ from functools import partial
 from typing import Final
 
 from cluster.node.offload import WorkerThread, run_in
-from cluster.node.storage.state_file import PAUSE_S
 from cluster.state.core.copy_on_write import Frozen
 from cluster.state.tokens.code_search import is_asked_for_codes
 from cluster.state.tokens.records import TOKENS, Token, TokenType
@@ -46,7 +45,7 @@ class TokenExport:
         tokens: Frozen,
         sealing: Sealing,
         recipients: tuple[Recipient, ...],
-        pause: Callable[[float], None],
+        pause: Callable[[], None],
     ) -> None:
         self.tokens = self.left_out = 0
         self.recipient_ids = tuple(recipient.id for recipient in recipients)
@@ -66,7 +65,7 @@ class TokenExport:
         yield sealing.header
         sealing.add(_line(COLUMNS))
         records = (packed for shard in tokens for packed in shard.values())
-        for packed in paced(records, lambda: self._pause(PAUSE_S)):
+        for packed in paced(records, self._pause):
             token = TOKENS.decode(packed)
             if not is_asked_for_codes(token):
                 self.left_out += 1

@@ -16,7 +16,6 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node.consensus.node_commands import ANSWER_S, NodeCommands
 from cluster.node.offload import Offload, SingleTaskWorker
-from cluster.node.storage.state_file import PAUSE_S
 from cluster.raft.status import EngineStatus
 from cluster.state.apply import Snapshot, State
 from cluster.state.members import comparisons
@@ -28,6 +27,7 @@ INTERVAL_S: Final = 1.0
 # each of these useless requests adds an entry to the log.
 ASK_AGAIN_S: Final = 60.0
 PAUSE_FACTOR: Final = 50  # so the thread takes about 2% of a core
+PAUSE_S_MIN: Final = 0.003
 PAUSE_S_MAX: Final = 0.1
 
 
@@ -37,7 +37,7 @@ def hash_of(snapshot: Snapshot) -> bytes:
 
     def pause() -> None:
         nonlocal resumed_s
-        time.sleep(min(PAUSE_S_MAX, max(PAUSE_S, PAUSE_FACTOR * (time.thread_time() - resumed_s))))
+        time.sleep(min(PAUSE_S_MAX, max(PAUSE_S_MIN, PAUSE_FACTOR * (time.thread_time() - resumed_s))))
         resumed_s = time.thread_time()
 
     return state_digest(comparisons.comparable(paced(snapshot.records(pause), pause)))

@@ -36,6 +36,8 @@ from cluster.node.consensus.proposer import Proposer, ProposerLimits
 from cluster.node.consensus.state_machine import StateMachineAdapter
 from cluster.node.consensus.versions import Versions
 from cluster.node.offload import WorkerThread
+from cluster.node.pace import Pace
+from cluster.node.progress import ProgressFile
 from cluster.node.storage.data_files import DataFiles
 from cluster.node.storage.opened_node import OpenedNode
 from cluster.raft.engine import Applied, Engine, Group, RaftSettings
@@ -95,7 +97,8 @@ class Consensus:
         self.failed = self._turn_due = self._more_to_forget = False
         self._timer: asyncio.TimerHandle | None = None
         self._sync_worker, self._file_worker = WorkerThread("sync"), WorkerThread("files")
-        self._hash_worker = WorkerThread("records")
+        self._hash_worker, self._transfer_worker = WorkerThread("records"), WorkerThread("transfers")
+        self.pace = Pace(clock.monotonic)
         self.proposer: Proposer[Result] = Proposer(
             limits=ProposerLimits(),
             pack=self._pack,
@@ -115,19 +118,7 @@ class Consensus:
         self.syncing = JournalSyncing(
             self.journal, self._sync_worker, self._synced, self.fail, observation.measures.sync_seconds.observe
         )
-        self.data_files = DataFiles(
-            files=files,
-            opened=opened,
-            worker=self._file_worker,
-            written=lambda: self.journal.written,
-            random=random.randbytes,
-            wall_ms=clock.wall_ms,
-            take_state=self._take_state,
-            on_published=self._data_file_published,
-            on_failure=self.fail,
-            log=log,
-            may_publish=lambda index: observation.events.wait_durable(index, EVENTS_DURABLE_S),
-        )
+        self.data_files = self._make_data_files(files, random)
         after = self.journal.between(opened.state.position.index, self.journal.last_index)
         unapplied = addresses_in(after, opened.state.vocabulary)
         self.links = self._make_links(tls, random, unapplied)
@@ -142,6 +133,24 @@ class Consensus:
 
     def _pack(self, commands: Sequence[bytes]) -> bytes:
         return self.state.group(commands)
+
+    def _make_data_files(self, files: Files, random: SystemRandom) -> DataFiles:
+        return DataFiles(
+            files=files,
+            opened=self.opened,
+            worker=self._file_worker,
+            transfers=self._transfer_worker,
+            pause=self.pace.pause,
+            progress=ProgressFile(self.opened.directory),
+            written=lambda: self.journal.written,
+            random=random.randbytes,
+            wall_ms=self.clock.wall_ms,
+            take_state=self._take_state,
+            on_published=self._data_file_published,
+            on_failure=self.fail,
+            log=self._log,
+            may_publish=lambda index: self.observation.events.wait_durable(index, EVENTS_DURABLE_S),
+        )
 
     def _make_links(
         self, tls: tuple[ssl.SSLContext, ssl.SSLContext], random: SystemRandom, unapplied: Mapping[str, PeerAddress]
@@ -274,15 +283,16 @@ class Consensus:
         self._on_failure(error)
 
     async def close(self) -> None:
-        """End links and timers, and finish the work of the worker threads."""
+        """End links and timers, sync the journal, and abandon an unfinished data file."""
         if self._timer is not None:
             self._timer.cancel()
         self.proposer.stop()
         await self.links.close()
         await self._drain_syncs()
         self.failed = True
-        self._sync_worker.close(wait=True)
-        self._file_worker.close(wait=True)
+        self.data_files.abandon()
+        for worker in (self._sync_worker, self._file_worker, self._transfer_worker):
+            worker.close(wait=True)
         self._hash_worker.close(wait=False)
         self.data_files.close()
         self.journal.close()
@@ -360,6 +370,8 @@ class Consensus:
     def _applied(self, index: int, stamp_ms: int, results: Sequence[Sequence[Result]]) -> None:
         self.observation.applied(index, stamp_ms, results, self.state)
         self._comparisons.applied()
+        if self.state.signed_in_ms >= stamp_ms:
+            self.pace.note_sign_in()
 
     def _synced(self) -> None:
         self._guarded(self.engine.synced)
@@ -413,8 +425,9 @@ class Consensus:
         return begun
 
     async def written_out(self) -> None:
-        """Wait until no data file is being written."""
-        while self.data_files.busy and not self.failed:  # noqa: ASYNC110 - once, at the end
+        """Finish the data file that is being written, if there is one, at full speed."""
+        self.data_files.hurry()
+        while self.data_files.busy and not self.failed:  # noqa: ASYNC110 - only for a stop or a repair
             await asyncio.sleep(0.005)
 
     def _data_file_published(self, oldest_index: int) -> None:

@@ -8,6 +8,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 
 from cluster.node.errors import DataRefusedError, DirectoryError, NodeError
+from cluster.node.progress import OnProgress, no_progress
 from cluster.node.restore import renamed
 from cluster.node.restore.histories import NO_CHOICE, Choice, History, Undecided, in_order, is_rival, moment, of_cluster
 from cluster.node.restore.state_copy import (
@@ -15,14 +16,11 @@ from cluster.node.restore.state_copy import (
     AfterMomentError,
     Recovered,
     StateCopy,
-    ignore,
     note_later_use,
     read_copy,
 )
 from cluster.node.restore.survey import survey
 from cluster.node.storage.replay import EVERYTHING, OnEntry, Until, replay
-from cluster.node.storage.state_file import OnRecords
-from cluster.state.apply import State
 from cluster.state.codes_used_later import LaterUse
 from datastore.archive import ArchiveReader, read_archive
 from datastore.archive_directory import ArchiveFile, BackupFile, Holding, Listing, list_directory, reach, read_entries
@@ -51,7 +49,7 @@ def from_archive(
     directory: str,
     keys: Opens,
     until: Until = EVERYTHING,
-    on_records: OnRecords = ignore,
+    on_progress: OnProgress = no_progress,
     choice: Choice = NO_CHOICE,
 ) -> Recovered:
     """Recovers the state at the recovery target from a directory of backups and archive files.
@@ -64,7 +62,7 @@ def from_archive(
     Raises as `recover_source`.
     """
     try:
-        return _from_chosen(files, directory, keys, until, on_records, choice)
+        return _from_chosen(files, directory, keys, until, on_progress, choice)
     except Undecided as error:
         if error.needs_key:
             raise WrongKey(directory, (), keys.ids, f"{directory}: {error}") from error
@@ -72,7 +70,7 @@ def from_archive(
 
 
 def _from_chosen(
-    files: Files, directory: str, keys: Opens, until: Until, on_records: OnRecords, choice: Choice
+    files: Files, directory: str, keys: Opens, until: Until, on_progress: OnProgress, choice: Choice
 ) -> Recovered:
     listing = list_directory(files, directory)
     holdings, problems = histories_in(files, listing, keys, choice)
@@ -85,7 +83,7 @@ def _from_chosen(
             problems.append(f"{_first_file(holding)} is of incarnation {history.counter}, which has no backup")
         for backup in reversed(holding.backups):
             try:
-                copy = _read_backup(files, backup, keys, until, on_records)
+                copy = _read_backup(files, backup, keys, until, on_progress)
             except AfterMomentError:
                 unread = (0, 0, "")  # newer backups were made after the target too
                 problems.append(f"{os.path.basename(backup.path)}{_AFTER_MOMENT}")
@@ -97,7 +95,8 @@ def _from_chosen(
                     unread = max(unread, (holding.incarnation_counter, backup.index, problems[-1]))
                 continue
             with _naming(passed_over):
-                problems += apply_archives(files, holding, copy, keys, directory, until)
+                on_entry = _count_entries(holding, copy, on_progress)
+                problems += apply_archives(files, holding, copy, keys, directory, until, on_entry)
             if until.index is None:
                 _check_not_behind(holding, copy, unread)
             later = _LaterReader(files, keys, directory, problems)
@@ -113,6 +112,12 @@ def _from_chosen(
     if wrong_key is not None:
         raise wrong_key
     raise no_good_backup(holdings, directory, until, problems)
+
+
+def _count_entries(holding: Holding, copy: StateCopy, on_progress: OnProgress) -> OnEntry:
+    first = copy.state.position.index
+    total = holding.reach(first) - first
+    return lambda state, _stamp_ms, _results: on_progress(state.position.index - first, total, "replaying")
 
 
 @contextmanager
@@ -255,7 +260,7 @@ class _LaterReader:
         latest = self.use.state
         for backup in reversed(holding.backups):
             try:
-                newer = read_copy(self.files, backup.path, self.keys, EVERYTHING, ignore)
+                newer = read_copy(self.files, backup.path, self.keys, EVERYTHING)
             except NotFound:
                 raise
             except (DatastoreError, NodeError) as error:
@@ -274,10 +279,10 @@ class _LaterReader:
         return note_later_use(copy, self.use, apply_rest, self.problems)
 
 
-def _read_backup(files: Files, backup: BackupFile, keys: Opens, until: Until, on_records: OnRecords) -> StateCopy:
+def _read_backup(files: Files, backup: BackupFile, keys: Opens, until: Until, on_progress: OnProgress) -> StateCopy:
     if until.index is not None and backup.index > until.index:
         raise AfterMomentError
-    return read_copy(files, backup.path, keys, until, on_records)
+    return read_copy(files, backup.path, keys, until, on_progress)
 
 
 def apply_archives(
@@ -341,8 +346,7 @@ def _possibly_forged(files: Files, holding: Holding, copy: StateCopy, keys: Open
     path = next((each.path for each in used if not _opens(files, each, OpeningKeys(keys.keks), copy)), "")
     for each in used if path else ():
         with suppress(DatastoreError, NodeError), read_archive(files, each.path, keys, copy.identity) as reader:
-            snapshot = copy.state.snapshot()
-            replay(state := State.load(snapshot.position, snapshot.records()), reader.entries(), each.path)
+            replay(state := copy.state.copy(), reader.entries(), each.path)
             if state.running_digest == reader.summary.running_digest:
                 return ""
     return path

@@ -17,7 +17,7 @@ from cluster.node.errors import DataRefusedError, DirectoryError
 from cluster.node.restore.archive_source import apply_archives, from_archive
 from cluster.node.restore.damage import describe_damage
 from cluster.node.restore.histories import Choice
-from cluster.node.restore.state_copy import StateCopy, ignore, read_copy
+from cluster.node.restore.state_copy import StateCopy, read_copy
 from cluster.node.storage.replay import EVERYTHING
 from datastore.archive import verify_archive
 from datastore.archive_directory import ArchiveFile, Gap, Holding, bridged_at, find_gaps, list_directory, read_entries
@@ -178,7 +178,7 @@ class _Incarnation:
         for backup in self._holding.backups:
             self._count()
             try:
-                newest = read_copy(self._files, backup.path, self._keys, EVERYTHING, ignore)
+                newest = read_copy(self._files, backup.path, self._keys, EVERYTHING)
             except NotFound:
                 continue  # a node has pruned it meanwhile
             except WrongKey as error:

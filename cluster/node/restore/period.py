@@ -11,7 +11,7 @@ from typing import Final, Generic, Protocol, TypeVar
 from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError, NodeError
 from cluster.node.restore.archive_source import applied_archives, apply_archives, histories_in, no_good_backup
 from cluster.node.restore.histories import Choice, History, Undecided, is_rival, named
-from cluster.node.restore.state_copy import StateCopy, ignore, read_copy
+from cluster.node.restore.state_copy import StateCopy, read_copy
 from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.apply import State
 from cluster.state.core.results import Result
@@ -132,7 +132,7 @@ class PeriodReplay(Generic[ObserverT]):
 
     def _loaded(self, backup: BackupFile, found: Replayed[ObserverT]) -> StateCopy | None:
         try:
-            copy = read_copy(self.files, backup.path, self.keys, EVERYTHING, ignore)
+            copy = read_copy(self.files, backup.path, self.keys, EVERYTHING)
             self.check(copy)
         except (NodeError, DatastoreError) as error:
             found.problems.append(error.problem)

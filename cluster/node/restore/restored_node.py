@@ -21,6 +21,8 @@ from cluster.node import bootstrap
 from cluster.node.certificates.key_file import sealed_key
 from cluster.node.certificates.x509 import Credential, issue_client, issue_node, node_identity
 from cluster.node.errors import ClockError
+from cluster.node.interpreter import without_collections
+from cluster.node.progress import OnProgress, no_progress
 from cluster.node.restore.checks import check_free, check_restore
 from cluster.node.restore.plan import Plan
 from cluster.node.restore.state_copy import Recovered
@@ -58,13 +60,16 @@ class Restoration:
     with_former_keys: State | None = None
 
 
-def restore(files: Files, recovered: Recovered, plan: Plan, random: Random, now_ms: int) -> Restoration:
+def restore(
+    files: Files, recovered: Recovered, plan: Plan, random: Random, now_ms: int, on_progress: OnProgress = no_progress
+) -> Restoration:
     """Creates the node. If NodeError or DatastoreError is raised, the directory holds no node."""
     made = restored_in_memory(recovered, plan, random, now_ms)
-    write_restored(files, plan, made, random, now_ms)
+    write_restored(files, plan, made, random, now_ms, on_progress)
     return made
 
 
+@without_collections()
 def restored_in_memory(recovered: Recovered, plan: Plan, random: Random, now_ms: int) -> Restoration:
     """The first half of `restore`, with all its checks of the data. A dry run ends after it. Raises NodeError."""
     check_restore(recovered, plan, now_ms)
@@ -106,14 +111,19 @@ def begin_incarnation(
     return Restoration(identity, member_id, state, closed)
 
 
-def write_restored(files: Files, plan: Plan, made: Restoration, random: Random, now_ms: int) -> None:
+def write_restored(
+    files: Files, plan: Plan, made: Restoration, random: Random, now_ms: int, on_progress: OnProgress = no_progress
+) -> None:
     """The second half of `restore`."""
     check_free(files, plan.directory)
     issuing, keys = client_reads.issuing_key(made.state), KeyRing.generate(plan.kek, random)
     temporary = plan.directory.with_name(f".{plan.directory.name}.restoring")
     lock = _new_directory(files, temporary)
     try:
-        _write_node(files, temporary, plan, made, issuing, keys, random, now_ms)
+        _write_configuration(files, temporary, plan, made, issuing, now_ms)
+        bootstrap.write_state(
+            files, temporary, made.identity, made.state, made.member_id, keys, random, now_ms, on_progress
+        )
         bootstrap.rename_into_place(files, temporary, plan.directory)
     except BaseException:
         shutil.rmtree(temporary, ignore_errors=True)
@@ -136,15 +146,8 @@ def _new_directory(files: Files, temporary: Path) -> Lock:
     return files.lock(str(temporary))
 
 
-def _write_node(
-    files: Files,
-    directory: Path,
-    plan: Plan,
-    made: Restoration,
-    issuing: IssuingKey,
-    keys: KeyRing,
-    random: Random,
-    now_ms: int,
+def _write_configuration(
+    files: Files, directory: Path, plan: Plan, made: Restoration, issuing: IssuingKey, now_ms: int
 ) -> None:
     authority = Credential(issuing.certificate, issuing.private_key)
     node = node_identity(made.identity.cluster_id, made.member_id)
@@ -166,7 +169,6 @@ def _write_node(
         plan.node, plan.kek_spec, **{k: dict(v) for k, v in (plan.tables or {}).items()}
     )
     write_file(files, directory / bootstrap.CONFIGURATION_FILE, text.encode())
-    bootstrap.write_state(files, directory, made.identity, made.state, made.member_id, keys, random, now_ms)
 
 
 def _write_profile(files: Files, directory: Path, plan: Plan, name: str, credential: Credential) -> None:

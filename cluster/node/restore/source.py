@@ -14,6 +14,7 @@ from pathlib import Path
 
 from cluster.node.directory import DATA_FILE, JOURNAL, holder_of, journal_directory, received_path
 from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError
+from cluster.node.progress import OnProgress, no_progress
 from cluster.node.restore.archive_source import ARCHIVE, from_archive
 from cluster.node.restore.histories import NO_CHOICE, Choice
 from cluster.node.restore.state_copy import (
@@ -21,12 +22,10 @@ from cluster.node.restore.state_copy import (
     AfterMomentError,
     Recovered,
     StateCopy,
-    ignore,
     note_later_use,
     read_copy,
 )
 from cluster.node.storage.replay import EVERYTHING, Until, replay
-from cluster.node.storage.state_file import OnRecords
 from cluster.raft.entries import stamp_of
 from cluster.raft.errors import FrameRefused
 from cluster.state.codes_used_later import LaterUse
@@ -48,21 +47,21 @@ def recover_source(
     source: Path,
     keys: Opens,
     until: Until = EVERYTHING,
-    on_records: OnRecords = ignore,
+    on_progress: OnProgress = no_progress,
     choice: Choice = NO_CHOICE,
 ) -> Recovered:
-    """The state at the target `until`; by default, the latest. `on_records` is called with the number of records read.
+    """The state at the target `until`; by default, the latest.
 
     Raises NodeError or DatastoreError if the source has no such state. The message says what to do.
     """
     if not is_folder(source):
-        recovered = from_file(files, str(source), keys, until, on_records)
+        recovered = from_file(files, str(source), keys, until, on_progress)
     elif _is_node(files, source):
-        recovered = from_node(files, source, keys, until, on_records)
+        recovered = from_node(files, source, keys, until, on_progress)
     elif not _has_backups(files, source) and files.exists(str(source / NODE / DATA_FILE)):
         raise DirectoryError(f"{source}: the node's files are in its subfolder; specify {source / NODE}")
     else:
-        recovered = retry_if_removed(partial(from_archive, files, str(source), keys, until, on_records, choice))
+        recovered = retry_if_removed(partial(from_archive, files, str(source), keys, until, on_progress, choice))
     own = recovered.identity.name
     if recovered.kind != ARCHIVE and choice.incarnation not in {"", own}:
         raise DirectoryError(f"{source}: is of incarnation {own}; leave out --from-incarnation, or specify a folder")
@@ -76,11 +75,11 @@ def recover_source(
 
 
 def from_file(
-    files: Files, path: str, keys: Opens, until: Until = EVERYTHING, on_records: OnRecords = ignore
+    files: Files, path: str, keys: Opens, until: Until = EVERYTHING, on_progress: OnProgress = no_progress
 ) -> Recovered:
     """Recover the state from a backup or another data file. Raises the same errors as `recover_source`."""
     try:
-        copy = read_copy(files, path, keys, until, on_records)
+        copy = read_copy(files, path, keys, until, on_progress)
     except AfterMomentError:
         raise DataRefusedError(
             f"{path}: was made after the recovery target; specify an older backup, or the directory of the archive"
@@ -104,7 +103,7 @@ def _has_backups(files: Files, directory: Path) -> bool:
 
 
 def from_node(
-    files: Files, directory: Path, keys: Opens, until: Until = EVERYTHING, on_records: OnRecords = ignore
+    files: Files, directory: Path, keys: Opens, until: Until = EVERYTHING, on_progress: OnProgress = no_progress
 ) -> Recovered:
     """Recover the state from a stopped node's directory. Raises the same errors as `recover_source`."""
     journal_path = journal_directory(directory)
@@ -114,7 +113,7 @@ def from_node(
     if not files.exists(journal_path):
         raise NotFound(journal_path, f"restore from {directory / DATA_FILE} alone; all later changes are lost")
     with _held(files, journal_path):
-        return read_node(files, directory, keys, until, on_records)
+        return read_node(files, directory, keys, until, on_progress)
 
 
 @contextmanager
@@ -128,7 +127,7 @@ def _held(files: Files, journal_path: str) -> Iterator[None]:
 
 
 def read_node(
-    files: Files, directory: Path, keys: Opens, until: Until = EVERYTHING, on_records: OnRecords = ignore
+    files: Files, directory: Path, keys: Opens, until: Until = EVERYTHING, on_progress: OnProgress = no_progress
 ) -> Recovered:
     """As `from_node`, without a lock. It may fail if the node runs."""
     journal_path = journal_directory(directory)
@@ -138,7 +137,7 @@ def read_node(
     newer_copies = False
     for path in _copies(files, directory):
         try:
-            copy = read_copy(files, path, keys, until, on_records)
+            copy = read_copy(files, path, keys, until, on_progress)
         except AfterMomentError:
             newer_copies = True
             continue

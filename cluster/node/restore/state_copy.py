@@ -7,8 +7,8 @@ from dataclasses import dataclass, field, replace
 
 from cluster.node.backup.file_check import check_backup
 from cluster.node.errors import DataRefusedError, NodeError
+from cluster.node.progress import OnProgress, no_progress
 from cluster.node.storage.replay import Until
-from cluster.node.storage.state_file import OnRecords
 from cluster.state.apply import State
 from cluster.state.codes_used_later import LaterUse
 from datastore.datafile import DataFileSummary, Identity, read_data_file
@@ -18,10 +18,6 @@ from datastore.wrapping import Opens
 
 # Errors of one copy, after which another copy may still be good.
 COPY_ERRORS = (Damaged, DataRefusedError, StorageFailed, WrongKey)
-
-
-def ignore(_count: int) -> None:
-    """Do nothing. The progress callback for callers that show no progress."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,12 +72,12 @@ class AfterMomentError(Exception):
     """The copy was made after the recovery target."""
 
 
-def read_copy(files: Files, path: str, keys: Opens, until: Until, on_records: OnRecords) -> StateCopy:
+def read_copy(files: Files, path: str, keys: Opens, until: Until, on_progress: OnProgress = no_progress) -> StateCopy:
     """Reads a whole data file. Raises AfterMomentError before that if the file's position is after the target."""
     with read_data_file(files, path, keys, None) as reader:
         if not until.admits(reader.position.index, reader.position.stamp_ms):
             raise AfterMomentError
-    checked = check_backup(files, path, keys, on_records)
+    checked = check_backup(files, path, keys, on_progress)
     return StateCopy(path, checked.state, checked.summary)
 
 
@@ -93,7 +89,7 @@ def note_later_use(
     `apply_rest` applies the entries after the target to the copy. Returns the copy with the state at the target again,
     and the last entry that was read.
     """
-    moment, state = copy.state.snapshot(), copy.state
+    moment, state = copy.state.copy(), copy.state
     later.watch(state)
     try:
         apply_rest(copy)
@@ -103,4 +99,4 @@ def note_later_use(
         what, index = error.problem, state.position.index
         problems.append(f"{what}, so it is not known which codes were used after entry {index}")
     later.reached(state)
-    return replace(copy, state=State.load(moment.position, moment.records())), state.position.index
+    return replace(copy, state=moment), state.position.index

@@ -115,6 +115,7 @@ class FileRepair:
         return sum(len(entry.data) for entry in journal.entries(first, 2 * REBUILT_BYTES_MAX))
 
     async def _settled(self) -> bool:
+        await self._consensus.written_out()
         return await self._until(lambda: self._consensus.data_files.settled)
 
     async def _until(self, condition: Callable[[], bool]) -> bool:

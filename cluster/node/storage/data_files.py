@@ -1,22 +1,22 @@
 """The data files of a running node: writes new ones, sends them to lagging peers, and installs those of peers.
 
-All disk work runs in one worker thread, one task after another. Copying the state happens in the event loop and takes
-milliseconds; packing and sealing it happens in the thread, in small slices. DESIGN.md lists what a crash at each step
-leaves.
+The node's own files are written in one worker thread, one task after another. Copying the state happens in the event
+loop and takes milliseconds; packing and sealing it happens in the thread, in small slices. That is slow on purpose, so
+transfers have another thread. DESIGN.md lists what a crash at each step leaves.
 """
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import TypeVar
 
 from structlog.typing import FilteringBoundLogger
 
 from cluster.node.directory import received_path
 from cluster.node.errors import DataRefusedError, NewerDataError
 from cluster.node.offload import Offload
+from cluster.node.progress import ProgressFile
 from cluster.node.storage.kept_data_files import KeptDataFiles
 from cluster.node.storage.opened_node import OpenedNode
 from cluster.node.storage.shared_data_files import SharedDataFiles
@@ -25,6 +25,7 @@ from cluster.raft.membership import Configuration
 from cluster.raft.snapshot_transfer import SnapshotMeta
 from cluster.state.apply import Snapshot, State
 from cluster.state.members import reads as member_reads
+from datastore.datafile import Pause, no_pause
 from datastore.errors import DatastoreError, NewerFormat, StorageFailed
 from datastore.files import File, Files
 from datastore.journal import Journal
@@ -34,9 +35,10 @@ from datastore.resealing import opens_only_with, reseal_data_file, reseal_segmen
 T = TypeVar("T")
 
 NAME_BYTES = 8
-# `write_snapshot` decides how often the thread pauses. No caller waits for a data file, so each pause is longer than
-# for a backup. With 3 ms, the writing delays sign-ins; with much more, a million users take over two minutes.
-PAUSE_S: Final = 0.005
+
+
+class _Abandoned(Exception):
+    """The node stops before the work is finished."""
 
 
 @dataclass(slots=True)
@@ -89,6 +91,7 @@ class DataFiles:
         files: Files,
         opened: OpenedNode,
         worker: Offload,
+        transfers: Offload,
         written: Callable[[], int],
         random: Callable[[int], bytes],
         wall_ms: Callable[[], int],
@@ -96,7 +99,8 @@ class DataFiles:
         on_published: Callable[[int], None],
         on_failure: Callable[[Exception], None],
         log: FilteringBoundLogger,
-        pause: Callable[[float], None] = time.sleep,
+        pause: Pause = no_pause,
+        progress: ProgressFile | None = None,
         may_publish: Callable[[int], bool] = lambda _index: True,
     ) -> None:
         self._files = files
@@ -104,7 +108,7 @@ class DataFiles:
         self._identity = opened.identity
         self._keys = opened.keys
         self._vocabulary = opened.state.vocabulary
-        self._worker = worker
+        self._worker, self._transfers = worker, transfers
         self._written = written
         self._random = random
         self._wall_ms = wall_ms
@@ -112,13 +116,14 @@ class DataFiles:
         self._on_published = on_published
         self._on_failure = on_failure
         self._log = log
-        self._sleep = pause
+        self._pace, self._progress = pause, progress
+        self._is_awaited = self._is_abandoned = False
         self._may_publish = may_publish
         self._download: _Download | None = None
         # A snapshot that the engine has installed in memory. It becomes the current data file once the journal has
         # synced `_publish_at` changes: then the journal that begins with the snapshot is on disk.
         self._installed: VerifiedSnapshot | None = None
-        self._publish_at = 0
+        self._publish_at = self._synced = 0
         self.busy = False  # a data file is being written or published
         self.written_count = 0
         self.current = opened.data_file
@@ -150,7 +155,24 @@ class DataFiles:
         return None
 
     def _pause(self) -> None:
-        self._sleep(PAUSE_S)
+        if self._is_abandoned:
+            raise _Abandoned
+        if not self._is_awaited:
+            self._pace()
+
+    def _report(self, done: int, total: int, step: str) -> None:
+        if self._is_abandoned:
+            raise _Abandoned
+        if self._progress is not None:
+            self._progress.report(done, total, step)
+
+    def _report_if_awaited(self, done: int, total: int, step: str) -> None:
+        if self._is_awaited:
+            self._report(done, total, step)
+
+    def _end_report(self) -> None:
+        if self._progress is not None:
+            self._progress.end()
 
     @property
     def settled(self) -> bool:
@@ -169,15 +191,21 @@ class DataFiles:
         created_ms, keys = self._wall_ms(), self._keys
 
         def work() -> _Published | None:
-            return self._write(snapshot, path, created_ms, keys, aside)
+            try:
+                return self._write(snapshot, path, created_ms, keys, aside)
+            finally:
+                if self._is_awaited:
+                    self._end_report()
 
         def written(published: _Published | None) -> None:
+            self._is_awaited = False
             if published is None:
                 self.busy = False
                 self._log.warning("data_file_withheld", reason="the audit trail has not caught up with it")
             else:
                 self.written_count += 1
                 self._published(published)
+            self.journal_synced(self._synced)  # a peer's snapshot may have been installed meanwhile
 
         self._worker(work, written, self._on_failure)
         return True
@@ -185,8 +213,8 @@ class DataFiles:
     def _write(
         self, snapshot: Snapshot, path: str, created_ms: int, keys: KeyRing, aside: str | None
     ) -> _Published | None:
-        at = snapshot.position
-        write_snapshot(self._files, path, self._identity, keys, self._random, snapshot, created_ms, self._pause)
+        at, report = snapshot.position, self._report_if_awaited
+        write_snapshot(self._files, path, self._identity, keys, self._random, snapshot, created_ms, self._pause, report)
         size = size_of(self._files, path)
         if not self._may_publish(at.index):
             self._remove(path)
@@ -213,8 +241,12 @@ class DataFiles:
             self._worker(removal, lambda _: journal.end_removal(), self._on_failure)
 
     def hurry(self) -> None:
-        """Write without pauses from now on: the node stops, and serves no more requests."""
-        self._sleep = lambda _: None
+        """Finish the data file that is being written without pauses, because urgent work waits for it."""
+        self._is_awaited = self.busy
+
+    def abandon(self) -> None:
+        """Make the threads give up their long work, whose results are no longer wanted: the node stops."""
+        self._is_abandoned = True
 
     def _published(self, published: _Published) -> None:
         data_file = published.data_file
@@ -235,7 +267,7 @@ class DataFiles:
         if file is None:
             done(None)
             return
-        self._worker(lambda: file.read_at(offset, length), done, self._on_failure)
+        self._transfers(lambda: file.read_at(offset, length), done, self._on_failure)
 
     # Receiving from a peer, if this node lags
 
@@ -253,7 +285,7 @@ class DataFiles:
             self._download = now
             done(True)
 
-        self._worker(lambda: self._store(meta, offset, chunk), stored, self._on_failure)
+        self._transfers(lambda: self._store(meta, offset, chunk), stored, self._on_failure)
 
     def _store(self, meta: SnapshotMeta, offset: int, chunk: bytes) -> _Download:
         if offset == 0:
@@ -267,6 +299,7 @@ class DataFiles:
             download = self._download
         download.file.append(chunk)
         download.stored += len(chunk)
+        self._report(download.stored, meta.size_bytes, "receiving")
         return download
 
     def install(self, meta: SnapshotMeta, done: Callable[[VerifiedSnapshot | None], None]) -> None:
@@ -281,9 +314,9 @@ class DataFiles:
             self._publish_at = self._written()
             if verified is not None and self._installed is not verified:
                 self._log.info("snapshot_not_needed", index=meta.index)
-                self._worker(lambda: self._remove(received_path(self._directory)), lambda _: None, self._on_failure)
+                self._transfers(lambda: self._remove(received_path(self._directory)), lambda _: None, self._on_failure)
 
-        self._worker(lambda: self._verify(download), settle, self._on_failure)
+        self._transfers(lambda: self._verify(download), settle, self._on_failure)
 
     def _verify(self, download: _Download) -> VerifiedSnapshot | None:
         download.file.sync()
@@ -291,7 +324,7 @@ class DataFiles:
         meta = download.meta
         try:
             state, data_file, _ = load_data_file(
-                self._files, download.path, self._keys, self._identity, self._vocabulary
+                self._files, download.path, self._keys, self._identity, self._vocabulary, self._report
             )
         except StorageFailed:
             raise
@@ -303,6 +336,8 @@ class DataFiles:
             self._log.warning("snapshot_refused", reason=type(error).__name__)
             self._remove(download.path)
             return None
+        finally:
+            self._end_report()
         at = state.position
         if (at.index, at.term, at.running_digest) != (meta.index, meta.term, meta.running_digest):
             self._log.warning("snapshot_refused", reason="its position is not the announced one")
@@ -316,13 +351,14 @@ class DataFiles:
         """Install the snapshot in memory only. `journal_synced` later makes it the current data file."""
         self._installed = verified
         self._take_state(verified.state)
+        self.hurry()
 
     def journal_synced(self, synced: int) -> None:
         """Record that the journal's first `synced` changes are on disk, and publish a waiting snapshot."""
-        verified = self._installed
+        verified, self._synced = self._installed, synced
         if verified is None or self.busy or synced < self._publish_at:
             return
-        self.busy = True
+        self.busy = self._is_awaited = True
 
         def work() -> _Published:
             # Wait for the audit trail, and publish in any case: the journal begins after this snapshot already. The
@@ -331,7 +367,7 @@ class DataFiles:
             return self._publish(received_path(self._directory), verified.data_file)
 
         def published(current: _Published) -> None:
-            self._installed = None
+            self._installed, self._is_awaited = None, False
             self._published(current)
 
         self._worker(work, published, self._on_failure)
@@ -341,7 +377,7 @@ class DataFiles:
         return SnapshotMeta(at.index, at.term, at.stamp_ms, at.running_digest, data_file.size_bytes, self._new_name())
 
     def _close_in_turn(self, file: File) -> None:
-        self._worker(file.close, lambda _: None, self._on_failure)
+        self._transfers(file.close, lambda _: None, self._on_failure)
 
     def _new_name(self) -> str:
         return self._random(NAME_BYTES).hex()

@@ -12,6 +12,7 @@ from pathlib import Path
 from cluster.node.directory import journal_directory, received_path
 from cluster.node.errors import DataRefusedError, NewerDataError
 from cluster.node.key_ring import ring_of
+from cluster.node.progress import OnProgress, no_progress
 from cluster.node.storage.state_file import DataFile, load_data_file
 from cluster.raft.entries import stamp_of
 from cluster.raft.errors import FrameRefused
@@ -60,6 +61,7 @@ def open_node(
     limits: JournalLimits = DEFAULT_LIMITS,
     vocabulary: Vocabulary = CURRENT,
     other_keks: tuple[KeyEncryptionKey, ...] = (),
+    on_progress: OnProgress = no_progress,
 ) -> OpenedNode:
     """Read and verify the data file and the journal, and finish what a crash interrupted.
 
@@ -74,12 +76,12 @@ def open_node(
     generations = Generations(files, str(directory), keep=keep)
     generations.recover()
     opening_keys = replace(KeyRing.generate(kek, random), held=other_keks)
-    state, data_file, reader = _load_current(files, generations, opening_keys, vocabulary)
+    state, data_file, reader = _load_current(files, generations, opening_keys, vocabulary, on_progress)
     keys = ring_of(rotation(state), reader.data_key, (kek, *other_keks), reader.kek_ids)
     journal = Journal.open(files, journal_directory(directory), reader.identity, keys, random, limits)
     opened = OpenedNode(directory, reader.identity, keys, generations, data_file, state, journal)
     try:
-        opened = _finish_installation(files, opened)
+        opened = _finish_installation(files, opened, on_progress)
         check_reconciled(opened.data_file.position, journal, generations.path)
     except BaseException:
         journal.close()
@@ -134,11 +136,11 @@ def check_reconciled(at: Position, journal: Journal, path: str) -> None:
 
 
 def _load_current(
-    files: Files, generations: Generations, keys: KeyRing, vocabulary: Vocabulary
+    files: Files, generations: Generations, keys: KeyRing, vocabulary: Vocabulary, on_progress: OnProgress
 ) -> tuple[State, DataFile, DataFileReader]:
     path = generations.path
     try:
-        return load_data_file(files, path, keys, None, vocabulary)
+        return load_data_file(files, path, keys, None, vocabulary, on_progress)
     except NotFound as error:
         raise DataRefusedError(
             f"{path}: this node has no data file; restore it, or let the node join as a new member"
@@ -162,7 +164,7 @@ def _is_good(files: Files, path: str, keys: Opens) -> bool:
     return True
 
 
-def _finish_installation(files: Files, opened: OpenedNode) -> OpenedNode:
+def _finish_installation(files: Files, opened: OpenedNode, on_progress: OnProgress) -> OpenedNode:
     """Handle a peer's snapshot that was being installed at the crash.
 
     If the journal that begins with the snapshot is on disk, the snapshot becomes the current data file. Otherwise it is
@@ -175,7 +177,9 @@ def _finish_installation(files: Files, opened: OpenedNode) -> OpenedNode:
         files.remove(path)
         files.sync_directory(str(opened.directory))
         return opened
-    state, data_file, _ = load_data_file(files, path, opened.keys, opened.identity, opened.state.vocabulary)
+    state, data_file, _ = load_data_file(
+        files, path, opened.keys, opened.identity, opened.state.vocabulary, on_progress
+    )
     check_reconciled(data_file.position, opened.journal, path)
     opened.generations.publish(path)
     return replace(opened, data_file=data_file, state=state)

@@ -9,6 +9,8 @@ from itertools import chain, islice
 from typing import Final
 
 from cluster.node.errors import DataRefusedError, NewerDataError
+from cluster.node.interpreter import without_collections
+from cluster.node.progress import OnProgress, no_progress
 from cluster.state.apply import DamagedState, NewerState, Position, Record, Snapshot, State
 from cluster.state.core.records import SCHEMA_VERSION
 from cluster.state.core.vocabulary import Vocabulary
@@ -19,12 +21,7 @@ from datastore.datafile import DataFileReader, DataFileSummary, Identity, no_pau
 from datastore.files import Files
 from datastore.wrapping import KeyRing, Opens, Random
 
-# How long the backup thread pauses after every RECORDS_PER_PAUSE records and after each sorting step. A backup of
-# 100,000 users then takes several seconds instead of one, but delays sign-ins less.
-PAUSE_S: Final = 0.003
 PROGRESS_RECORDS: Final = 1_000
-
-OnRecords = Callable[[int], None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,19 +43,19 @@ def write_snapshot(
     snapshot: Snapshot,
     created_ms: int,
     pause: Callable[[], None] = no_pause,
-    count: Callable[[], None] = no_pause,
+    on_progress: OnProgress = no_progress,
 ) -> DataFileSummary:
     """Writes, syncs and reads back a new data file at `path`. See `datastore.datafile.write_data_file`.
 
-    `pause` lets other threads run. `count` is called forevery RECORDS_PER_PAUSE records that are written, and then,
-    while they are read back, from time to time.
+    `pause` lets other threads run, and may raise an error to abandon the file. `on_progress` counts records.
     """
     at = snapshot.position
     position = datafile.Position(at.index, at.term, at.stamp_ms, at.running_digest)
+    written, total = itertools.count(0, datafile.RECORDS_PER_PAUSE), snapshot.count
 
     def next_records() -> None:
         pause()
-        count()
+        on_progress(min(next(written), total), total, "writing")
 
     records = snapshot.records(pause)
     return write_data_file(
@@ -72,19 +69,17 @@ def load_data_file(
     keys: Opens,
     expected: Identity | None,
     vocabulary: Vocabulary = CURRENT,
-    on_records: OnRecords = lambda _count: None,
+    on_progress: OnProgress = no_progress,
 ) -> tuple[State, DataFile, DataFileReader]:
     """The state in a data file, what is known of the file, and its reader, which has read the whole file.
-
-    `on_records` is called from time to time with the number of records that were read.
 
     Raises:
         DatastoreError: the file is missing, damaged, foreign, newer, or sealed under another key.
         DataRefusedError: the file's records are not a valid state.
         NewerDataError: a newer version wrote the records.
     """
-    with read_data_file(files, path, keys, expected, SCHEMA_VERSION) as reader:
-        records = migrated(_counted(reader.records(), on_records), reader.schema)
+    with read_data_file(files, path, keys, expected, SCHEMA_VERSION) as reader, without_collections():
+        records = migrated(chain.from_iterable(_read_records(reader, on_progress)), reader.schema)
         try:
             state = State.load(reader.position, records, vocabulary)
         except NewerState as error:
@@ -98,15 +93,11 @@ def load_data_file(
     return state, data_file, reader
 
 
-def _counted(records: Iterator[Record], on_records: OnRecords) -> Iterator[Record]:
-    def batches() -> Iterator[tuple[Record, ...]]:
-        for count in itertools.count(0, PROGRESS_RECORDS):
-            on_records(count)
-            if not (batch := tuple(islice(records, PROGRESS_RECORDS))):
-                return
-            yield batch
-
-    return chain.from_iterable(batches())
+def _read_records(reader: DataFileReader, on_progress: OnProgress) -> Iterator[tuple[Record, ...]]:
+    records = reader.records()
+    while batch := tuple(islice(records, PROGRESS_RECORDS)):
+        on_progress(*reader.progress, "reading")
+        yield batch
 
 
 def size_of(files: Files, path: str) -> int:

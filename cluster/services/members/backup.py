@@ -41,12 +41,10 @@ class BackupService(backup_pb2_grpc.BackupServicer):
         source: BackupSource,
         *,
         write_s: float = limits.STREAM_WRITE_S_MAX,
-        whole_s: float = limits.BACKUP_S_MAX,
     ) -> None:
         self._gateway = gateway
         self._source = source
         self._write_s = write_s
-        self._whole_s = whole_s
 
     async def Create(  # type: ignore[override]  # noqa: N802 - named as in the contract; it writes its responses itself
         self, request: backup_pb2.CreateBackupRequest, context: Context
@@ -56,13 +54,11 @@ class BackupService(backup_pb2_grpc.BackupServicer):
         # From here on the state has every change that was acknowledged before this call.
         state = await self._gateway.fresh(context)
         try:
-            async with asyncio.timeout(self._whole_s):
-                with self._source.make(state.snapshot(), recipients) as making:
-                    backup = await self._made(making, context)
-                    # Record it before sending the first byte: a client that disconnects at the end still has the
-                    # backup.
-                    await self._record(backup, request_id)
-                    await self._send(making, backup, context)
+            with self._source.make(state.snapshot(), recipients) as making:
+                backup = await self._made(making, context)
+                # Record it before sending the first byte: a client that disconnects at the end still has the backup.
+                await self._record(backup, request_id)
+                await self._send(making, backup, context)
             if not request.needs_confirmation:
                 with suppress(CallError):  # the client has its backup, even if the cluster can't count it now
                     await self._confirm(backup.index, backup.digest, f"sent-{backup.sha256[:16].hex()}")
@@ -105,17 +101,16 @@ class BackupService(backup_pb2_grpc.BackupServicer):
             raise invalid("recipients", "must name at least one recipient")
         state = await self._gateway.fresh(context)
         try:
-            async with asyncio.timeout(self._whole_s):
-                with self._source.export_tokens(state.snapshot().tables[TOKENS.name], recipients) as export:
-                    # Before the first byte is sent, as above.
-                    await self._propose(RecordTokenExport(export.recipient_ids), request_id)
-                    while data := await export.next():
-                        current_caller().authorize()
-                        for at in range(0, len(data), limits.BACKUP_PART_BYTES_MAX):
-                            part = data[at : at + limits.BACKUP_PART_BYTES_MAX]
-                            await self._write(context, backup_pb2.ExportTokensResponse(data=part))
-                    end = backup_pb2.TokenExportEnd(tokens=export.tokens, left_out=export.left_out)
-                    await self._write(context, backup_pb2.ExportTokensResponse(end=end))
+            with self._source.export_tokens(state.snapshot().tables[TOKENS.name], recipients) as export:
+                # Before the first byte is sent, as above.
+                await self._propose(RecordTokenExport(export.recipient_ids), request_id)
+                while data := await export.next():
+                    current_caller().authorize()
+                    for at in range(0, len(data), limits.BACKUP_PART_BYTES_MAX):
+                        part = data[at : at + limits.BACKUP_PART_BYTES_MAX]
+                        await self._write(context, backup_pb2.ExportTokensResponse(data=part))
+                end = backup_pb2.TokenExportEnd(tokens=export.tokens, left_out=export.left_out)
+                await self._write(context, backup_pb2.ExportTokensResponse(end=end))
         except TooManyBackups:
             raise CallError(ErrorKind.TOO_MANY_BACKUPS, "exporting tokens") from None
         except NoRecipient as error:

@@ -10,6 +10,7 @@ depend on the order of keys.
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from copy import copy
 from itertools import chain, islice
 from typing import Final
 
@@ -88,6 +89,12 @@ class CopyOnWriteDict:
         """Return an immutable view of the current contents."""
         self._shared = bytearray(b"\1") * len(self._pieces)
         return tuple(self._pieces)
+
+    def copy(self) -> "CopyOnWriteDict":
+        """Return an independent dict, which shares each piece until one of the two writes to it."""
+        made = copy(self)
+        made._pieces, made._shared = list(self.freeze()), self._shared.copy()  # noqa: SLF001 - of the same class
+        return made
 
     def _place(self, key: bytes) -> int:
         number = hash(key)

@@ -37,6 +37,11 @@ class SortedKeys(Sequence[bytes]):
             made._lasts.append(keys[-1])
         return made
 
+    def copy(self) -> "SortedKeys":
+        made = SortedKeys()
+        made._pieces, made._lasts, made._count = self._pieces.copy(), self._lasts.copy(), self._count
+        return made
+
     def add(self, key: bytes) -> None:
         """Add a key that is not there yet."""
         self._count += 1

@@ -4,7 +4,7 @@ A table maps keys to packed records. Both are bytes, which take little memory an
 """
 
 from bisect import bisect_left, insort
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from enum import Enum, auto
 from functools import cache
 from typing import Any, Final, Generic, TypeVar, cast
@@ -199,12 +199,24 @@ class Store:
 
     def fill(self, name: str, records: CopyOnWriteDict, keys: list[bytes]) -> None:
         """Fill an empty table with its records. `keys` lists their keys, and may be sorted in place."""
+        assert not self._tables[name], f"{name} is empty"
         self._tables[name] = records
         if name in self._orders:
             self._orders[name] = SortedKeys.of(keys)
+
+    def index(self, name: str, records: Iterable[tuple[bytes, bytes]]) -> None:
+        """Index some of the records that `fill` will get."""
         if index := self._indexes.get(name):
-            for key, packed in records.items():
+            for key, packed in records:
                 index.add(key, packed)
+
+    def copy_without(self, names: Collection[str]) -> "Store":
+        """Return an independent store in which these tables are empty. It shares the records of the others."""
+        made = Store()
+        made._tables |= {name: each.copy() for name, each in self._tables.items() if name not in names}
+        made._orders |= {name: each.copy() for name, each in self._orders.items() if name not in names}
+        made._indexes |= {name: each.copy() for name, each in self._indexes.items() if name not in names}
+        return made
 
     def commit(self, writes: Mapping[tuple[str, bytes], bytes | None]) -> None:
         """Apply a transaction's writes. None deletes a record."""

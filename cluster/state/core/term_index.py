@@ -14,6 +14,11 @@ class TermIndex:
         self._terms = terms
         self._keys: dict[bytes, bytes | set[bytes]] = {}
 
+    def copy(self) -> "TermIndex":
+        made = TermIndex(self._terms)
+        made._keys = self._keys | {term: set(keys) for term, keys in self._keys.items() if isinstance(keys, set)}
+        return made
+
     def find(self, term: bytes) -> list[bytes]:
         found = self._keys.get(term, ())
         return [found] if isinstance(found, bytes) else sorted(found)

@@ -209,7 +209,6 @@ def _backups(node: DirectNode) -> OnDemandBackups:
         wall_ms=lambda: CREATED_MS,
         log=structlog.wrap_logger(None, processors=[_drop]),
         free=lambda _directory: 2 * RESERVE_BYTES,
-        pause=lambda _seconds: None,
     )
 
 

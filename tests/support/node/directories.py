@@ -21,13 +21,13 @@ KEK = new_kek(os.urandom)
 FILES = RealFiles()
 
 
-def make_cluster(directory: Path, nodes: int = 3, kek: KeyEncryptionKey = KEK) -> list[Path]:
+def make_cluster(directory: Path, nodes: int = 3, kek: KeyEncryptionKey = KEK, roles=(Role.OPERATOR,)) -> list[Path]:
     directory.chmod(0o700)
     new = [
         bootstrap.NewNode(f"node-{n}", Address("127.0.0.1", 7400 + n), Address("127.0.0.1", 7500 + n))
         for n in range(nodes)
     ]
-    cluster = bootstrap.new_cluster(new, {"op": (Role.OPERATOR,)}, os.urandom, NOW)
+    cluster = bootstrap.new_cluster(new, {"op": roles}, os.urandom, NOW)
     for member_id, node in cluster.members.items():
         keys = KeyRing.generate(kek, os.urandom)
         bootstrap.write_first_files(FILES, directory / node.name, cluster, member_id, keys, os.urandom, NOW)
