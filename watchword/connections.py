@@ -65,7 +65,7 @@ class Connections:
         The first call also finds out whether DNS answers for those of `endpoints` that could do without it.
         """
         self.check()
-        if not self._current and (names := [each for each in map(name_in, endpoints) if lookups.known(each)]):
+        if not self._current and (names := [each for each in map(name_in, endpoints) if lookups.recall(each)]):
             await asyncio.gather(*map(lookups.resolve, names))
         if self.files is not None and time.monotonic() - self._read_at >= FILES_AGAIN_S:
             self._read_at = math.inf  # until this reading has ended

@@ -179,7 +179,7 @@ def _build_unavailable_error(code: grpc.StatusCode, details: Details, endpoint: 
             reason=details.reason,
             advice="start nodes until a majority is running; `watchword status` shows which are missing",
         )
-    no_address = "" if lookups.known(name_in(endpoint)) else lookups.failure(name_in(endpoint))
+    no_address = "" if lookups.recall(name_in(endpoint)) else lookups.failure(name_in(endpoint))
     if code is grpc.StatusCode.DEADLINE_EXCEEDED and no_address:
         return errors.NoAnswerInTime(f"no answer in time from {endpoint} ({no_address})", advice=DNS_ADVICE)
     if code is grpc.StatusCode.DEADLINE_EXCEEDED:

@@ -70,13 +70,13 @@ class Lookups:
         """Return a host's addresses. `timeout_s` applies if none are remembered. Raises socket.gaierror."""
         if not (lookup := self.begin(host)).done():
             with suppress(TimeoutError):
-                async with asyncio.timeout(self._wait_s(host) if self.known(host, has_tls=has_tls) else timeout_s):
+                async with asyncio.timeout(self._wait_s(host) if self.recall(host, has_tls=has_tls) else timeout_s):
                     await asyncio.wrap_future(lookup)
         return self._result(host, has_tls=has_tls)
 
     def resolve_blocking(self, host: str) -> tuple[str, ...]:
         """Like `resolve`, outside of an event loop."""
-        wait([self.begin(host)], self._wait_s(host) if self.known(host) else None)
+        wait([self.begin(host)], self._wait_s(host) if self.recall(host) else None)
         return self._result(host, has_tls=True)
 
     def begin(self, host: str, again_s: float = 0.0) -> Future[None]:
@@ -97,7 +97,7 @@ class Lookups:
             lookup.set_result(None)
         return lookup
 
-    def known(self, host: str, *, has_tls: bool = True) -> tuple[str, ...]:
+    def recall(self, host: str, *, has_tls: bool = True) -> tuple[str, ...]:
         """The last good addresses, if they may still be used."""
         entry = self._host(host)
         return entry.addresses if has_tls or self._monotonic() < entry.without_tls_until else ()
@@ -115,12 +115,12 @@ class Lookups:
 
     def names(self) -> list[str]:
         """The names whose addresses are known."""
-        return [each for each in sorted(self._hosts) if self.known(each) and not is_address(each)]
+        return [each for each in sorted(self._hosts) if self.recall(each) and not is_address(each)]
 
     def export(self, hosts: Container[str] | None = None) -> bytes:
         """The contents of a file for `load`, by default with all names."""
         names = [each for each in self.names() if hosts is None or each in hosts]
-        return json.dumps({each: sorted(self.known(each)) for each in names}).encode()
+        return json.dumps({each: sorted(self.recall(each)) for each in names}).encode()
 
     def load(self, directory: Path) -> None:
         """Take the addresses in the directory's file for names that have none yet. An unusable file is ignored."""
@@ -128,7 +128,7 @@ class Lookups:
             with open(directory / ADDRESSES_FILE, "rb", opener=_open_without_waiting) as file:
                 stored = json.loads(file.read(FILE_BYTES_MAX))
             for host, addresses in stored.items():
-                if not self.known(host):
+                if not self.recall(host):
                     self._host(host).addresses = tuple(str(ip_address(str(each))) for each in addresses)
 
     def forget_threads(self) -> None:
@@ -147,7 +147,7 @@ class Lookups:
         return lookup is not None and not lookup.done() and self._wait_s(host) < _TIMER_S
 
     def _result(self, host: str, *, has_tls: bool) -> tuple[str, ...]:
-        if addresses := self.known(host, has_tls=has_tls):
+        if addresses := self.recall(host, has_tls=has_tls):
             return addresses
         raise socket.gaierror(socket.EAI_FAIL, self.failure(host) or f"{NO_ANSWER} {host}")
 

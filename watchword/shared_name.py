@@ -62,7 +62,7 @@ class SharedName:
 
     async def _find(self, endpoint: str, lookup: Future[None]) -> None:
         await asyncio.wrap_future(lookup)
-        found = lookups.known(host_of(endpoint))
+        found = lookups.recall(host_of(endpoint))
         # An IPv4 and an IPv6 address are usually one machine, so only the preferred kind counts.
         addresses = sorted(each for each in found if (":" in each) == (":" in found[0]))[: ENDPOINTS_MAX - 1]
         if self.listed == (endpoint,):

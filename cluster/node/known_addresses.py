@@ -37,7 +37,7 @@ class DnsWatch:
 
     def problem(self, hosts: Iterable[str]) -> str | None:
         """Describe lookups that keep failing. Call this regularly. A name without any address is reported at once."""
-        failing = sorted((bool(lookups.known(each)), why) for each in hosts if (why := lookups.failure(each)))
+        failing = sorted((bool(lookups.recall(each)), why) for each in hosts if (why := lookups.failure(each)))
         if not failing:
             self._worked_at = self._monotonic()
             return None

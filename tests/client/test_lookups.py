@@ -51,7 +51,7 @@ async def test_a_hanging_lookup_is_shared_and_its_late_answer_counts(resolver):
     hanging, resolver.answer = own.begin(NAME), NEW
     resolver.answers.set()
     hanging.result()
-    assert (own.known(NAME), resolver.asked) == ((NEW,), 2)
+    assert (own.recall(NAME), resolver.asked) == ((NEW,), 2)
 
 
 async def test_without_an_address_it_waits_and_then_blames_dns(resolver):
@@ -77,7 +77,7 @@ def test_without_tls_an_address_is_forgotten(resolver, error, age_s, is_kept):
     own.resolve_blocking(NAME)
     resolver.answer, now = error, age_s
     own.begin(NAME).result()
-    assert (own.known(NAME), bool(own.known(NAME, has_tls=False))) == ((OLD,), is_kept)
+    assert (own.recall(NAME), bool(own.recall(NAME, has_tls=False))) == ((OLD,), is_kept)
 
 
 async def test_no_password_goes_in_the_clear_to_an_address_from_a_file(resolver, tmp_path):
@@ -113,7 +113,7 @@ async def test_the_file_is_written_once_that_is_possible(resolver, tmp_path, mon
             if number == 2:
                 directory.mkdir()
     restarted.load(directory)
-    assert (restarted.names(), restarted.known(name)) == ([name], (resolver.answer,))
+    assert (restarted.names(), restarted.recall(name)) == ([name], (resolver.answer,))
 
 
 def test_only_a_lasting_failure_is_a_problem(resolver):
