@@ -85,19 +85,21 @@ def plan_pruning(holdings: Sequence[Holding], keep: KeepNumbers, evidence: Evide
 
     Backups come before archive files, so that deleting in this order leaves no gap if it is interrupted.
     """
-    own = next((each for each in holdings if evidence.verified in {it.path for it in _dated(each)}), None)
+    own = next((each for each in holdings if evidence.verified in {it.path for it in _list_dated_backups(each)}), None)
     if own is None:
         backups = [it.path for each in holdings for it in each.backups]
         archives = [it.path for each in holdings for it in each.archives]
         return dict.fromkeys(backups + archives, Reason.UNVERIFIED)
-    dated = [it for each in holdings for it in _dated(each)]
-    ages = _Ages(dated, _dated(own)[-1].created_ms, keep)
+    dated = [it for each in holdings for it in _list_dated_backups(each)]
+    ages = _Ages(dated, _list_dated_backups(own)[-1].created_ms, keep)
     protected = _protect_backups(holdings, dated, ages, evidence)
     plan: dict[str, Reason] = {}
     expired_through: dict[str, int] = {}  # the last expired entry, by incarnation
     for holding in holdings:
         if holding is own:
-            expired_through[own.name] = max((each.index for each in ages.expired_among(_dated(own))), default=0)
+            expired_through[own.name] = max(
+                (each.index for each in ages.expired_among(_list_dated_backups(own))), default=0
+            )
             plan |= _thin_out(own, keep, ages, protected, evidence.damaged)
         elif holding.name not in evidence.running and ages.has_expired(_end_ms(holding, holdings, evidence.takeovers)):
             expired_through[holding.name] = max((each.last_index for each in holding.archives), default=0)
@@ -175,7 +177,7 @@ class _Ages:
         return [*takewhile(lambda each: self.has_expired(each.created_ms), credible)]
 
 
-def _dated(holding: Holding) -> list[DatedBackup]:
+def _list_dated_backups(holding: Holding) -> list[DatedBackup]:
     """The backups with automatic names, in the order of the log."""
     named = ((each, parse_backup_name(basename(each.path))) for each in holding.backups)
     return [DatedBackup(name.created_ms, each.index, each.path) for each, name in named if name is not None]
@@ -208,9 +210,9 @@ def _end_ms(holding: Holding, holdings: Sequence[Holding], takeovers: Collection
     past it, whichever is latest.
     """
     counter = holding.incarnation_counter
-    times_ms = [each.created_ms for each in _dated(holding)]
+    times_ms = [each.created_ms for each in _list_dated_backups(holding)]
     times_ms += (each.at_ms for each in takeovers if each.from_counter <= counter < each.counter)
-    if later := [it for each in holdings if each.incarnation_counter > counter for it in _dated(each)]:
+    if later := [it for each in holdings if each.incarnation_counter > counter for it in _list_dated_backups(each)]:
         times_ms.append(min(later).created_ms)
     return max(times_ms, default=None)
 
@@ -219,7 +221,9 @@ def _thin_out(
     own: Holding, keep: KeepNumbers, ages: _Ages, protected: Mapping[str, Reason], damaged: Collection[str]
 ) -> dict[str, Reason]:
     """The reason for keeping or deleting each backup of the current incarnation, by path."""
-    usable = [each for each in _dated(own) if each.path not in damaged and each.created_ms <= ages.present_ms]
+    usable = [
+        each for each in _list_dated_backups(own) if each.path not in damaged and each.created_ms <= ages.present_ms
+    ]
     expired = ages.expired_among(usable)
     within = usable[len(expired) :]
     newest = [each for period in _periods(keep) for each in period.newest_of_each(usable)[: period.number]]

@@ -26,7 +26,7 @@ _ROWS = (
     ),
     (
         "drill_ignores_the_root",
-        drill_stored.drilled,
+        drill_stored.read_for_drill,
         "prepare(request,",
         "prepare(Request(request.source, type(request.keys)(request.keys.opening), request.wanted),",
         _MONTHS,

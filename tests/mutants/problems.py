@@ -16,7 +16,7 @@ from cluster.state.site.acknowledgments import in_effect
 from connectors.outgoing import Failover
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
-from tools.restore.drill_stored import drilled, stored_in
+from tools.restore.drill_stored import read_for_drill, stored_in
 from tools.restore.memory import check_fits
 from watchword.causes import mark_consequences
 from watchword.problems import listed, outage_of_nodes
@@ -72,7 +72,7 @@ _ROWS = (
         ("setup/test_problems", "a_mount_point_that_is_not_mounted_is_left_alone", _RAISES),
     ),
     (
-        ("drill_skips_damage", drilled, "if prepared.failures", "if False"),
+        ("drill_skips_damage", read_for_drill, "if prepared.failures", "if False"),
         (_DRILL, "damaged_incomplete_and_foreign_copies_fail", _RAISES),
     ),
     (

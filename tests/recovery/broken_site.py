@@ -12,7 +12,7 @@ from msgspec import structs
 
 from cluster.node.backup import automatic_backups
 from cluster.node.restore.plan import Plan
-from cluster.node.restore.restored_node import restored_in_memory
+from cluster.node.restore.restored_node import restore_in_memory
 from cluster.node.storage.replay import Until
 from cluster.raft.entries import pack_groups
 from cluster.raft.messages import Group
@@ -322,7 +322,7 @@ class Recovery:
         recovered = prepare(request, Purpose.RESTORE, Output(), site.now_ms).recovered
         site.ring, site.configured[:] = KeyRing.generate(new_kek(site.random), site.random), ()
         new = new_keys(site.identity.cluster_id, site.now_ms, site.random)
-        made = restored_in_memory(
+        made = restore_in_memory(
             recovered, Plan(site.folder, NODES[0], site.ring.kek, "", new_keys=new), site.random, site.now_ms
         )
         site.begin_with_clients(made.state, made.identity)

@@ -9,7 +9,7 @@ import pytest
 from cluster.node.errors import NodeError
 from cluster.node.restore.histories import Choice
 from cluster.node.restore.plan import Plan
-from cluster.node.restore.restored_node import restore, restored_in_memory
+from cluster.node.restore.restored_node import restore, restore_in_memory
 from cluster.node.storage.replay import Until
 from cluster.state.restored_state import Options
 from cluster.state.users.commands import AddUser
@@ -18,7 +18,7 @@ from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys
 from tests.recovery.aging_site import DAY, HOUR, NODES, AgingSite
 from tools.output import Output
-from tools.restore.drill_stored import drilled
+from tools.restore.drill_stored import read_for_drill
 from tools.restore.fetching import Wanted
 from tools.restore.preparation import Purpose, Request, prepare
 from watchword.errors import WatchwordError
@@ -40,7 +40,7 @@ def outcome(site, keys, purpose):
             made = restore(RealFiles(), prepared.recovered, plan, os.urandom, site.now_ms)
             shutil.rmtree(plan.directory)
         else:
-            made = restored_in_memory(prepared.recovered, plan, os.urandom, site.now_ms)
+            made = restore_in_memory(prepared.recovered, plan, os.urandom, site.now_ms)
     except REFUSALS:
         return None
     return place_of(prepared.recovered), made.identity.incarnation_counter, prepared.warnings
@@ -52,7 +52,7 @@ def check_agreement(site, keys):
     assert outcome(site, keys, Purpose.DRY_RUN) == restored, "the dry run and the restore disagree"
     request = Request(site.share, keys, Wanted(choice=Choice(site.identity.name, is_running=True)))
     try:
-        tested = drilled(request, QUIET, site.now_ms)
+        tested = read_for_drill(request, QUIET, site.now_ms)
     except REFUSALS:
         return False
     assert restored is not None, "the drill passes, and the restore refuses"

@@ -19,7 +19,7 @@ from tests.support.datastore.folder_reader import FolderReader
 from tests.support.setup.hosts import Terminal
 from tools.audit import from_backups
 from tools.output import Output
-from tools.restore.drill_stored import drilled
+from tools.restore.drill_stored import read_for_drill
 from tools.restore.fetching import Wanted
 from tools.restore.preparation import Purpose, Request, prepare
 from watchword.v1.events_pb2 import ReadEventsRequest
@@ -63,7 +63,7 @@ def test_all_readers_warn_of_the_needed_files_that_only_the_recovery_key_opens(s
     for purpose in Purpose:
         done = prepared(site, purpose)
         assert (name in "".join(done.warnings), done.failures) == (True, ())
-    drilled(request_of(site), Output(), site.now_ms)
+    read_for_drill(request_of(site), Output(), site.now_ms)
     assert name in capsys.readouterr().err
     assert not prepared(site, until=Until(stamp_ms=before_ms - 1)).warnings
     used, skipped = (prepared(site, recovery_key_files=each) for each in ("use", "skip"))

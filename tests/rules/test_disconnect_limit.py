@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from cluster.services.problems.services import of_state
+from cluster.services.problems.services import find_state_problems
 from cluster.state.disconnects import departures
 from cluster.state.disconnects.records import HOLDS
 from tests.rules.gateways import KICKED, STAYED, Gateways, directory, gateways, set_group, synchronize
@@ -61,7 +61,9 @@ async def sent(gateways):
 
 
 async def approve(org):
-    (problem,) = (each for each in of_state(org.node.state, org.node.now_ms) if each.name == "disconnects_wait")
+    (problem,) = (
+        each for each in find_state_problems(org.node.state, org.node.now_ms) if each.name == "disconnects_wait"
+    )
     assert await org.command(*problem.text.split("`")[1].split()[1:]) == 0
 
 

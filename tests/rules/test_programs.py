@@ -13,7 +13,7 @@ from google.protobuf.message import Message
 from grpc import aio
 from msgspec.msgpack import encode
 
-from cluster.services.problems.services import DAY_MS, of_api_key
+from cluster.services.problems.services import DAY_MS, find_api_key_problems
 from cluster.state.challenges.commands import BeginChallenge, BeginFacts
 from cluster.state.challenges.records import CHALLENGES, RANDOM_BYTES
 from cluster.state.core import codec, features
@@ -471,7 +471,7 @@ async def test_an_api_key_causes_a_problem_before_it_expires(org):
     await api_key(org, "week", 7)
 
     def severity(name: str, day: float) -> list[str]:
-        found = of_api_key(org.node.state, name, org.node.now_ms + int(day * DAY_MS))
+        found = find_api_key_problems(org.node.state, name, org.node.now_ms + int(day * DAY_MS))
         return [f"{each.name} {Severity.Name(each.severity)}" for each in found]
 
     warning, critical = ["api_key_ends SEVERITY_WARNING"], ["api_key_ends SEVERITY_CRITICAL"]

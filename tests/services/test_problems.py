@@ -112,7 +112,7 @@ def test_a_connector_of_the_site_must_not_stay_away() -> None:
     driver.state._store.commit({(NEEDS.name, b"directory"): NEEDS.encode(Need((), ()))})
     for name in ("directory", "by-hand"):
         driver.run(AcquireLease(name, 10_000))
-    found = (services.of_state(driver.state, driver.now_ms + after_ms) for after_ms in (60_000, 180_000))
+    found = (services.find_state_problems(driver.state, driver.now_ms + after_ms) for after_ms in (60_000, 180_000))
     assert [[*map(id_of, filter(needs_attention, each))] for each in found] == [[], ["connector_away:directory"]]
 
 
@@ -124,8 +124,8 @@ def test_a_directory_is_judged_by_when_its_next_run_is_due(pause_s, due_s) -> No
     for each in (AcquireLease("directory", 10_000), PutConnector("directory", 1, memory), ReleaseLease("directory", 1)):
         driver.run(each, client=CONNECTOR)
     for after_s in (1, due_s, due_s + 110):
-        assert [*services.of_state(driver.state, driver.now_ms + after_s * 1000)] == []
-    (late,) = services.of_state(driver.state, driver.now_ms + (due_s + 130) * 1000)
+        assert [*services.find_state_problems(driver.state, driver.now_ms + after_s * 1000)] == []
+    (late,) = services.find_state_problems(driver.state, driver.now_ms + (due_s + 130) * 1000)
     assert (id_of(late), needs_attention(late)) == ("connector_away:directory", True)
 
 

@@ -10,7 +10,7 @@ from cluster.node.restore.state_copy import Recovered
 from tests.support.node.stopped import KEYS, stopped_node
 from tools.output import Output
 from tools.restore.drill_steps import RestoreDiffers
-from tools.restore.drill_stored import Stored, drilled, running, stored_in
+from tools.restore.drill_stored import Stored, read_for_drill, running, stored_in
 from tools.restore.fetching import Wanted
 from tools.restore.keys import Keys
 from tools.restore.preparation import Request
@@ -20,7 +20,7 @@ from watchword.v1.cluster_pb2 import ArchiveStatus, GetStatusResponse, Incarnati
 
 def recovered_from(stored: Stored) -> Recovered:
     request = Request(stored.folder, Keys(KEYS), Wanted(choice=running(stored.incarnation)))
-    return drilled(request, Output(), 0, stored.index)
+    return read_for_drill(request, Output(), 0, stored.index)
 
 
 def test_damaged_incomplete_and_foreign_copies_fail(tmp_path: Path) -> None:

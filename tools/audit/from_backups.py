@@ -32,7 +32,7 @@ _ENDING_A_NAME: Final = frozenset({"user_deleted", "user_renamed", "user_forgott
 def search(backups: preparation.Request, request: ReadEventsRequest, output: Output, *, trace: bool = False) -> Found:
     """Raises NodeError, DatastoreError and WatchwordError."""
     backups = backups.for_period(request.since_ms, request.until_ms)
-    with preparation.opened(backups, output) as source:
+    with preparation.open_source(backups, output) as source:
 
         def replayed() -> tuple[Found, set[str]]:
             with Progress("replaying") as progress:

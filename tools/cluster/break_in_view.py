@@ -121,7 +121,7 @@ def plan_document(plan: "Sequence[ExposedOwner]", *, replaced: bool) -> dict[str
     return {"replaced": replaced, "users": users}
 
 
-def _named(owners: "Sequence[ExposedOwner]") -> str:
+def _list_ids(owners: "Sequence[ExposedOwner]") -> str:
     names = [(each.user_id or "an unassigned token") + (" (deleted)" if each.deleted else "") for each in owners]
     if len(names) <= NAMES_SHOWN:
         return ", ".join(names)
@@ -135,14 +135,14 @@ def _retired(owners: "Sequence[ExposedOwner]", *outcomes: str) -> str:
 def _outcome_lines(owners: "Sequence[ExposedOwner]", texts: dict[str, str]) -> Iterator[str]:
     for outcome, text in texts.items():
         if alike := [each for each in owners if each.outcome == outcome]:
-            yield f"- {text}: {_named(alike)}"
+            yield f"- {text}: {_list_ids(alike)}"
 
 
 def plan_lines(plan: "Sequence[ExposedOwner]") -> Iterator[str]:
     yield f"The plan retires {_retired(plan, *CHANGES) or 'nothing'}."
     yield from _outcome_lines(plan, CHANGES | _LEFT_ALONE)
     for kind, count in Counter(kind for each in plan for kind in each.kept).items():
-        owners = _named([each for each in plan if kind in each.kept])
+        owners = _list_ids([each for each in plan if kind in each.kept])
         yield f"- {listed({kind: count})} left alone without --also {kind}: {owners}"
     if not (linked := [each for each in plan if each.outcome == "link"]):
         return
@@ -153,7 +153,7 @@ def plan_lines(plan: "Sequence[ExposedOwner]") -> Iterator[str]:
         " first, or hand over a link from `watchword user enroll USER --show` afterward."
     )
     if behind := [each for each in linked if each.loses_mailbox]:
-        yield f"warning: These users lose their method for Microsoft 365, including its mailboxes: {_named(behind)}"
+        yield f"warning: These users lose their method for Microsoft 365, including its mailboxes: {_list_ids(behind)}"
 
 
 def result_lines(done: "Sequence[ExposedOwner]") -> Iterator[str]:

@@ -228,7 +228,7 @@ def _text(pair: _Pair, subject: str, fields: list[str]) -> str:
         what += f" of {pair.either.user_id}"
     if fields == [_EXISTS]:
         return f"{what}: {'only' if pair.new is None else 'not'} on the old side"
-    return f"{what}: different on the old side" + f" ({', '.join(fields)})" * (fields != [_VALUE])
+    return f"{what}: different on the old side" + ("" if fields == [_VALUE] else f" ({', '.join(fields)})")
 
 
 def _setting(pair: _Pair, name: str) -> Revocation:

@@ -248,7 +248,9 @@ class Drill:
         request, stored = Request(self._backup, self._asked.keys), self._stored
         if stored is not None:
             request = Request(stored.folder, self._asked.keys, Wanted(choice=drill_stored.running(stored.incarnation)))
-        self._recovered = drill_stored.drilled(request, self._session.output, began_ms, stored.index if stored else 0)
+        self._recovered = drill_stored.read_for_drill(
+            request, self._session.output, began_ms, stored.index if stored else 0
+        )
         state, summary = self._recovered.state, self._recovered.summary
         if summary is None:
             return state.position.stamp_ms

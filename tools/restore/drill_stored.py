@@ -77,7 +77,7 @@ def stored_in(given: Path, statuses: Collection[GetStatusResponse]) -> Stored:
     return Stored(folder, next(iter(statuses)).incarnation, index, is_shared)
 
 
-def drilled(request: Request, output: Output, now_ms: int, stored_index: int = 0) -> Recovered:
+def read_for_drill(request: Request, output: Output, now_ms: int, stored_index: int = 0) -> Recovered:
     """The data for a drill. Raises what a restore would raise, and RestoreDiffers for what it would only warn of."""
     try:
         prepared = prepare(request, Purpose.DRILL, output, now_ms)

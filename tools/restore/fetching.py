@@ -22,7 +22,15 @@ from agent.offsite.listing import Copies, Copy, by_incarnation
 from agent.offsite.store import Store
 from cluster.node.backup.pieces import Piece, archive_piece, backup_piece
 from cluster.node.errors import DataRefusedError
-from cluster.node.restore.histories import NO_CHOICE, Choice, History, Undecided, histories_of, in_order, last_named
+from cluster.node.restore.histories import (
+    NO_CHOICE,
+    Choice,
+    History,
+    Undecided,
+    find_last_by_name,
+    histories_of,
+    in_order,
+)
 from cluster.node.restore.survey import origins_in
 from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.core.digest import hash_to_show
@@ -154,7 +162,7 @@ class Fetching:
                     return replace(self._result, incarnation=chosen.incarnation)
         except Undecided as error:
             raise DataRefusedError(str(error)) from error
-        target, others = " for this target" * (wanted.until != EVERYTHING), ""
+        target, others = ("" if wanted.until == EVERYTHING else " for this target"), ""
         if wanted.until == EVERYTHING and (opened := ", ".join(each.name for each in histories if each.pieces)):
             target, others = " in the newest incarnation", f", or choose one of {opened} with --from-incarnation"
         raise self._no_backup(target, others)
@@ -190,7 +198,7 @@ class Fetching:
         incarnation = History(self._cluster_id, said.counter, said.prefix)
         if (newest := self._newest(own)) is None:
             needs_key = any(each.stored in self._with_other_key for each in own.backups)
-            last = last_named(own.ends(), self._wanted.choice)
+            last = find_last_by_name(own.ends(), self._wanted.choice)
             return [
                 replace(incarnation, began_ms=own.first_ms, written_ms=last[1] if last else None, needs_key=needs_key)
             ]

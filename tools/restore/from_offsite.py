@@ -20,7 +20,9 @@ from watchword.errors import InvalidArgument
 
 
 @contextmanager
-def fetched(host: Host, kit: Kit, keys: OpeningKeys, wanted: Wanted, output: Output) -> Iterator[tuple[Path, Fetched]]:
+def fetch_to_folder(
+    host: Host, kit: Kit, keys: OpeningKeys, wanted: Wanted, output: Output
+) -> Iterator[tuple[Path, Fetched]]:
     """A temporary folder of authentic backups and archive files. Raises NodeError, DatastoreError, WatchwordError."""
     if (reader := kit_offsite.reader_in(kit)) is None:
         advice = "name the backups, as in `watchword restore FOLDER` or `watchword drill --from FOLDER`"

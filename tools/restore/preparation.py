@@ -14,7 +14,7 @@ from cluster.node.certificates.checks import check_authority
 from cluster.node.configuration.options import BackupOptions
 from cluster.node.errors import CertificateError, DataRefusedError, DirectoryError
 from cluster.node.restore.archive_source import ARCHIVE
-from cluster.node.restore.damage import and_more, describe_damage
+from cluster.node.restore.damage import count_rest, describe_damage
 from cluster.node.restore.histories import Choice
 from cluster.node.restore.period import END_MS, ObserverT, PeriodReplay, Replayed
 from cluster.node.restore.source import BACKUP, NODE, recover_source
@@ -91,10 +91,10 @@ def prepare(request: Request, purpose: Purpose, output: Output, now_ms: int) -> 
     """Read the source and judge it. Changes nothing. Raises NodeError, DatastoreError and WatchwordError."""
     until, choice = request.wanted.until, replace(request.wanted.choice, now_ms=now_ms)
     dated = replace(request, wanted=replace(request.wanted, choice=choice))
-    with opened(dated, output) as source, exiting_if_stalled(output):
+    with open_source(dated, output) as source, exiting_if_stalled(output):
         if purpose in {Purpose.DRY_RUN, Purpose.DRILL}:  # these run beside a node
             has_later_state = purpose is Purpose.DRY_RUN and (until != EVERYTHING or not is_folder(source.path))
-            size = memory.backup_bytes(source.path, source.choice, until) * (1 + has_later_state)
+            size = memory.backup_bytes(source.path, source.choice, until) * (2 if has_later_state else 1)
             memory.check(size, output, writes_node=purpose is Purpose.DRILL)
         output.note(f"Reading and verifying {request.source or 'the copies'}.")
         recovered = read(source, request)
@@ -126,7 +126,7 @@ def prepare(request: Request, purpose: Purpose, output: Output, now_ms: int) -> 
 
 
 @contextmanager
-def opened(request: Request, output: Output) -> Iterator[Source]:
+def open_source(request: Request, output: Output) -> Iterator[Source]:
     """The request's source. Off-site copies are fetched into a temporary folder."""
     keys = request.keys
     wanted = replace(request.wanted, choice=replace(request.wanted.choice, cluster_id=keys.cluster_id))
@@ -138,7 +138,7 @@ def opened(request: Request, output: Output) -> Iterator[Source]:
             yield Source(request.source, keys.opening, wanted.choice, BackupFiles(request.source))
         return
     assert keys.kit is not None, "only a kit can fetch the off-site copies"
-    with from_offsite.fetched(hosts.this_host(), keys.kit, keys.opening, wanted, output) as (folder, fetched):
+    with from_offsite.fetch_to_folder(hosts.this_host(), keys.kit, keys.opening, wanted, output) as (folder, fetched):
         choice = replace(wanted.choice, incarnation=fetched.incarnation)
         yield Source(folder, trusted_keys(keys.opening, wanted), choice, BackupFiles(), fetched)
 
@@ -176,7 +176,7 @@ def read_period(
     done = PeriodReplay(files, folder, source.keys, source.choice, since_ms, last_ms, check, new_observer).run()
     warnings = recovery_key_files.warnings_about(done.used, source.keys, files)
     if problems := (*dict.fromkeys(done.problems), *(_skipped(source.fetched) if source.fetched else ())):
-        warnings.append(f"a copy is missing or was skipped{and_more(problems)}: {problems[0]}")
+        warnings.append(f"a copy is missing or was skipped{count_rest(problems)}: {problems[0]}")
     if done.rivals:
         warnings.append(f"{', '.join(done.rivals)} ran side by side; to see only one, add --from-incarnation ID")
     return done, warnings

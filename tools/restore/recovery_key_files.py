@@ -39,14 +39,14 @@ class SkippingFiles(BackupFiles):
 def warnings_about(used: Iterable[str], keys: OpeningKeys, files: BackupFiles) -> list[str]:
     """`used` are the paths of the files that the result rests on. A recovery key alone gets no warning."""
     if isinstance(files, SkippingFiles) and files.skipped:
-        return [f"files that only the recovery key opens were skipped: {_listed(files.skipped)}"]
+        return [f"files that only the recovery key opens were skipped: {_join_names(files.skipped)}"]
     if not keys.keks or not (unproven := keys.opened_by_recovery_key.intersection(used)):
         return []
     advice = (
         "that is expected only if you replaced the key-encryption key between the dates of the kit and of the files;"
         " otherwise restore or search with --recovery-key-files skip"
     )
-    return [f"files that only the recovery key opens are needed, and may be forged: {_listed(unproven)}; {advice}"]
+    return [f"files that only the recovery key opens are needed, and may be forged: {_join_names(unproven)}; {advice}"]
 
 
 def ask_at_terminal(warning: str, output: Output) -> None:
@@ -57,6 +57,6 @@ def ask_at_terminal(warning: str, output: Output) -> None:
             raise DataRefusedError("nothing was restored; use a newer kit, or add --recovery-key-files skip")
 
 
-def _listed(paths: Iterable[str]) -> str:
+def _join_names(paths: Iterable[str]) -> str:
     names = sorted(map(os.path.basename, paths))
     return ", ".join(names[:NAMES_SHOWN]) + (f" and {len(names) - NAMES_SHOWN:,} more" if names[NAMES_SHOWN:] else "")

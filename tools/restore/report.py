@@ -82,7 +82,7 @@ def _counts(state: State) -> dict[str, int]:
 
 
 def counted(counts: dict[str, int]) -> str:
-    return ", ".join(f"{count:,} {what.removesuffix('s' * (count == 1))}" for what, count in counts.items())
+    return ", ".join(f"{count:,} {what.removesuffix('s') if count == 1 else what}" for what, count in counts.items())
 
 
 def _undone(recovered: Recovered, made: Restoration, now_ms: int) -> dict[str, Any]:
@@ -141,7 +141,7 @@ def print_warnings(document: dict[str, Any], output: Output) -> None:
 
 def _effects(document: dict[str, Any], recovered: Recovered) -> list[str]:
     return [
-        *_lost(document, recovered),
+        *_describe_losses(document, recovered),
         *(f"Skipped: {problem}" for problem in recovered.passed_over),
         *_unrecognized(recovered.unrecognized),
         "",
@@ -193,7 +193,7 @@ def _authenticity_check(document: dict[str, Any]) -> Iterable[str]:
     yield ""
 
 
-def _lost(document: dict[str, Any], recovered: Recovered) -> Iterable[str]:
+def _describe_losses(document: dict[str, Any], recovered: Recovered) -> Iterable[str]:
     point, age = moment(document["recovery_point"]), duration(1000 * document["recovery_point_seconds"])
     yield f"Recovery point: {point}, {age} before now."
     left_out = document["entries_lost"]

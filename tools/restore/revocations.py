@@ -95,7 +95,7 @@ def _users(sides: _Sides) -> Iterator[Revocation]:
             repeat = partial(Client.block_user, user_id=name, reason=block.reason, seconds=seconds)
             yield Revocation("user_blocked", name, f"the user {name} was blocked", repeat)
         if old.packed(USER_DETAILS, key) != new.packed(USER_DETAILS, key):
-            yield from _phones(sides, key, user.token_ids)
+            yield from _compare_phones(sides, key, user.token_ids)
             yield from _groups(sides, key)
 
 
@@ -109,7 +109,7 @@ def _groups(sides: _Sides, key: bytes) -> Iterator[Revocation]:
         yield Revocation("group_left", name, f"{name} is in {only_here}, but not on the old side")
 
 
-def _phones(sides: _Sides, key: bytes, token_ids: tuple[str, ...]) -> Iterator[Revocation]:
+def _compare_phones(sides: _Sides, key: bytes, token_ids: tuple[str, ...]) -> Iterator[Revocation]:
     there, here, name = (
         sides.old.read(USER_DETAILS, key) or NOBODY,
         sides.new.read(USER_DETAILS, key) or NOBODY,
@@ -233,7 +233,7 @@ def _access(sides: _Sides) -> Iterator[Revocation]:
     if found and (is_changed_there or not is_changed_here):
         repeat = None if is_changed_here else access.repetition_of(found, new)
         site = repeat.site if repeat and repeat.site else site
-        text = found.text + ", but the new cluster has changed its own rules or groups too" * is_changed_here
+        text = found.text + (", but the new cluster has changed its own rules or groups too" if is_changed_here else "")
         if found.rules is None:
             yield Revocation("groups_changed", "permitted_groups", text, repeat)
         else:

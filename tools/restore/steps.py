@@ -5,7 +5,7 @@ from typing import Any
 
 from cluster.node.restore.histories import Choice
 from cluster.node.restore.plan import Plan
-from cluster.node.restore.restored_node import Restoration, restored_in_memory, write_restored
+from cluster.node.restore.restored_node import Restoration, restore_in_memory, write_restored
 from cluster.node.storage.replay import Until
 from cluster.state.restored_state import Options
 from datastore.files import RealFiles
@@ -33,7 +33,7 @@ def options_in(asked: RestoreArguments) -> Options:
 def restored(prepared: Prepared, plan: Plan, output: Output, now_ms: int) -> tuple[Restoration, dict[str, Any]]:
     """The new incarnation in memory, and the report for --json. Raises NodeError."""
     output.note("Preparing the new incarnation.")
-    made = restored_in_memory(prepared.recovered, plan, os.urandom, now_ms)
+    made = restore_in_memory(prepared.recovered, plan, os.urandom, now_ms)
     document = report.document_of(prepared.recovered, plan, made, now_ms)
     return made, document | {"warnings": [*prepared.warnings], "dry_run": False}
 

@@ -18,7 +18,7 @@ from cluster.node.backup.inventory import Inventory
 from cluster.node.backup.period_watch import PeriodWatch, Restorable
 from cluster.node.backup.pieces import Point, points_of
 from cluster.node.backup.problems import WorkProblems
-from cluster.node.backup.recipients import permitted_recipients, problem_with
+from cluster.node.backup.recipients import describe_ignored, permitted_recipients
 from cluster.node.backup.schedule import BackupSchedule
 from cluster.node.backup.sharing import Folder, Sharing
 from cluster.node.configuration.options import BackupOptions
@@ -251,7 +251,9 @@ class AutomaticBackups:
 
     def _tick(self) -> None:
         self._node_log.update_recipients()  # a merge reads the files of other nodes
-        self._consensus.observation.problems.set(IGNORED, problem_with(self._node_log.state, self.options.recipients))
+        self._consensus.observation.problems.set(
+            IGNORED, describe_ignored(self._node_log.state, self.options.recipients)
+        )
         self._archiver.tick()
         self._schedule.tick(self._archiver.seen, wanted=self._archiver.wants_backup)
         if (seen := self._archiver.seen) is not None and not self._archiver.is_stopped and self._node_log.trusts_clock:

@@ -30,7 +30,7 @@ def permitted_recipients(state: State, configured: Sequence[str]) -> Sequence[st
     return [each for each in configured if each in named]
 
 
-def problem_with(state: State, configured: Sequence[str]) -> str | None:
+def describe_ignored(state: State, configured: Sequence[str]) -> str | None:
     """The text of the problem `recipients_ignored`, or None."""
     if new_keys.forbids_recipients(state) or len(permitted_recipients(state, configured)) == len(configured):
         return None

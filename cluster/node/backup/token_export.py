@@ -49,7 +49,7 @@ class TokenExport:
     ) -> None:
         self.tokens = self.left_out = 0
         self.recipient_ids = tuple(recipient.id for recipient in recipients)
-        self._pieces = self._sealed(tokens, sealing)
+        self._pieces = self._seal(tokens, sealing)
         self._pause = pause
         self._thread = WorkerThread("token-export")
 
@@ -61,7 +61,7 @@ class TokenExport:
         self._thread(self._pieces.close, lambda _: None, lambda _: None)
         self._thread.close(wait=False)
 
-    def _sealed(self, tokens: Frozen, sealing: Sealing) -> Generator[bytes]:
+    def _seal(self, tokens: Frozen, sealing: Sealing) -> Generator[bytes]:
         yield sealing.header
         sealing.add(_line(COLUMNS))
         records = (packed for shard in tokens for packed in shard.values())

@@ -61,7 +61,9 @@ class JournalSyncing:
         if pending is None:
             return
         self.running, self._began = True, self._monotonic()
-        self._worker(lambda: self._timed(pending), lambda seconds: self._ended(pending, seconds), self._on_failure)
+        self._worker(
+            lambda: self._timed(pending), lambda seconds: self._finish_sync(pending, seconds), self._on_failure
+        )
 
     def in_turn(self, work: Callable[[], None]) -> None:
         """Run `work` in the thread that syncs: after a running sync, and before the next one."""
@@ -72,7 +74,7 @@ class JournalSyncing:
         pending.run()
         return self._monotonic() - started
 
-    def _ended(self, pending: PendingSync, seconds: float) -> None:
+    def _finish_sync(self, pending: PendingSync, seconds: float) -> None:
         self.running = False
         self._note_duration(seconds)
         self._on_duration(seconds)

@@ -106,7 +106,7 @@ def _from_chosen(
                 later.read(
                     holdings[other], is_successor=other.counter > history.counter and not is_rival(history, other)
                 )
-            found = _recovered(holdings, holding, backup, copy, later.use, problems)
+            found = _build_recovered(holdings, holding, backup, copy, later.use, problems)
             found = replace(found, unrecognized=tuple(renamed.unrecognized(files, directory, listing)))
             return replace(found, hiding=tuple(renamed.hiding(files, directory, holding, found, until, choice)))
     if wrong_key is not None:
@@ -154,7 +154,7 @@ def _later_ones(history: History, histories: Iterable[History], until: Until, ch
     return [each for each in others if each.counter >= history.counter]
 
 
-def _recovered(
+def _build_recovered(
     holdings: Mapping[History, Holding],
     holding: Holding,
     backup: BackupFile,

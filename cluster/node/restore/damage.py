@@ -8,15 +8,15 @@ from cluster.node.restore.state_copy import Recovered
 def describe_damage(recovered: Recovered) -> Iterator[str]:
     if skipped := recovered.passed_over:
         yield (
-            f"a copy was skipped{and_more(skipped)}: {skipped[0]}; check the storage and the keys, and replace"
+            f"a copy was skipped{count_rest(skipped)}: {skipped[0]}; check the storage and the keys, and replace"
             " damaged files or move them elsewhere"
         )
     if hiding := recovered.hiding:
         yield (
-            f"later changes are missing, because files of this cluster were renamed: {hiding[0]}{and_more(hiding)};"
+            f"later changes are missing, because files of this cluster were renamed: {hiding[0]}{count_rest(hiding)};"
             " find out what has renamed them, and bring them back under their own names"
         )
 
 
-def and_more(items: tuple[str, ...]) -> str:
+def count_rest(items: tuple[str, ...]) -> str:
     return f" (and {len(items) - 1:,} more)" if len(items) > 1 else ""

@@ -105,16 +105,16 @@ def check_directory(
 def _try_restore(files: Files, directory: str, keys: Opens, latest: Identity) -> tuple[str, ...]:
     """The damage that would fail a drill of this cluster."""
 
-    def damage_with(choice: Choice) -> tuple[str, ...]:
+    def find_damage(choice: Choice) -> tuple[str, ...]:
         try:
             return (*describe_damage(retry_if_removed(partial(from_archive, files, directory, keys, choice=choice))),)
         except NOT_GOOD as error:
             return (str(error),)
 
     try:
-        return damage_with(Choice(cluster_id=latest.cluster_id))
+        return find_damage(Choice(cluster_id=latest.cluster_id))
     except DirectoryError:  # it is no damage that an operator would have to choose the history
-        return damage_with(Choice(latest.name, latest.cluster_id, is_running=True))
+        return find_damage(Choice(latest.name, latest.cluster_id, is_running=True))
 
 
 def _read_identity(files: Files, holding: Holding) -> Identity | None:
@@ -164,12 +164,12 @@ class _Incarnation:
             oldest,
             newest.summary.position.index if newest is not None else None,
             reach,
-            tuple(self._found(gap) for gap in gaps),
+            tuple(self._describe_gap(gap) for gap in gaps),
             tuple(self._problems),
             len(self._locked),
         )
 
-    def _found(self, gap: Gap) -> FoundGap:
+    def _describe_gap(self, gap: Gap) -> FoundGap:
         return FoundGap(gap.first_index, gap.last_index, bridged_at(gap, self._holding.backups))
 
     def _check_backups(self) -> StateCopy | None:

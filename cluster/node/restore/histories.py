@@ -119,7 +119,7 @@ class Choice:
 NO_CHOICE: Final = Choice()
 
 
-def last_named(files: Iterable[tuple[int, int]], choice: Choice) -> tuple[int, int] | None:
+def find_last_by_name(files: Iterable[tuple[int, int]], choice: Choice) -> tuple[int, int] | None:
     """The index and the date of the last file in the log, by the files' names.
 
     Up to release 0.7.0, one node's wrong clock could put any date into a name. So the latest date proves nothing.
@@ -134,7 +134,8 @@ class Undecided(Exception):
     def __init__(self, why: str, candidates: Sequence[History], *, needs_key: bool = False) -> None:
         self.needs_key = needs_key
         ordered = sorted(candidates, key=lambda each: each.written_ms or 0, reverse=True)
-        listed = ", ".join(map(_described, ordered[:LISTED_MAX])) + ", and others" * (len(ordered) > LISTED_MAX)
+        more = ", and others" if len(ordered) > LISTED_MAX else ""
+        listed = ", ".join(map(_described, ordered[:LISTED_MAX])) + more
         advice = "use the key or kit of the newest one, or else add" if needs_key else "add"
         super().__init__(f"{why}: {listed}; {advice} --from-incarnation ID with the one that was in use")
 

@@ -109,7 +109,7 @@ class PeriodReplay(Generic[ObserverT]):
         for backup in self._in_order(history, holding):
             if at_ms > self.last_ms:
                 break
-            if (is_used and backup.index <= index) or (copy := self._loaded(backup, found)) is None:
+            if (is_used and backup.index <= index) or (copy := self._load(backup, found)) is None:
                 continue
             if backup.index > index:
                 began_ms = copy.state.position.stamp_ms
@@ -130,7 +130,7 @@ class PeriodReplay(Generic[ObserverT]):
         before = [each for each in reversed(holding.backups) if each.path in early]
         return before + [each for each in holding.backups if each.path not in early]
 
-    def _loaded(self, backup: BackupFile, found: Replayed[ObserverT]) -> StateCopy | None:
+    def _load(self, backup: BackupFile, found: Replayed[ObserverT]) -> StateCopy | None:
         try:
             copy = read_copy(self.files, backup.path, self.keys, EVERYTHING)
             self.check(copy)

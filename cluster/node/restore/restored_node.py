@@ -64,13 +64,13 @@ def restore(
     files: Files, recovered: Recovered, plan: Plan, random: Random, now_ms: int, on_progress: OnProgress = no_progress
 ) -> Restoration:
     """Creates the node. If NodeError or DatastoreError is raised, the directory holds no node."""
-    made = restored_in_memory(recovered, plan, random, now_ms)
+    made = restore_in_memory(recovered, plan, random, now_ms)
     write_restored(files, plan, made, random, now_ms, on_progress)
     return made
 
 
 @without_collections()
-def restored_in_memory(recovered: Recovered, plan: Plan, random: Random, now_ms: int) -> Restoration:
+def restore_in_memory(recovered: Recovered, plan: Plan, random: Random, now_ms: int) -> Restoration:
     """The first half of `restore`, with all its checks of the data. A dry run ends after it. Raises NodeError."""
     check_restore(recovered, plan, now_ms)
     member = Member(plan.node.name, str(plan.node.peer), str(plan.node.client))

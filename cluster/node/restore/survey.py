@@ -11,7 +11,7 @@ from functools import partial
 import msgspec
 
 from cluster.node.backup.pieces import UNREADABLE, Piece, archive_piece, backup_piece
-from cluster.node.restore.histories import NO_CHOICE, Choice, History, histories_of, last_named
+from cluster.node.restore.histories import NO_CHOICE, Choice, History, find_last_by_name, histories_of
 from cluster.state.members.records import ORIGINS, Origin
 from datastore.archive_directory import ArchiveFile, Holding
 from datastore.backup_names import parse_backup_name
@@ -56,7 +56,7 @@ class _Incarnation:
         opened = {each.path for each in backups}
         names = (parse_backup_name(os.path.basename(it.path)) for it in holding.backups if it.path not in opened)
         named = [(each.index, each.created_ms) for each in names if each is not None]
-        last = last_named(named, choice)
+        last = find_last_by_name(named, choice)
         known = History(
             identity.cluster_id if identity else "",
             holding.incarnation_counter,

@@ -64,9 +64,9 @@ class FileRepair:
         """Write a new data file. Returns False if impossible now, as when the audit trail cannot be written."""
         consensus = self._consensus
         before = consensus.data_files.written_count
-        if not await self._settled() or not consensus.write_data_file(aside=aside):
+        if not await self._settle() or not consensus.write_data_file(aside=aside):
             return False
-        return await self._settled() and consensus.data_files.written_count > before
+        return await self._settle() and consensus.data_files.written_count > before
 
     async def _generation(self, finding: Finding, aside: str) -> bool:
         data_files = self._consensus.data_files
@@ -92,13 +92,13 @@ class FileRepair:
         """Starts the journal over after the current data file. False: not possible now."""
         consensus, journal = self._consensus, self._consensus.journal
         for _ in range(TRIES):
-            if not await self._settled():
+            if not await self._settle():
                 return False
             if self._bytes_after_data_file() <= REBUILT_BYTES_MAX:
                 break
             if not consensus.write_data_file():
                 return False
-        if not await self._settled():
+        if not await self._settle():
             return False
         index = consensus.data_files.current.position.index
         if journal.term_at(index) is None:
@@ -114,7 +114,7 @@ class FileRepair:
             return 0
         return sum(len(entry.data) for entry in journal.entries(first, 2 * REBUILT_BYTES_MAX))
 
-    async def _settled(self) -> bool:
+    async def _settle(self) -> bool:
         await self._consensus.written_out()
         return await self._until(lambda: self._consensus.data_files.settled)
 

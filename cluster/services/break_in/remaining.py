@@ -81,12 +81,12 @@ def of_owners(state: State, break_in: BreakIn, owners: list[bytes]) -> Generator
     found: list[BreakInItem] = []
     for owner in owners:
         user_id, items = list_owner_items(state, break_in, owner)
-        found += (_described(state, user_id, each, is_deleted=owner[:1] == DELETED) for each in items)
+        found += (_describe(state, user_id, each, is_deleted=owner[:1] == DELETED) for each in items)
         yield
     return found
 
 
-def _described(state: State, user_id: str, item: Item, *, is_deleted: bool) -> BreakInItem:
+def _describe(state: State, user_id: str, item: Item, *, is_deleted: bool) -> BreakInItem:
     name = "" if item.kind in (Kind.PINS, Kind.RECOVERY_CODES) else item.name
     message = BreakInItem(kind=item.kind, user_id=user_id, name=name)
     if is_deleted:

@@ -44,14 +44,14 @@ def all_problems(
         *site.of_offsite_drill(machines, {each.archive.folder for each in (status.node, *status.peers)}, now_ms),
     ]
     yield
-    found += services.of_state(state, now_ms)
+    found += services.find_state_problems(state, now_ms)
     found += yield from long_locks.problems(state, now_ms)
     for key in tuple(state.keys(ROLES)):
         yield
         found += services.of_client(state, key.decode(), now_ms)
     for key in tuple(state.keys(API_KEYS)):
         yield
-        found += services.of_api_key(state, key.decode(), now_ms)
+        found += services.find_api_key_problems(state, key.decode(), now_ms)
     # The first problem with an ID counts, so an agent can't replace what the node has found about its machine.
     found += completed({status.node.address: status}, reported)
     for application in saml_keys.applications(state):

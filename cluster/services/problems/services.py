@@ -76,7 +76,7 @@ class _Memory(msgspec.Struct):
 _memory: Final = msgspec.msgpack.Decoder(_Memory)
 
 
-def of_state(state: State, now_ms: int) -> Iterator[SiteProblem]:
+def find_state_problems(state: State, now_ms: int) -> Iterator[SiteProblem]:
     yield from _of_connectors(state, now_ms)
     yield from _of_mail(state, now_ms)
     yield from _find_directory_problems(state)
@@ -225,7 +225,7 @@ def of_client(state: State, identity: str, now_ms: int) -> Iterator[SiteProblem]
         yield certificate_ends(client.name, until_ms, now_ms, "renew it with `watchword client renew` where it is used")
 
 
-def of_api_key(state: State, name: str, now_ms: int) -> Iterator[SiteProblem]:
+def find_api_key_problems(state: State, name: str, now_ms: int) -> Iterator[SiteProblem]:
     """A key that was made for less than a month may be meant to expire, so its problem is mild and ends with it."""
     key = state.read(API_KEYS, name.encode())
     if key is None or key.revoked_ms:

@@ -42,7 +42,7 @@ def first_method(
     method = _allowed_instead(reads, key, preferred, rule, now_ms, passkeys=screen.passkeys)
     if not looks:
         return method
-    usable = requirements.usable_methods(reads, rule, key, now_ms) - _impossible(reads, screen)
+    usable = requirements.usable_methods(reads, rule, key, now_ms) - _find_impossible_methods(reads, screen)
     usable -= long_locks.refused_methods(reads, key, now_ms)
     if PROOF_OF[method or Method.OATH_TOKEN] in usable:
         return method
@@ -63,7 +63,7 @@ def _allowed_instead(
     return next((each for each in others if PROOF_OF[each] in allowed), preferred)
 
 
-def _impossible(reads: Reads, screen: Screen) -> set[Proof]:
+def _find_impossible_methods(reads: Reads, screen: Screen) -> set[Proof]:
     settings = reads.read(SETTINGS, SINGLE)
     lacks_number = not screen.shows_number and (settings is None or settings.app_number)
     methods = set() if screen.passkeys else {Proof.PASSKEY}

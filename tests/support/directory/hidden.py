@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from cluster.services.problems.services import of_state
+from cluster.services.problems.services import find_state_problems
 from connectors.directory.configuration import load_configuration
 from connectors.directory.run import synchronise
 from tests.support.directory import examples, samba
@@ -40,7 +40,7 @@ class Connector:
         return {name.partition("@")[0] for name in await self.org.role("connector").list_memberships("directory")}
 
     def status(self):
-        return " ".join(each.text for each in of_state(self.org.node.state, self.org.node.now_ms))
+        return " ".join(each.text for each in find_state_problems(self.org.node.state, self.org.node.now_ms))
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ from typing import Any
 
 from cluster.services.api_keys.api_keys import ApiKeysService
 from cluster.services.core.state_gateway import StateGateway
-from cluster.services.problems.services import of_state
+from cluster.services.problems.services import find_state_problems
 from cluster.services.staff.console_sessions import ConsoleSessions
 from cluster.state.settings.records import OathPin
 from cluster.state.site.records import SERVICE_ROLES
@@ -164,4 +164,4 @@ async def organization(folder: Path, node: RecordingNode | None = None) -> Async
 
 
 def problems(org):
-    return [each.name for each in of_state(org.node.state, org.node.now_ms)]
+    return [each.name for each in find_state_problems(org.node.state, org.node.now_ms)]
