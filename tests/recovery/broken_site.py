@@ -52,13 +52,14 @@ from datastore.keys import KeyRing, new_kek
 from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
 from datastore.segment import JournalEntry
 from factors.recovery import draw, fingerprint
+from frontends.site.cleaning import clean_site_file
 from tests.recovery.aging_site import DAY, NODES, AgingSite
 from tests.support.datastore.folder_reader import FolderReader
 from tests.support.state.fixtures import hotp
 from tests.support.state.site import needs_of
 from tools.output import Output
 from tools.restore.addresses import site_file_of
-from tools.restore.break_in import cleaned, new_keys
+from tools.restore.break_in import new_keys
 from tools.restore.fetching import Wanted
 from tools.restore.keys import Keys
 from tools.restore.preparation import Purpose, Request, prepare
@@ -309,7 +310,9 @@ class Recovery:
         self.stored = Keys(OpeningKeys((site.ring.kek,)))
         site.by_nodes(break_in.ReportNoRecipients(new.root_certificate))
         stored = {int.from_bytes(key): site.state.read(REVISIONS, key).parts for key in site.state.keys(REVISIONS)}
-        files = tuple((n, site.upload(cleaned(contents.content_of(site.state, each)))) for n, each in stored.items())
+        files = tuple(
+            (n, site.upload(clean_site_file(contents.content_of(site.state, each)))) for n, each in stored.items()
+        )
         site.commit(break_in.FinishNewKeys(Step.DONE, new.root_certificate, new.certificate, new.private_key, files))
         self._step()
         self._new_kit()
