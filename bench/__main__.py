@@ -4,10 +4,10 @@
     python -m bench --only calls --rounds 1    one part
     python -m bench --quick                    ratios alone, a JSON object each, in a few minutes
     python -m bench --quick --only front-ends  some of them: pin, calls, front-ends, sign-ins or data-files
-    python -m bench --targets                  storms, the previous release and etcd, and then a table of the targets
+    python -m bench --targets                  storms, the last release and etcd, and then a table of the targets
     python -m bench --targets --hour           the same with the endurance run
-    python -m bench --targets --only flood     some of them: flood, slow-directory, usual-load, log-entries, search,
-                                               status, cost, first-pin, library, single-calls or lost-leader
+    python -m bench --targets --only flood     some of them: flood, slow-directory, last-release, log-entries,
+                                               status, cost, library, single-calls or lost-leader
     python -m bench.size --help                memory, disk and jobs of a large site
     python -m bench.recovery --help            backups, new nodes, drills and restores of a large site
 
@@ -26,7 +26,7 @@ pages            portal, console and Entra pages with 100,000 people, and sign-i
 ldap             a search through the LDAP proxy, and directly
 overload         twice the rate that the cluster can take
 slow-disk        half that rate, with slower syncs
-endurance        an hour of the usual sign-ins, with backups, scrubs and synchronization; runs only if it is named
+endurance        an hour at half the capacity, with backups, scrubs and synchronization; runs only if it is named
 """
 
 from __future__ import annotations
@@ -310,7 +310,7 @@ def main() -> None:
     parser.add_argument(
         "--endurance-rate",
         type=float,
-        help=f"its sign-ins a second (default {endurance.A_SECOND:.0f}, or {endurance.CAPACITY_SHARE} of the capacity)",
+        help=f"its sign-ins a second (default: {endurance.CAPACITY_SHARE} of the capacity)",
     )
     parser.add_argument("--plain-ldap", action="store_true", help="the endurance run asks its directory without TLS")
     parser.add_argument("--dir", type=Path, help="directory for the clusters' files (default: the temporary directory)")
@@ -323,7 +323,9 @@ def main() -> None:
     options.rounds = options.rounds or (quick.ROUNDS if ratios else ROUNDS)
     with tempfile.TemporaryDirectory(prefix="watchword-bench-", dir=options.dir) as directory:
         if ratios:
-            measure_ratios(Path(directory).resolve(), options, [*(options.only or ratios), *["hour"] * options.hour])
+            measure_ratios(
+                Path(directory).resolve(), options, [*(options.only or ratios), *(["hour"] if options.hour else [])]
+            )
             return
         results = asyncio.run(measure(options, Path(directory).resolve()))
     print(*report.lines(results), sep="\n")
@@ -331,6 +333,8 @@ def main() -> None:
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text(json.dumps(results, indent=2) + "\n", encoding="utf-8")
     print(f"\nwritten to {file}")
+    if "endurance" in results and results["endurance"]["all"]["failed"]:
+        raise SystemExit(1)
 
 
 if __name__ == "__main__":

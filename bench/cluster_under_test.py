@@ -21,6 +21,7 @@ from bench.figures import processor_time_s
 from bench.population import populated
 from bench.ports import LOOPBACK, free_ports
 from bench.priority import NODE, weigh
+from bench.real_users import after_tail, with_real_users, write_tail
 from cluster.node import bootstrap
 from cluster.node.clock import system_wall_ms
 from cluster.state.apply import State
@@ -99,16 +100,9 @@ class ClusterUnderTest:
             for n in range(1, nodes + 1)
         ]
         cluster = bootstrap.new_cluster(new, {CLIENT: (Role.OPERATOR, Role.FRONTEND)}, os.urandom, now_ms)
-        if is_plain:
-            state = populated(cluster.state, users, pin)
-        else:
-            from bench.real_users import with_real_users  # noqa: PLC0415 - earlier releases can't import it
-
-            state = with_real_users(cluster.state, users, pin)
+        state = (populated if is_plain else with_real_users)(cluster.state, users, pin)
         cluster = replace(cluster, state=amended(state))
         if has_tail:
-            from bench.real_users import after_tail, write_tail  # noqa: PLC0415 - earlier releases can't import it
-
             cluster = replace(cluster, state=after_tail(cluster.state))
         bootstrap.write_client_files(files, directory, cluster, CLIENT, now_ms)
         for member_id, node in cluster.members.items():

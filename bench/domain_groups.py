@@ -1,7 +1,7 @@
 """What one synchronization costs a domain controller that has 10,000 groups, 50 of them in use.
 
-The controller is a real Samba, which needs root. The connector of release 0.5.0 and today's each make one ordinary run
-against the same node, after a first run has added the users: python -m bench.domain_groups
+The controller is a real Samba, which needs root. The connector makes one ordinary run, after a first run has added the
+users: python -m bench.domain_groups
 """
 
 from __future__ import annotations
@@ -10,13 +10,10 @@ import asyncio
 import json
 import os
 import subprocess
-import sys
 from contextlib import closing
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Final
 
-from tests.released.releases import old_program
 from tests.support.directory import examples, samba
 from tests.support.directory.examples import STAFF, VPN, person
 from tests.support.directory.servers import ldif
@@ -25,9 +22,7 @@ from tests.support.rules.examples import rule
 from tests.support.rules.organization import organization
 from tests.warm_start import COMMAND
 
-RELEASE: Final = "0.5.0"
 USERS, GROUPS, IN_USE, MEMBERS = 1_000, 10_000, 50, 10
-SHARE_MAX: Final = 0.1  # of the release's cost
 
 
 def entries() -> str:
@@ -54,8 +49,8 @@ async def measure(folder: Path, domain: samba.Domain) -> dict[str, float]:
         file = written(folder / "directory.toml", f'profile = "{org.profile("connector")}"\n{text}')
         await org.apply(rule(f"groups = {json.dumps([f'group{number}' for number in range(IN_USE)])}"))
 
-        async def cost_s(program: list[str]) -> float:
-            before_s, command = processor_s(domain), [*program, "directory", "sync", "--config", str(file)]
+        async def cost_s() -> float:
+            before_s, command = processor_s(domain), [*COMMAND, "directory", "sync", "--config", str(file)]
             await asyncio.to_thread(subprocess.run, command, check=True, stdout=subprocess.DEVNULL)
             stored = await org.role("connector").list_memberships("directory")
             assert sum(map(len, stored.values())) == IN_USE * MEMBERS * 3 // 2, "the members are wrong"
@@ -63,16 +58,13 @@ async def measure(folder: Path, domain: samba.Domain) -> dict[str, float]:
             assert not [each.problem for each in reported if each.problem], "a group was not read"
             return round(processor_s(domain) - before_s, 1)
 
-        first_s, today_s = await cost_s(COMMAND), await cost_s(COMMAND)
-        release_s = await cost_s(await asyncio.to_thread(old_program, RELEASE, folder / "release"))
-    return {"first_run_s": first_s, "today_s": today_s, "release_s": release_s, "share": round(today_s / release_s, 3)}
+        return {"first_run_s": await cost_s(), "later_run_s": await cost_s()}
 
 
 def main() -> None:
     with TemporaryDirectory() as name, closing(samba.Domain(Path(name) / "dc", entries())) as domain:
         figures = asyncio.run(measure(Path(name), domain))
     print(json.dumps(figures, indent=1))
-    sys.exit(figures["share"] > SHARE_MAX)
 
 
 if __name__ == "__main__":

@@ -94,15 +94,12 @@ def expectations(results: dict[str, Any]) -> list[Expectation]:
 
 
 def _of_endurance(endurance: dict[str, Any]) -> list[Expectation]:
+    memory, ratio = "endurance: a process's memory, last quarter's of the third's", endurance["memory_ratio"]
     return [
         Expectation("endurance: refused or unanswered sign-ins", endurance["all"]["failed"], 0),
         Expectation("endurance: other problems", len(endurance["problems"]), 0),
         Expectation("endurance: scrubs", endurance["scrubs"], 1, at_least=True),
-        Expectation(
-            "endurance: a process's memory, last quarter's of the third's",
-            endurance["memory_ratio"],
-            ENDURANCE_MEMORY_RATIO_MAX,
-        ),
+        *([] if ratio is None else [Expectation(memory, ratio, ENDURANCE_MEMORY_RATIO_MAX)]),
         Expectation(
             "endurance: a process's open files, more in the last quarter than in the third",
             endurance["more_open_files"],

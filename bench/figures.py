@@ -6,6 +6,7 @@ import statistics
 import time
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 
 import psutil
 
@@ -39,6 +40,11 @@ def processor_time_s(pid: int) -> float:
     """The processor time of a process so far, in seconds."""
     times = psutil.Process(pid).cpu_times()
     return float(times.user + times.system)
+
+
+def core_wait_s(pid: int) -> float:
+    """For how long a process's main thread has been ready to run, but without a core."""
+    return int(Path(f"/proc/{pid}/schedstat").read_bytes().split()[1]) / 1e9
 
 
 def pace_ms() -> float:

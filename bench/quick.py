@@ -21,12 +21,10 @@ PARTS = ("pin", "calls", "front-ends", "sign-ins", "data-files")
 _FOR_TARGETS = {
     "flood": storm.flood,
     "slow-directory": storm.slow_directory,
-    "usual-load": targets.usual_load,
+    "last-release": targets.last_release,
     "log-entries": targets.log_entries,
-    "search": commands.search,
     "status": commands.status,
     "cost": targets.cost,
-    "first-pin": targets.first_pins,
     "library": targets.client_library,
     "single-calls": targets.single_calls,
     "lost-leader": lost_leader.measure,
@@ -44,7 +42,7 @@ async def measure(directory: Path, rounds: int, part: str) -> AsyncIterator[Figu
     measuring = (dict(zip(PARTS, own, strict=True)) | _FOR_TARGETS).get(part, targets.hour)
     async for figures in measuring(directory / part, rounds):
         for figure in figures:
-            yield targets.judged(figure)
+            yield targets.add_target(figure)
 
 
 @asynccontextmanager

@@ -1,7 +1,4 @@
-"""What an old site stores besides tokens: the users' details, sign-ins, addresses and sessions, and a full journal.
-
-Earlier releases can't import this module, so comparisons with them use plain users.
-"""
+"""What an old site stores besides tokens: users' details, sign-ins, addresses and sessions, and a full journal."""
 
 from __future__ import annotations
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from bench.endurance import described
+from bench.endurance import HIGH_SHARE, described
 
 LOADS = (
     ("empty call, one server", "empty_call", "one_server"),
@@ -146,8 +146,19 @@ def _slow_disk(slow_disk: dict[str, Any]) -> Iterator[str]:
 def _endurance(endurance: dict[str, Any]) -> Iterator[str]:
     if not endurance:
         return
-    yield f"\n{endurance['seconds']:.0f} s at {endurance['a_second']:.0f} a second: {described(endurance['all'])}"
+    yield "\ncapacity with the jobs: {mix:.0f} a second for the mix, {vpn:.0f} for the VPN".format(
+        **endurance["capacity"]
+    )
     yield f"  the directory was asked {'without' if endurance['plain_ldap'] else 'with'} TLS"
+    yield from _steady_load(endurance)
+    if endurance["memory_ratio"] is None:
+        yield "  memory is NOT JUDGED: the journals' tails were not full by half time"
+    yield f"\nat {HIGH_SHARE:.0%} of the capacity, which has no target:"
+    yield from _steady_load(endurance["high"])
+
+
+def _steady_load(endurance: dict[str, Any]) -> Iterator[str]:
+    yield f"\n{endurance['seconds']:.0f} s at {endurance['a_second']:.0f} a second: {described(endurance['all'])}"
     for kind, calls in endurance["kinds"].items():
         yield f"  {kind}: {described(calls)}"
     for job, calls in endurance["during"].items():
@@ -162,6 +173,8 @@ def _endurance(endurance: dict[str, Any]) -> Iterator[str]:
         memory = ", ".join(f"{each:.1f}" for each in process["resident_mib"])
         files = ", ".join(f"{each:.0f}" for each in process["open_files"])
         yield f"  {name}, by quarters: {memory} MiB; {files} open files; {process['cores']:.2f} cores"
+        waited_s = process["waited_s"]
+        yield f"    it waited {waited_s:.0f} s for a core, {waited_s / endurance['seconds']:.0%} of the time"
     yield _pace(endurance["pace_ms"])
 
 
