@@ -18,6 +18,7 @@ from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 from botocore.httpsession import URLLib3Session
 from botocore.parsers import ResponseParserError
+from botocore.retries.standard import RetryContext, ThrottledRetryableChecker, TransientRetryableChecker
 from botocore.session import Session
 from botocore.utils import get_environ_proxies, parse_timestamp
 from urllib3.exceptions import HTTPError
@@ -29,6 +30,7 @@ from connectors.outgoing import NO_PROXY
 from watchword.pem_files import pem_of
 
 PAGES_MAX: Final = 50_000  # of 1,000 files; three busy machines fill about 520 in a month
+_ATTEMPTS_MIN: Final = 3  # one timeout alone can use up the patience
 T = TypeVar("T")
 _CHUNK_BYTES: Final = 1 << 20
 
@@ -106,7 +108,7 @@ class Bucket:
         self._request(partial(self._download, stored, path))
 
     def _request(self, call: Callable[[], T]) -> T:
-        return self._patience.repeat(_failures()(call))
+        return self._patience.repeat(_failures()(call), _ATTEMPTS_MIN)
 
     def _download(self, stored: Stored, path: Path) -> None:
         version = {"VersionId": stored.version} if stored.version else {}
@@ -173,7 +175,9 @@ def _failures() -> Iterator[None]:
         if status == HTTPStatus.NOT_IMPLEMENTED:
             raise _NotOffered(str(error), is_lasting=True) from error
         is_refusal = status < 500 and status not in {HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS}
-        raise StoreFailed(str(error), is_lasting=is_refusal) from error
+        answer = RetryContext(1, parsed_response=error.response)  # S3 sends RequestTimeout with the status 400
+        is_brief = TransientRetryableChecker().is_retryable(answer) or ThrottledRetryableChecker().is_retryable(answer)
+        raise StoreFailed(str(error), is_lasting=is_refusal and not is_brief) from error
     except (BotoCoreError, HTTPError) as error:
         raise StoreFailed(str(error)) from error
     except (ResponseParserError, KeyError, ValueError) as error:

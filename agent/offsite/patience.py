@@ -22,14 +22,15 @@ class Patience:
     on_wait: Callable[[], None] = lambda: None
     ended: Event = field(default_factory=Event)
 
-    def repeat(self, request: Callable[[], T]) -> T:
-        deadline, pause_s = None, PAUSE_S_MIN
+    def repeat(self, request: Callable[[], T], attempts_min: int = 1) -> T:
+        deadline, pause_s, attempts = None, PAUSE_S_MIN, 0
         while True:
+            attempts += 1
             try:
                 return request()
             except StoreFailed as error:
                 deadline = deadline or time.monotonic() + self.seconds
-                if error.is_lasting or time.monotonic() >= deadline:
+                if error.is_lasting or (attempts >= attempts_min and time.monotonic() >= deadline):
                     raise
                 self.on_wait()
                 if self.ended.wait(pause_s):

@@ -104,6 +104,13 @@ def test_a_restore_outlasts_an_outage(bucket, node, store, tmp_path, request_par
     assert times[-1] >= times[0] + away_s
 
 
+@pytest.mark.parametrize("answer", [(400, "RequestTimeout"), (400, "Throttling"), (504, "GatewayTimeout")])
+def test_a_brief_failure_gets_three_attempts_however_long_they_take(bucket, node, store, tmp_path, answer):
+    answers, store.patience.seconds = [answer, answer], 0
+    bucket.refusal = lambda _: answers and answers.pop()
+    assert (fetch(store, tmp_path)[0], answers) == (node.contents(), [])
+
+
 @pytest.mark.parametrize("code", ["SignatureDoesNotMatch", "InvalidObjectState", "Unknown"])
 def test_a_refusal_is_not_repeated(bucket, store, code):
     bucket.refusal, store.patience.on_wait = lambda _: (403, code), pytest.fail
