@@ -150,10 +150,11 @@ TWO = "nameserver 192.0.2.4\nnameserver 192.0.2.5\n"
     ("file", "inherited", "expected"),
     [
         (TWO + "# options timeout:3", "", "timeout:1 attempts:5"),
-        (TWO + "options rotate attempts:1", "ndots:2", "ndots:2 timeout:1"),
+        (TWO + "options rotate attempts:1", "ndots:2", "ndots:2 timeout:1 attempts:5"),
         (TWO + "options rotate timeout:3", "", ""),
         (TWO, "timeout:3", "timeout:3"),
         ("nameserver 192.0.2.4\n", "", ""),
+        ("search corp.example\n", "", ""),  # the sole name server is then this machine
     ],
 )
 def test_the_timeout_is_shortened_unless_the_operator_has_set_one(file, inherited, expected):
