@@ -16,6 +16,8 @@ SKIPS = {
     "excused": "import pytest\n@pytest.mark.skip(reason='machine: no netem')\ndef test_it(): pass\n",
     "marked": "import pytest\n@pytest.mark.skip(reason='later')\ndef test_it(): pass\n",
     "called": "import pytest\ndef test_it(): pytest.skip('later')\n",
+    "program": "from tests.support import debian_packages as d\nd._install = lambda *_: None\n"
+    "def test_it(): d.packages('watchword-missing')\n",
     "module": "import pytest\npytest.skip('later', allow_module_level=True)\n",
 }
 
@@ -24,7 +26,7 @@ SKIPS = {
     ("environment", "failed"),
     [
         ({}, set()),
-        ({"CI": "true"}, {"marked", "called", "module"}),
+        ({"CI": "true"}, {"marked", "called", "module", "program"}),
         ({"WATCHWORD_SKIPS": "fail"}, set(SKIPS)),
         ({"WATCHWORD_SKIPS": "fail", "CI": "true"}, set(SKIPS)),
     ],

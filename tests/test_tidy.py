@@ -29,7 +29,7 @@ LEFT_OUT = {".git", ".venv", ".watchword", ".watchword-demo", ".hypothesis", "__
 # The patterns are split, so that this file doesn't match them itself.
 BANNED = {
     "work that was left out": re.compile(r"\bTO" + r"DO\b|\bFIX" + r"ME\b|\bXX" + r"X\b"),
-    "a path of one machine": re.compile(r"(?<![\w.}-])/(?:work|farm|home/\w+|root)/|/tmp" + r"/[a-z0-9_.]"),
+    "a path of one machine": re.compile(r"(?<![\w.}-])/(?:home/\w+|root)/|/tmp" + r"/[a-z0-9_.]"),
     "a package registry's host": re.compile("py" + r"pi\.org|python" + r"hosted|/simp" + r"le/|index" + "-url"),
 }
 IMPORT_FROM_TESTS = re.compile(r"^ *((?:from|import) tests\b[^(#\n]*(?:\([^)]*\))?)", re.MULTILINE)

@@ -238,6 +238,7 @@ WRONG: dict[str, Callable[[], bytes]] = {
 }
 
 
+@pytest.mark.filterwarnings("ignore:.*DSA:cryptography.utils.CryptographyDeprecationWarning")
 @pytest.mark.parametrize("kind", WRONG)
 async def test_invalid_signing_requests_are_refused(operator: AdministrationStub, node: DirectNode, kind: str) -> None:
     csr = WRONG[kind]()

@@ -24,5 +24,5 @@ def conda_program(name: str, version: str, program: str = "") -> str:
             command = [micromamba, "create", "-y", "-p", str(directory), "-c", "conda-forge", "--override-channels"]
             subprocess.run([*command, f"{name}={version}"], capture_output=True, timeout=INSTALL_S, check=False)
     if not installed.exists():
-        pytest.skip(f"machine: {name} {version} can't be installed with micromamba")
+        pytest.skip(f"{name} {version} can't be installed with micromamba")
     return str(installed)

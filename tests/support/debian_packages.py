@@ -43,7 +43,7 @@ def program(name: str, package: str) -> str:
         _install([package], lambda: _found(name) is None)
         found = _found(name)
     if found is None:
-        pytest.skip(f"machine: {name} is missing and can't be installed (Debian: apt-get install {package})")
+        pytest.skip(f"{name} is missing and can't be installed (Debian: apt-get install {package})")
     return found
 
 
@@ -53,7 +53,7 @@ def packages(*names: str) -> None:
     if _missing(names):
         _install(names, lambda: bool(_missing(names)))
     if left := _missing(names):
-        pytest.skip(f"machine: {', '.join(left)} can't be installed (Debian: apt-get install {' '.join(left)})")
+        pytest.skip(f"{', '.join(left)} can't be installed (Debian: apt-get install {' '.join(left)})")
 
 
 def _found(name: str) -> str | None:

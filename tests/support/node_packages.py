@@ -40,5 +40,5 @@ def _installed(name: str, words: list[str], *files: Path) -> Path:
             command = [npm, *words, "--no-audit", "--no-fund", "--ignore-scripts"]
             subprocess.run(command, cwd=directory, capture_output=True, timeout=INSTALL_S, check=False)
     if not installed.exists():
-        pytest.skip(f"machine: `npm {' '.join(words)}` failed")
+        pytest.skip(f"`npm {' '.join(words)}` failed")
     return installed

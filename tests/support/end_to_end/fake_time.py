@@ -26,7 +26,7 @@ def faketime(offset: str) -> dict[str, str]:
     needs("libfaketime, which not every platform has")
     library = next(Path(libfaketime.__file__).parent.rglob("libfaketime.so*"), None)
     if library is None:
-        pytest.skip("machine: the package libfaketime has no library for it")
+        pytest.skip("the package libfaketime has no library for it")
     return {"LD_PRELOAD": str(library), "FAKETIME": offset, "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
 
 

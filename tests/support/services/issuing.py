@@ -5,7 +5,8 @@ from collections.abc import AsyncIterator
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import dsa, ec, ed25519, rsa
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519
+from cryptography.hazmat.primitives.asymmetric.types import CertificateIssuerPrivateKeyTypes
 from cryptography.x509.oid import NameOID
 
 from cluster.node.certificates.x509 import (
@@ -23,7 +24,7 @@ from tests.support.services.certificates import CLUSTER_ID, Authority, Leaf, cli
 from tests.support.services.direct_node import CLIENT_ROLES, MEMBER_ID, DirectNode, first_state
 from tests.support.services.running_server import RunningServer, run_server
 
-Key = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey | ed25519.Ed25519PrivateKey | dsa.DSAPrivateKey
+Key = CertificateIssuerPrivateKeyTypes
 NOW_MS = system_wall_ms()
 ROOT = make_root(CLUSTER_ID, NOW_MS)
 ISSUING = make_issuing(ROOT, CLUSTER_ID, NOW_MS)
