@@ -15,7 +15,6 @@ import time
 import weakref
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from datetime import UTC, datetime
 from types import TracebackType
 from typing import NamedTuple, Self, TypeVar
@@ -460,7 +459,7 @@ class Client(
             raise errors.InvalidArgument(f"the request is larger than {REQUEST_BYTES_MAX} bytes", advice="shorten it")
         deadline = self._monotonic() + min(self._timeout_s, timeout_s or self._timeout_s)
         await self._connections.prepare(self._endpoints)
-        policy = replace(self._policy, attempt_s_max=attempt_s_max) if attempt_s_max else self._policy
+        policy = self._policy.allowing(attempt_s_max) if attempt_s_max else self._policy
         endpoints = self._endpoints  # they may be replaced meanwhile
         usual = self._nearness.choose(self._first % len(endpoints))
         leader = None if isinstance(request, challenges_pb2.BeginRequest) and request.pin else self._nearness.leader

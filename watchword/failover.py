@@ -5,7 +5,7 @@ All attempts of a call carry the same request id, so retries are safe: the clust
 
 import math
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +26,10 @@ class FailoverPolicy:
     def __post_init__(self) -> None:
         assert 0 < self.attempt_s_min <= self.attempt_s_max
         assert 0 < self.backoff_first_s <= self.backoff_s_max
+
+    def allowing(self, attempt_s: float) -> "FailoverPolicy":
+        """This policy with at least so much time for each attempt."""
+        return replace(self, attempt_s_max=max(self.attempt_s_max, attempt_s))
 
 
 class RetryBudget:
