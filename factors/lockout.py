@@ -98,9 +98,17 @@ class Streak(NamedTuple):
 
     def is_locked(self, now_ms: int, *, after_password: bool = False) -> bool:
         """A stranger's failures alone don't lock out a user who has given the password."""
-        if now_ms >= self.locked_until_ms:
-            return False
-        return not after_password or sum(each.after_password for each in self.guesses) >= LONG_LOCK_EVERY
+        return now_ms < self.locked_until_ms and (not after_password or self._suggests_stolen_password)
+
+    @property
+    def spares_passwords(self) -> bool:
+        """Whether a stranger may have caused the ordinary lock, which then spares sign-ins after a password too."""
+        return not (all(each.after_password for each in self.guesses) or self._suggests_stolen_password)
+
+    @property
+    def _suggests_stolen_password(self) -> bool:
+        """The last failure must have followed the password, or a stranger could build on the user's old typos."""
+        return sum(each.after_password for each in self.guesses) >= LONG_LOCK_EVERY and self.guesses[-1].after_password
 
 
 def extend_streak(streak: Streak, guess: Guess, now_ms: int, policy: LockoutPolicy) -> Streak:

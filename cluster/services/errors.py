@@ -194,6 +194,9 @@ class ErrorKind(Enum):
     )
 
     QUEUE_FULL = _exhausted("this node's queue of {requests} is full")
+    CHECK_TOO_SLOW = _exhausted(
+        "this node's processors were too busy to check a PIN or signature before the deadline", reason="QUEUE_FULL"
+    )
     TOO_MANY_CALLS = _exhausted("this node is already handling the maximum number of {calls}")
     TOO_MANY_JOIN_ATTEMPTS = _exhausted(
         "too many attempts to join from this address have failed", advice="try again in a minute"
@@ -295,6 +298,10 @@ class ErrorKind(Enum):
         "if its clock has been corrected, wait until then, or use another method",
         "first_code",
         "CODE_NOT_ACCEPTED",
+    )
+    CODES_LOCKED = _precondition(
+        "the token's codes were not checked, because too many wrong codes or PINs were entered for its user",
+        "unlock the user, and try again",
     )
     TOKEN_STATUS = _precondition(
         "the state of token {id} does not allow this",

@@ -93,6 +93,7 @@ WRONG: Final[Mapping[str, str]] = {
     "clock_was_ahead": said(
         "The device’s clock was ahead, and its codes up to that time are used up. A resync can’t bring them back."
     ),
+    "codes_locked": said("Too many wrong codes or PINs were entered. Unlock the user, and try again."),
     "code_wrong": said("This code is not from this device."),
     "no_token": said("There is no token with this serial number."),
     "token_taken": said("This token is assigned to another user. Search for its serial number to see who."),

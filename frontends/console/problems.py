@@ -220,7 +220,9 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     "service_slow": Plain(said("The service %(subject)s is slow to start.")),
     "service_failed": Plain(said("The service %(subject)s has failed.")),
     "machine_silent": Plain(said("The agent of %(subject)s is offline."), said("Start that machine, or its agent.")),
-    **dict.fromkeys(("node_stopped", "node_fenced", "node_waiting"), Plain(said("%(subject)s is offline."))),
+    **dict.fromkeys(
+        ("node_stopped", "node_fenced", "node_waiting", "out_of_service"), Plain(said("%(subject)s is offline."))
+    ),
     "disk_full": Plain(
         said("The disk of %(subject)s is full."), said("Free up space there. The node then starts by itself.")
     ),
@@ -336,6 +338,8 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     "disk_filling": Plain(
         said("The disk of %(subject)s will be full within about a month."), said("Enlarge it, or free up space.")
     ),
+    "disk_slow": Plain(said("The disk of %(subject)s is slow."), said("Check that machine’s storage.")),
+    "dns_failing": Plain(said("DNS lookups are failing on %(subject)s.")),
     "disk_nearly_full": Plain(said("The disk of %(subject)s is nearly full.")),
     **dict.fromkeys(("files_damaged", "files_mended"), Plain(said("%(subject)s has found damaged files."))),
 }

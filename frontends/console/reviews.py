@@ -133,6 +133,10 @@ WARNINGS: Final = {
         "%(application)s doesn’t know its users’ IP addresses, so they must satisfy both the rule “%(rule)s” and the "
         "rules after it."
     ),
+    ("codes_unknown", ""): said(
+        "This review assumes that %(application)s takes no codes. If its users type them into OpenVPN’s static "
+        "challenge, set its code_in_password to “end”."
+    ),
     ("ipv6_missing", ""): said(
         "The rule “%(rule)s” covers all of IPv4 and none of IPv6. To cover everyone, remove its networks."
     ),

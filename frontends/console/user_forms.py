@@ -196,6 +196,8 @@ class UserForms:
                 case "take-token":
                     await client.unassign_token(form.get("serial", ""), request_id=request_id)
         except (errors.InvalidArgument, errors.FailedPrecondition) as error:
+            if error.reason == "CODES_LOCKED":
+                return self.to_user(staff, user, "codes_locked")
             if error.reason not in {"INVALID_FIELD", "INVALID_ARGUMENT", "CODE_NOT_ACCEPTED"}:
                 raise
             if CLOCK_WAS_AHEAD in error.message:

@@ -4,6 +4,7 @@ import asyncio
 from contextlib import closing
 from pathlib import Path
 
+import httpx
 import pytest
 
 from factors.otp import Algorithm, Otp, code_at
@@ -84,3 +85,18 @@ async def test_a_clock_that_was_ahead_is_named_with_the_time_at_which_codes_work
     node.now_ms = until_ms
     assert (await frontend.verify("anna", code())).accepted
     assert await problems() == []
+
+
+async def test_too_many_wrong_codes_at_a_resync_lead_to_unlock(desk: Desk) -> None:
+    async def resync(first: str, second: str) -> httpx.Response:
+        form = await desk.get(f"/person/resync?user=anna&token={token}")
+        return await desk.send(form, "/person/resync", first=first, second=second)
+
+    token = (await desk.operator.add_token("anna", TOKEN_TYPE_TOTP, secret=SECRET)).token_id
+    right = [code_at(Otp(SECRET, Algorithm.SHA1, 6), desk.cluster.node.now_ms // 30_000 + each) for each in (8, 9)]
+    for number in range(5):
+        await resync(right[0], f"{number:06}")
+    assert alert(page := await resync(*right)) == WRONG["codes_locked"]
+    assert "Unlock" in text_of(page).replace(WRONG["codes_locked"], "")
+    await desk.operator.unlock_user("anna")
+    await desk.operator.resync_token(token, *right)

@@ -80,7 +80,9 @@ def test_every_problem_of_the_site_has_its_wording():
         each.read_text() for folder in ("cluster/services", "agent") for each in (root / folder).rglob("*.py")
     )
     names = set(re.findall(r'(?<![.\w])(?:critical|warning|notice|level)\)?\(\s*"(\w+)",', source))
-    assert {"kit_unverified", "machine_silent", "key_not_sealed"} <= names
+    node = "".join(each.read_text() for each in (root / "cluster/node").rglob("*.py"))
+    names |= set(re.findall(r'problems\.set\(\s*"(\w+)",', node))
+    assert {"disk_slow", "kit_unverified", "machine_silent", "key_not_sealed"} <= names
     assert names - PROBLEMS.keys() == set()
 
 

@@ -19,6 +19,7 @@ from tests.support.services.fixtures import authority, node, server
 from tests.support.voice.calling import until
 from watchword.errors import NotAllowed
 from watchword.v1.challenges_pb2 import OUTCOME_PRESSED
+from watchword.v1.settings_pb2 import Settings
 
 __all__ = ["authority", "node", "operator", "proxy", "server", "start"]
 
@@ -221,6 +222,16 @@ async def test_a_bind_is_remembered_briefly_for_its_application_and_password_fie
             assert await one.bind(ALICE, f"{PASSWORD},000000") == REFUSED, "a refused bind was remembered"
         node.now_ms += 30_000
         assert await one.bind(ALICE, typed) == REFUSED, "a bind was remembered for too long"
+
+
+async def test_a_remembered_code_cannot_be_guessed_during_a_long_lock(start, operator):
+    await operator.set_settings(Settings(long_locks=True, lockout_failures=100))
+    async with start(remember_s=30) as proxy:
+        for _ in range(2):
+            assert await proxy.bind(ALICE, f"{PASSWORD},{code(0)}") == 0
+        for number in range(15):
+            assert await proxy.bind(ALICE, f"{PASSWORD},{number:06}") == REFUSED
+        assert await proxy.bind(ALICE, f"{PASSWORD},{code(0)}") == REFUSED, "a free guess"
 
 
 async def test_a_call_follows_the_right_password_and_ends_with_its_bind(proxy, server, operator):

@@ -1,12 +1,14 @@
 """Mutants for long locks, repeated requests, the notices of new methods, and what a review predicts."""
 
 from cluster.services.rules import applications
-from cluster.services.sign_in.pin_memory import PinMemory
+from cluster.services.sign_in.sign_ins import SignIns
 from cluster.state.challenges import jobs
 from cluster.state.disconnects import queue
 from cluster.state.mail import new_methods
 from cluster.state.sign_in import attempts, authentication, retries
+from cluster.state.tokens import lifecycle
 from factors.lockout import Streak
+from frontends.sign_in.binds import Binds
 from tests.mutants.directory import _of
 from tests.mutants.permitted import REVIEW
 
@@ -31,7 +33,17 @@ MUTANTS = (
     *_of(BLIND, f"{_CALLS}an_acceptance_is_repeated_for_the_old_pin_and_not_for_a_new_one",
          ("guess-any-pin", retries.forms_of, " + _name_secret(command, envelope.generated)", "", _TOLD)),
     *_of(BLIND, "services/test_pins.py::test_a_full_queue_is_no_way_to_guess_without_being_counted",
-         ("guess-full-queue", PinMemory.forget, ".pop(", ".get(", "DID NOT RAISE")),
+         ("guess-full-queue", SignIns.verify, "current)) is not None:", "current)) and any(known.right):",
+          "a free guess")),
+    *_of(ENDS, "services/test_pins.py::test_a_passcode_counts_once_at_nodes_that_have_all_cached_the_pin",
+         ("guess-provisional", authentication.rehash_failure, "old, new)", "old, old)", "counted again"),
+         ("guess-each-cache", SignIns._check_from_memory, "return None", "pass", "counted again")),
+    *_of(BLIND, "ldap_proxy/test_proxy.py::test_a_remembered_code_cannot_be_guessed_during_a_long_lock",
+         ("guess-remembered", Binds._check, "not is_free_guess and ", "", "a free guess")),
+    *_of(BLIND, f"{_CALLS}a_locked_user_gets_the_same_answers_for_right_and_wrong[long-resync_token-False]",
+         ("guess-resync", lifecycle._check_lock, "if is_locked and", "if False and", _TOLD)),
+    *_of(ENDS, f"{_CALLS}a_stranger_at_a_gateway_without_passwords_keeps_nobody_out_elsewhere[ordinary-begin]",
+         ("guess-shared-lock", attempts.has_ordinary_lock, "(after_password and", "(False and", "kept out")),
     *_of("users are told of new methods", "rules/test_new_method_notices.py::test_the_user_is_told_once",
          ("notice-none", new_methods.follow, "not _is_notice_handled", "_is_notice_handled", "not told once")),
     *_of(REVIEW, "sign_in/test_review.py::test_the_review_predicts_real_sign_ins[radius relay hold-no-pin]",

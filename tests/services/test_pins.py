@@ -1,18 +1,22 @@
 """PINs: sign-ins, changes, equal answers and equal work for right and wrong PINs, and wrong input."""
 
 import asyncio
+import secrets
+import threading
 from typing import Any
 
 import grpc
 import pytest
 
+from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError
 from cluster.services.sign_in import hashing, sign_ins
 from cluster.services.sign_in.hashing import HashPool
 from cluster.state.core import codec
-from cluster.state.core.results import Code, Result
+from cluster.state.core.results import Code, Reason, Result
+from cluster.state.sign_in import attempts, long_locks
 from cluster.state.sign_in import reads as sign_in_reads
-from cluster.state.sign_in.commands import Verify
+from cluster.state.sign_in.commands import Verify, VerifyApart
 from cluster.state.sign_in.faultless import RETYPED_MS
 from cluster.state.sign_in.records import PinHash
 from cluster.state.users import reads as user_reads
@@ -20,6 +24,7 @@ from factors.passcode import Split
 from factors.pin import Cost
 from tests.services.pin_user import CHEAP, PIN, SECRET, alice, change, code, error_of, hashes, node, set_pin
 from tests.services.stream_client import Stream
+from tests.support.services.certificates import client_uri
 from tests.support.services.direct_node import DirectNode
 from tests.support.services.running_server import RunningServer, details_of, field_of, reason_of
 from watchword.v1 import administration_pb2, administration_pb2_grpc, authentication_pb2_grpc, codes_pb2, settings_pb2
@@ -138,12 +143,62 @@ async def test_what_is_wrong_costs_one_hash_whichever_part_it_is(
 
 
 @pytest.mark.usefixtures("known")
-async def test_a_full_queue_is_no_way_to_guess_without_being_counted(server: RunningServer, node: DirectNode) -> None:
+@pytest.mark.parametrize("guess", [PIN + "000000", "1357" + code(2)], ids=["code", "pin"])
+async def test_a_full_queue_is_no_way_to_guess_without_being_counted(
+    server: RunningServer, node: DirectNode, guess: str
+) -> None:
     node.hashes.waiting = 10_000
     assert (await verify(server, PIN + code(1), "honest")).decision == DECISION_ACCEPT
-    for guess in ("000000", code(2)):
-        assert reason_of(await error_of(verify(server, PIN + guess, guess))) == "QUEUE_FULL"
+    for passcode in (guess, PIN + code(2)):  # from the second one on, right and wrong look the same
+        assert reason_of(await error_of(verify(server, passcode, passcode))) == "QUEUE_FULL"
+        assert failures_of(node) == 1, "a free guess"
     node.hashes.waiting = 0
+    assert (await verify(server, guess, guess)).decision == DECISION_REJECT
+    assert failures_of(node) == 1, "a retry has counted"
+
+
+def failures_of(node: DirectNode) -> int:
+    return len(attempts.lockout_of(node.state, b"alice").failures_ms)
+
+
+@pytest.mark.usefixtures("known")
+async def test_a_guess_counts_before_its_delay_shows_that_it_is_wrong(
+    server: RunningServer, node: DirectNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    is_hashing = asyncio.Event()
+
+    async def hang(*_: object) -> None:
+        is_hashing.set()
+        await asyncio.Future()
+
+    monkeypatch.setattr(node.hashes, "run", hang)
+    guess = asyncio.create_task(verify(server, "1357" + code(1), "guess"))
+    await is_hashing.wait()
+    guess.cancel()
+    assert failures_of(node) == 1, "a free guess"
+
+
+@pytest.mark.usefixtures("alice")
+@pytest.mark.parametrize("kind", [Verify, VerifyApart])
+@pytest.mark.parametrize("passcode", [PIN + "000000", "1357" + code(3), code(3), "1357ABCD2345"])
+async def test_a_passcode_counts_once_at_nodes_that_have_all_cached_the_pin(
+    server: RunningServer, node: DirectNode, kind: type[Verify], passcode: str
+) -> None:
+    stub = administration_pb2_grpc.AdministrationStub(server.channel("operator"))
+    await stub.SetSettings(
+        settings_pb2.SetSettingsRequest(request_id="on", settings=settings_pb2.Settings(long_locks=True))
+    )
+    nodes = [sign_ins.SignIns(StateGateway(node), node.hashes, secrets.token_bytes) for _ in range(3)]
+
+    async def reason(at: sign_ins.SignIns, typed: str) -> Reason:
+        origin = sign_ins.Origin(secrets.token_hex(8), client_uri("frontend"), asyncio.get_running_loop().time() + 20)
+        return (await at.verify(kind("alice", typed), origin)).reason
+
+    assert {await reason(each, PIN + code(number)) for number, each in enumerate(nodes)} == {Reason.ACCEPTED}
+    for each in nodes * 2:
+        assert await reason(each, passcode) is Reason.WRONG
+        node.now_ms += node.state.settings.lockout_window_ms // 3
+    assert [len(each.guesses) for each in long_locks.streaks_of(node.state, b"alice").values()] == [1], "counted again"
 
 
 @pytest.mark.usefixtures("known")
@@ -173,7 +228,7 @@ async def test_no_pin_enters_the_log(
     await verify(server, "9753975397539753", "4")
     await change(server, "97539753", code(1), "86428642", "5")
     await change(server, "97539753", code(2), "86428642", "6")
-    assert len(seen) == 7
+    assert len(seen) == 8, "one for each call, and one RehashFailure"
     for command in seen:
         for part in (b"97539753", b"753975", b"86428642", b"864286"):
             assert part not in command
@@ -364,6 +419,16 @@ async def test_the_queue_of_hashes_is_limited() -> None:
     finally:
         go.set()
         pool.close()
+
+
+async def test_a_slow_hash_is_not_blamed_on_a_full_queue(node: DirectNode) -> None:
+    go = threading.Event()
+    try:
+        with pytest.raises(CallError, match="too busy") as refused:
+            await node.hashes.run(go.wait, 1, deadline=asyncio.get_running_loop().time())
+    finally:
+        go.set()
+    assert refused.value.code is grpc.StatusCode.RESOURCE_EXHAUSTED
 
 
 async def test_a_full_queue_of_hashes_is_resource_exhausted(

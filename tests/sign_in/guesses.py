@@ -10,7 +10,9 @@ from cluster.state.core import codec
 from cluster.state.core.results import Next, Reason, Result
 from cluster.state.mail.records import MAILS, MailKind
 from cluster.state.settings.declarations import DECLARATIONS, Settings
+from cluster.state.tokens.records import TOKENS
 from factors.ms_chap import response_of
+from factors.otp import Algorithm, Otp, code_at
 from tests.support.rules.organization import PHONE, Organization
 from tests.support.services.site import RecordingNode
 from watchword.access import AccessContext
@@ -18,7 +20,7 @@ from watchword.browser_calls import SignInDescription
 from watchword.errors import WatchwordError
 from watchword.methods import API_VALUES, CALL, TEXT
 from watchword.v1 import settings_pb2
-from watchword.v1.administration_pb2 import ROLE_AUDITOR
+from watchword.v1.administration_pb2 import ROLE_AUDITOR, TOKEN_TYPE_HOTP
 from watchword.v1.challenges_pb2 import OUTCOME_PRESSED, OUTCOME_REPLIED
 from watchword.v1.errands_pb2 import Errand
 from watchword.v1.people_pb2 import HeldLease
@@ -38,7 +40,7 @@ class CountingNode(RecordingNode):
     def _count(self, command: bytes, result: Result) -> Result:
         self.kinds.add(codec.kind_of(command))
         by_phone = any(each.kind == "phone_tried" or each.reason is Reason.WRONG for each in result.events)
-        self.examined += by_phone or result.reason is Reason.WRONG
+        self.examined += by_phone or result.reason is Reason.WRONG or result.field in {"code", "first_code"}
         return result
 
     async def propose(self, command: bytes, timeout_s: float, client: str = "") -> Result:
@@ -78,6 +80,7 @@ class Calls:
         self._org, self._reader, self._portal = org, org.role("everything"), org.role("portal")
         self._leases: dict[str, HeldLease] = {}
         self._leased_ms = 0
+        self._token_id = ""
 
     def _passcode(self) -> str:
         return (PIN if self._org.requires_pins else "") + self._org.code("anna")
@@ -190,13 +193,65 @@ class Calls:
         is_set = SetOwnPinResponse.OUTCOME_SET.__eq__
         return Target(PIN, lambda text, id_: call(session, text, NEW_PIN, request_id=id_), is_set)
 
+    async def _new_token(self, *, pending: bool) -> tuple[str, Otp]:
+        """The last one is kept until it has accepted a code."""
+        if token := self._org.node.state.read(TOKENS, self._token_id.encode()):
+            if not token.counter:
+                return self._token_id, token.otp
+            await self._org.operator.delete_token(self._token_id)
+        secret = f"{self._org.node.state.position.index:020}".encode()
+        added = await self._org.operator.add_token("anna", TOKEN_TYPE_HOTP, secret=secret, pending=pending)
+        self._token_id = added.token_id
+        return self._token_id, Otp(secret, Algorithm.SHA1, 6)
+
+    async def confirm_token(self) -> Target:
+        (token, otp), call = await self._new_token(pending=True), self._org.role("helpdesk").confirm_token
+        return Target(code_at(otp, 0), lambda text, id_: call(token, text, request_id=id_), lambda e: e is None)
+
+    async def resync_token(self) -> Target:
+        (token, otp), call = await self._new_token(pending=False), self._org.role("helpdesk").resync_token
+        first, second = code_at(otp, 50), code_at(otp, 51)
+        return Target(second, lambda text, id_: call(token, first, text, request_id=id_), lambda e: e is None)
+
 
 _BOTH = ("verify", "passcode_only", "without_password", "stream", "identify", "portal", "console", "caller")
 # The name of each call, and whether the cluster requires PINs.
 CASES = [
     *((name, False) for name in (*_BOTH, "ms_chap", "reply", "confirm_pin", "confirm_email")),
+    *((name, False) for name in ("confirm_token", "resync_token")),
     *((name, True) for name in (*_BOTH, "first_pin", "change_pin", "begin", "begin_at_portal", "keypad", "set_pin")),
 ]
+# Each call of the contract with a field that is named like a secret, and a case that guesses at it.
+GUESSED = {
+    "Administration.ConfirmToken": "confirm_token",
+    "Administration.ResyncToken": "resync_token",
+    "Authentication.ChangePin": "change_pin",
+    "Authentication.IdentifyByCode": "identify",
+    "Authentication.Verify": "verify",
+    "Authentication.VerifyMsChap": "ms_chap",
+    "Authentication.VerifyStream": "stream",
+    "Challenges.Begin": "begin",
+    "Console.SignIn": "console",
+    "Errands.Report": "keypad",
+    "SelfService.ConfirmSession": "confirm_pin",
+    "SelfService.OpenSession": "portal",
+    "SelfService.ProveCaller": "caller",
+    "SelfService.SetOwnPin": "set_pin",
+}
+# The other such calls, by the reason why they need no lockout.
+NOT_GUESSED = {
+    "it stores the value": [
+        *(f"Administration.{each}" for each in ("AddToken", "CheckToken", "PutTokens", "CheckTokens", "SetPin")),
+        *("Cluster.CreateJoinCode", "SelfService.BeginPhone", "Challenges.RememberBrowser"),
+    ],
+    "the secret has at least 60 random bits": [
+        *("App.BeginActivation", "App.Activate", "StoreApp.EnrolPhone", "Cluster.Join"),
+        *(f"Challenges.{each}" for each in ("UseBrowser", "FinishSignIn", "UseWebSession", "EndWebSession")),
+        *("SelfService.GetLink", "SelfService.BeginByLink"),
+    ],
+    "wrong guesses end the challenge": ["App.Answer", "StoreApp.AnswerSigned", "SelfService.ConfirmPhone"],
+    "the caller's session was given the token's secret": ["SelfService.ConfirmDevice"],
+}
 
 
 async def set_up(org: Organization, name: str, *, pins: bool) -> Calls:

@@ -1,6 +1,9 @@
 """Guessing comes to an end at every call, and no answer gives a secret away for free."""
 
+import re
 from hashlib import sha256
+from importlib import import_module
+from pkgutil import iter_modules
 from random import Random
 
 import pytest
@@ -9,10 +12,12 @@ from cluster.state.handlers import CURRENT
 from cluster.state.sign_in import retries
 from cluster.state.sign_in.commands import Verify
 from factors import pin
-from tests.sign_in.guesses import CASES, NEW_PIN, PIN, VPN, CountingNode, set_up
+from tests.sign_in.guesses import CASES, GUESSED, NEW_PIN, NOT_GUESSED, PIN, VPN, CountingNode, set_up
 from tests.support.long import long_except
 from tests.support.rules.organization import DAY_MS, organization
+from watchword import v1
 from watchword.access import AccessContext
+from watchword.calls import PINS_S_MAX
 from watchword.methods import CALL
 from watchword.v1.settings_pb2 import Settings
 
@@ -58,7 +63,7 @@ async def test_a_year_allows_at_most_100_guesses(org, name, pins, pause_ms):
     [
         "verify passcode_only stream change_pin begin keypad",
         "without_password identify portal console caller begin_at_portal",
-        "confirm_pin set_pin",
+        "confirm_pin set_pin confirm_token",
     ],
 )
 async def test_the_calls_of_one_lockout_share_its_guesses(org, names):
@@ -78,6 +83,51 @@ async def test_no_command_with_a_secret_is_left_out(tmp_path, org):
         each.command for each in CURRENT.rows.values() if issubclass(each.command, (Verify, retries.WITH_FINDINGS))
     }
     assert {each.__name__ for each in known if each.KIND not in used} == {"BeginByLink"}  # it takes no PIN
+
+
+def has_secret(message, outer=()):
+    return message not in outer and any(
+        has_secret(field.message_type, (*outer, message))
+        if field.message_type
+        else field.type in {field.TYPE_STRING, field.TYPE_BYTES}
+        and re.search("code|pin|otp|digits|secret|response|passw|answer|number", field.name)
+        for field in message.fields
+    )
+
+
+def test_no_call_with_a_secret_is_left_out():
+    files = (import_module(f"{v1.__name__}.{e.name}") for e in iter_modules(v1.__path__) if e.name.endswith("_pb2"))
+    services = (each for file in files for each in file.DESCRIPTOR.services_by_name.values())
+    found = {f"{each.name}.{call.name}" for each in services for call in each.methods if has_secret(call.input_type)}
+    assert found == set(GUESSED).union(*NOT_GUESSED.values())
+    assert set(GUESSED.values()) <= dict(CASES).keys()
+
+
+async def test_wrong_codes_at_sign_ins_and_at_the_helpdesk_lock_only_their_own_kind(org):
+    calls = await set_up(org, "", pins=False)
+    for locking, other in ((calls.verify, calls.resync_token), (calls.resync_token, calls.verify)):
+        await org.operator.unlock_user("anna")
+        await guess(org, [locking], Random(0), most=org.node.examined + 15)
+        for call in (locking, other):
+            target = await call()
+            assert await target.accepts(target.right) == (call is other)
+
+
+@pytest.mark.parametrize("name", ["verify", "begin", "keypad", "change_pin", "console"])
+@pytest.mark.parametrize("failures", [5, 15], ids=["ordinary", "long"])
+async def test_a_stranger_at_a_gateway_without_passwords_keeps_nobody_out_elsewhere(org, name, failures):
+    calls = await set_up(org, name, pins=True)
+    await guess(org, [calls.passcode_only], Random(0), most=failures)
+    locked, target = await calls.passcode_only(), await getattr(calls, name)()
+    assert not await locked.accepts(locked.right)
+    assert not (await org.assess("anna", "vpn")).locked_until_ms, "kept out"
+    assert await target.accepts(target.right), "kept out"
+
+
+async def test_a_patient_client_gives_a_busy_node_all_its_time_for_a_pin(org):
+    """A further attempt would begin the slow hashes again, and be cut off like the first."""
+    await set_up(org, "", pins=True)
+    assert org.node.timeouts[-1] > PINS_S_MAX
 
 
 @every_call

@@ -1,6 +1,7 @@
 """The review and `rules explain` predict who really gets in, in each mode of RADIUS and LDAP."""
 
 import asyncio
+from base64 import b64encode
 from itertools import product
 
 import pytest
@@ -104,6 +105,22 @@ async def test_the_review_predicts_real_sign_ins(tmp_path, monkeypatch, upstream
             is_in = await gets_in(kind, options, Attempt(site, person, method, person.user))
             assert (person.user in losing, bool(explained)) == (is_in, is_in), f"{DIFFERS}: {method}"
             await org.operator.disable_user(person.user)
+
+
+@pytest.mark.parametrize("mode", ["radius ldap ask", "radius ldap hold", "radius hold codes"])
+async def test_the_review_counts_codes_in_a_static_challenge_or_says_that_it_cannot(tmp_path, monkeypatch, mode):
+    monkeypatch.setitem(servers.APPLICATIONS, "radius", {"tested": MODES[mode]})
+    async with company(tmp_path) as site:
+        table = tomli_w.dumps({"applications": {"tested": {"kind": "radius"} | MODES[mode]}})
+        await site.org.manage(table, radius=["tested"])
+        person = await site.hire(CODE)
+        attempt = Attempt(site, person, CODE, person.user)
+        answers = (b64encode(each.encode()).decode() for each in (attempt.password(), attempt.passcode()))
+        assert await paths.gateway_of("tested", attempt)(":".join(["SCRV1", *answers])) is True
+        rule = '[[rules]]\nname = "Calls"\napplications = ["tested"]\nmethods = ["call"]'
+        changes = (await site.org.apply(rule, dry_run=True)).review.changes
+        is_counted = any(each.kind == "method" and person.user in each.examples for each in changes)
+        assert is_counted != bool(await site.org.warnings(rule, "codes_unknown"))
 
 
 async def test_the_portal_takes_phones_only_with_its_option(tmp_path):

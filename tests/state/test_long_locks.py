@@ -5,7 +5,7 @@ import pytest
 from cluster.state.core.codec import pack
 from cluster.state.core.records import AccessContext, Role
 from cluster.state.core.results import Next, Reason
-from cluster.state.mail.records import MAILS, MailKind
+from cluster.state.mail.records import LOCKOUT_NOTICES, MAILS, MailKind
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in import attempts, long_locks
 from cluster.state.sign_in.commands import IssueBypass, Verify, VerifyApart
@@ -116,6 +116,21 @@ def test_a_strangers_long_lock_spares_sign_ins_with_a_password(site, kind):
     site.guess(30, kind, password=False)
     assert site.enter(site.code("anna"), kind, password=False) is Reason.LOCKED
     assert [site.enter(each) for each in ("999999", site.code("anna"))] == [Reason.WRONG, Reason.ACCEPTED], "kept out"
+
+
+def test_a_stranger_cannot_build_on_the_users_old_typos(site):
+    site.guess(5)
+    site.guess(14, password=False)
+    assert site.enter("999999", password=False) is Reason.WRONG
+    assert site.enter(site.code("anna")) is Reason.ACCEPTED, "kept out"
+
+
+def test_a_strangers_ordinary_lock_allows_five_failures_after_the_password(site):
+    assert {site.enter(f"{number:06}", password=False) for number in range(5)} == {Reason.WRONG}
+    for number in range(5, 10):
+        assert not site.state.count(LOCKOUT_NOTICES), "warned of a stolen password too early"
+        assert site.enter(f"{number:06}") is Reason.WRONG
+    assert (site.enter(site.code("anna")), site.state.count(LOCKOUT_NOTICES)) == (Reason.LOCKED, 1)
 
 
 def test_that_gives_the_passwords_thief_only_five_more_guesses(site):

@@ -37,7 +37,7 @@ from cluster.state.site.records import (
     LaterFileFacts,
     Program,
 )
-from cluster.state.tokens.commands import DeleteToken
+from cluster.state.tokens.commands import DeleteToken, ResyncToken
 from cluster.state.users.commands import (
     AccountState,
     DeleteUser,
@@ -390,6 +390,10 @@ def a_locked_user_types_a_wrong_pin_on_the_phone(site):
     site.network.report(call, Outcome.PRESSED, pin_right=False)
 
 
+def staff_resynchronize_with_wrong_codes(site):
+    site.run(ResyncToken(site.user("anna"), "000000", "000001"))
+
+
 def users_leave_the_permitted_groups(site):
     for user in ("anna", "ben"):
         site.user(user)
@@ -460,6 +464,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_refused_code_becomes_valid_under_a_rule_without_codes,
         a_locked_user_types_a_wrong_pin_on_the_phone,
         users_leave_the_permitted_groups,
+        staff_resynchronize_with_wrong_codes,
     ),
 }
 

@@ -62,7 +62,7 @@ class RuleWarning(_message.Message):
     kind: _builtins.str
     """One of: never_matches, unknown_group, unknown_application, unknown_user, no_effect, escapes, no_usable_method, waits,
     ends_soon, group_unreadable, shuts_out, deleted_user, renamed_user, unknown_address, ipv6_missing, time_zone_changed,
-    overruled, ends_without_method, permitted_groups_wait, ambiguous_group, preempted, still_exempt.
+    overruled, ends_without_method, permitted_groups_wait, ambiguous_group, preempted, still_exempt, codes_unknown.
     overruled and preempted: the earlier rule `detail` takes users away from a new denial, or from another new rule.
     still_exempt: an exemption of the later rule `detail` reaches the users of a new rule that continues.
     no_usable_method is a total for programs, which includes users whom the change doesn't affect.

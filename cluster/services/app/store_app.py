@@ -31,7 +31,6 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.refusals import check
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
-from cluster.services.sign_in import hashing
 from cluster.services.sign_in.hashing import HashPool
 from cluster.state.app.commands import AnswerByKey, EnrollStoreApp
 from cluster.state.app.records import STORE_APP_KEY, Answer
@@ -140,11 +139,8 @@ class StoreAppService(store_app_pb2_grpc.StoreAppServicer):
         return await self._run(lambda: is_signed(token.secret, signature, parts), context)
 
     async def _run(self, work: Callable[[], T], context: Context) -> T:
-        try:
-            async with asyncio.timeout(budget_s(context.time_remaining)):
-                return await self._hashes.run(work, 1, current_caller().identity)
-        except TimeoutError:
-            raise hashing.too_many() from None
+        deadline = asyncio.get_running_loop().time() + budget_s(context.time_remaining)
+        return await self._hashes.run(work, 1, current_caller().identity, deadline)
 
 
 def question_of(user_id: str, challenge_id: bytes, challenge: Challenge, settings: Settings) -> messages.SignedQuestion:

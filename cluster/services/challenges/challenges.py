@@ -110,11 +110,9 @@ class Beginner:
     async def is_pin(self, typed: str, current: PinHash | None, origin: Origin) -> bool:
         """Return whether the text is the PIN. It takes the same time if the user has no PIN."""
         split = Split(typed, "", LETTERED)
-        try:
-            async with asyncio.timeout_at(origin.deadline):
-                checked = await self._hashes.run(lambda: hashing.check_splits([split], current), 1, origin.client)
-        except TimeoutError:
-            raise hashing.too_many() from None
+        checked = await self._hashes.run(
+            lambda: hashing.check_splits([split], current), 1, origin.client, origin.deadline
+        )
         return checked.right[0]
 
 

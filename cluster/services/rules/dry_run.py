@@ -98,6 +98,7 @@ def tried(sides: Sides, samples: traits.Samples, now_ms: int, *, waits: bool = T
         stranded += _warn_of_stranded_users(name, each.findings)
         warnings += _warn_of_missing_methods(name, each.without_method, now_ms)
         warnings += review.of_application(state, index, name, options, now_ms)
+        warnings += review.warn_of_static_challenge(index, name, options)
         tightened += _warn_of_tightening(index, name, options, *each.tightened)
         yield
     covered = {(each.rule, each.detail) for each in warnings if each.kind == "never_matches"}

@@ -111,6 +111,18 @@ def of_application(state: State, index: RuleIndex, name: str, options: Options, 
         yield about(rule, "unknown_address", text, name, variant)
 
 
+def warn_of_static_challenge(index: RuleIndex, name: str, options: Options) -> Iterator[RuleWarning]:
+    """OpenVPN's static challenge carries a code whatever the options say, so the review must state its assumption."""
+    is_held = options.get("phones") == "hold" and options.get("password") in ("ldap", "radius", "ignored")
+    is_unknown = is_held and options.get("code_in_password", "none") == "none"
+    if is_unknown and any(rule.methods for rule in index.rules_of(index.for_application(name))):
+        text = (
+            f"the review assumes that {name} takes no codes; if its users type them into OpenVPN's static challenge, "
+            'set code_in_password = "end" there'
+        )
+        yield RuleWarning(kind="codes_unknown", subject=name, text=text)
+
+
 def _without_ipv6(rule: Rule) -> Iterator[RuleWarning]:
     covered = 0  # all IPv4 addresses below this one
     for first, length in sorted(rule.networks):

@@ -66,7 +66,7 @@ def of_token(record: bytes) -> Hashable:
 
 def is_held_up(state: State, key: bytes, now_ms: int) -> bool:
     """Whether the user is blocked or locked out."""
-    return blocks.is_blocked(state, key, now_ms) or now_ms < attempts.lockout_of(state, key).locked_until_ms
+    return blocks.is_blocked(state, key, now_ms) or attempts.has_ordinary_lock(state, key, now_ms, after_password=True)
 
 
 def apart(state: State, after: State, index: RuleIndex, now_ms: int) -> Generator[None, None, set[bytes]]:

@@ -44,25 +44,28 @@ class HashPool:
         self.waiting = 0
         self._background = asyncio.Semaphore()
 
-    async def run(self, work: Callable[[], T], hashes: int, client: str = "") -> T:
+    async def run(self, work: Callable[[], T], hashes: int, client: str = "", deadline: float | None = None) -> T:
         """Run `work`, which makes so many hashes, in a thread, and return its result.
 
         If the caller is canceled, work that has not begun is dropped.
 
         Raises:
-            CallError: RESOURCE_EXHAUSTED, the queue is full.
+            CallError: RESOURCE_EXHAUSTED, the queue is full, or the deadline (in the event loop's time) has passed.
         """
-        if self.waiting + hashes > self._waiting_max:
-            raise too_many()
-        if client and self._clients[client] + hashes > self._client_max:
-            raise too_many()
+        if self.waiting + hashes > self._waiting_max or (client and self._clients[client] + hashes > self._client_max):
+            raise CallError(ErrorKind.QUEUE_FULL, "PINs to check")
         self.waiting += hashes
         self._clients[client] += hashes
         future = self._executor.submit(work)
         # A running hash cannot be stopped, so it counts until it is done, even if the caller is gone.
         loop = asyncio.get_running_loop()
         future.add_done_callback(lambda _: _in_loop(loop, self._done, client, hashes))
-        return await asyncio.wrap_future(future)
+        try:
+            async with asyncio.timeout_at(deadline):
+                return await asyncio.wrap_future(future)
+        except TimeoutError:
+            # Not UNAVAILABLE: a flood must not open the gateways that admit users during an outage.
+            raise CallError(ErrorKind.CHECK_TOO_SLOW) from None
 
     async def in_turn(self, work: Callable[[], T]) -> T:
         """Run a background hash: one at a time, with pauses, so that sign-ins find free threads."""
@@ -82,10 +85,6 @@ class HashPool:
     def close(self) -> None:
         """Drop the queued hashes. Running ones finish on their own."""
         self._executor.shutdown(wait=False, cancel_futures=True)
-
-
-def too_many() -> CallError:
-    return CallError(ErrorKind.QUEUE_FULL, "PINs to check")
 
 
 def available_cores() -> int:

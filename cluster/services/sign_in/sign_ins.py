@@ -9,10 +9,10 @@ code may contain a PIN or a password, so only its slow hash goes into the log, t
 4. If the PIN has changed by the time the command is applied, the result is STALE. That does not count as an attempt,
    and the request starts again at step 1.
 
-A node caches verified PINs (`pin_memory`). If the PIN is cached, and the local state would also accept the code, step 2
-needs no hash. Every other passcode is hashed first, whichever part of it is wrong, so neither the timing nor a refusal
-by a full queue reveals which part that is. Such a passcode also removes the PIN from the cache. Otherwise a client
-could fill the queue or give up early, so that only its right guesses would reach the log.
+A node caches verified PINs (`pin_memory`), so step 2 needs no hash for a user without failures. Right and wrong
+passcodes then go into the log at once, so a client learns nothing before its guess counts, even if it fills the queue
+of hashes or gives up early. A rejected passcode is hashed afterward: the answer then takes as long as any other, and
+RehashFailure lets all nodes recognize a repetition. If that step fails, a wrong PIN's first repetition counts too.
 
 The cluster recognizes the retry of an acceptance by the results of step 2 (see `retries`). After the PIN has
 changed (perhaps by the very request that is retried) these results differ, and the result is REQUEST_ID_REUSED. The
@@ -35,7 +35,7 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.sign_in import hashing, ms_chap
 from cluster.services.sign_in.hashing import Checked, HashPool
-from cluster.services.sign_in.pin_memory import KEY_BYTES, PinMemory, first_pin
+from cluster.services.sign_in.pin_memory import KEY_BYTES, PinMemory
 from cluster.state.apply import State
 from cluster.state.core import features
 from cluster.state.core.commands import Command
@@ -62,6 +62,7 @@ from cluster.state.sign_in.commands import (
     LetteredGenerated,
     PinGenerated,
     PinSplit,
+    RehashFailure,
     RehashPin,
     SetPin,
     TypedGenerated,
@@ -71,7 +72,8 @@ from cluster.state.sign_in.commands import (
     VerifyPin,
     VerifyPinApart,
 )
-from cluster.state.sign_in.records import Pin, PinHash
+from cluster.state.sign_in.failures import has_failures
+from cluster.state.sign_in.records import FAILURES, FAILURES_APART, Pin, PinHash
 from cluster.state.staff.commands import OpenConsoleByCode, OpenConsoleByPin, ProveCallerByCode, ProveCallerByPin
 from cluster.state.users.reads import get_details
 from factors import pin as pins
@@ -168,16 +170,16 @@ class SignIns:
                 else pin_state.code_lengths(self._gateway.state, command.user_id, command.token_id)
             )
             pin_splits = splits(normalise(command.passcode), lengths)
-            known = self._from_memory(command, pin_splits, current, origin)
-            early = None if known is None else await self._decide(command, pin_splits, known, current, origin)
-            if early is not None and early.decision is Decision.ACCEPT:
-                return early
-            self._memory.forget(command.user_id)
-            checked = await self._hash(
-                lambda: hashing.check_splits(pin_splits, current), hashing.hashes_of(pin_splits), origin
-            )
-            if early is not None:
-                return early  # the code was used in the meantime; this rejection takes as long as any other
+            if (known := self._check_from_memory(command, pin_splits, current)) is not None:
+                result = await self._decide(command, pin_splits, known, current, origin)
+                if result.decision is not Decision.ACCEPT:
+                    self._memory.forget(command.user_id)
+                    whole = (await self._check_splits(pin_splits, current, origin)).whole
+                    with suppress(CallError):
+                        rehash = RehashFailure(command.user_id, command.token_id, known.whole, whole)
+                        await self._answer(rehash, self._with_new_id(origin))
+                return result
+            checked = await self._check_splits(pin_splits, current, origin)
             result = await self._decide(command, pin_splits, checked, current, origin)
             if current is not None and result.decision is Decision.ACCEPT and any(checked.right):
                 typed = pin_splits[checked.right.index(True)].pin
@@ -191,43 +193,36 @@ class SignIns:
 
     async def _rehash(self, user_id: str, typed: str, salt: bytes, origin: Origin) -> None:
         """Replace an imported hash with a cheaper one. If that fails, the next sign-in tries again."""
-        own = Origin(f"rehash.{self._random_bytes(pins.SALT_BYTES).hex()}", origin.client, origin.deadline)
+        own = self._with_new_id(origin)
         with suppress(CallError):
             made = await self._hash(lambda: hashing.new_hash(typed, salt), 1, own)
             await self._answer(RehashPin(user_id), own, PinGenerated(salt, made))
 
-    def _from_memory(
-        self, command: Verify, pin_splits: Sequence[Split], current: PinHash | None, origin: Origin
-    ) -> Checked | None:
-        """Check a passcode without hashing. Returns None unless its PIN is cached and its code would be accepted now.
+    def _with_new_id(self, origin: Origin) -> Origin:
+        return Origin(f"rehash.{self._random_bytes(pins.SALT_BYTES).hex()}", origin.client, origin.deadline)
 
-        A wrong PIN takes the same amount of work.
-        """
-        place = first_pin(pin_splits)
-        if place is None or current is None or not self._memory.knows(command.user_id):
+    def _check_from_memory(
+        self, command: Verify, pin_splits: Sequence[Split], current: PinHash | None
+    ) -> Checked | None:
+        """Returns None if the slow hash is needed: only that shows whether a passcode repeats an earlier failure."""
+        counted = FAILURES_APART if isinstance(command, VerifyApart) else FAILURES
+        if has_failures(self._gateway.state, command.user_id.encode(), counted):
             return None
-        is_right = self._memory.is_right(command.user_id, pin_splits[place].pin, current)
-        whole = hashing.whole_of(current.hash, pin_splits[place].code)
-        checked = Checked(tuple(each == place for each in range(len(pin_splits))), whole)
-        made, generated = self._with_pin(command, pin_splits, checked, current)
-        tried = self._gateway.trial(made, _encode(generated), origin.client, origin.access)
-        return checked if is_right and tried.decision is Decision.ACCEPT else None
+        return self._memory.check_splits(command.user_id, pin_splits, current)
+
+    async def _check_splits(self, pin_splits: Sequence[Split], current: PinHash | None, origin: Origin) -> Checked:
+        work = partial(hashing.check_splits, pin_splits, current)
+        return await self._hash(work, hashing.hashes_of(pin_splits), origin)
 
     async def _decide(
         self, command: Verify, pin_splits: Sequence[Split], checked: Checked, current: PinHash | None, origin: Origin
     ) -> Result:
-        made, generated = self._with_pin(command, pin_splits, checked, current)
-        return await self._answer(made, origin, generated)
-
-    def _with_pin(
-        self, command: Verify, pin_splits: Sequence[Split], checked: Checked, current: PinHash | None
-    ) -> tuple[VerifyPin, PinGenerated]:
-        """The command for the log, and its `generated` part."""
         kind = _WITH_PIN[type(command)]
         split = loggable_splits(pin_splits, checked.right)
         made = kind(command.user_id, split, command.token_id, command.application, command.address)
         state, generated = self._gateway.state, PinGenerated(version(current))
-        return made, typed_generated(state, generated, checked.whole, command.user_id, pin_splits[0].code)
+        generated = typed_generated(state, generated, checked.whole, command.user_id, pin_splits[0].code)
+        return await self._answer(made, origin, generated)
 
     async def verify_code(self, command: OpenForPin, origin: Origin) -> Result:
         """Verify a code without a PIN, although PINs are required, for a user who has no PIN yet."""
@@ -276,7 +271,7 @@ class SignIns:
             split = Split(change.old_pin, change.code, LETTERED)
             # Always compute all of these hashes, so that the duration does not reveal whether the old PIN was right.
             checked, recent, made = await asyncio.gather(
-                self._hash(lambda: hashing.check_splits([split], current), 1, origin),
+                self._check_splits([split], current, origin),
                 self._is_among(change.new_pin, before, history, origin),
                 self._hash(lambda: hashing.new_hash(change.new_pin, salt), 1, origin),
             )
@@ -321,7 +316,7 @@ class SignIns:
 
             split = Split(normalise(old), "", LETTERED)
             checked, recent, made = await asyncio.gather(
-                self._hash(lambda: hashing.check_splits([split], current), 1, origin),
+                self._check_splits([split], current, origin),
                 self._is_among(normalise(new), before, number, origin),
                 self._hash(lambda: hashing.new_hash(normalise(new), salt), 1, origin),
             )
@@ -341,7 +336,7 @@ class SignIns:
 
         async def decide(_: Pin | None, current: PinHash | None) -> Result:
             split = Split(normalise(typed), "", LETTERED)
-            checked = await self._hash(lambda: hashing.check_splits([split], current), 1, origin)
+            checked = await self._check_splits([split], current, origin)
             return await self._answer(
                 ConfirmByPin(session), origin, _encode(PinCheck(version(current), checked.right[0]))
             )
@@ -372,11 +367,7 @@ class SignIns:
         return any(await asyncio.gather(*(self._hash(work, 1, origin) for work in works)))
 
     async def _hash(self, work: Callable[[], T], hashes: int, origin: Origin) -> T:
-        try:
-            async with asyncio.timeout_at(origin.deadline):
-                return await self._hashes.run(work, hashes, origin.client)
-        except TimeoutError:
-            raise hashing.too_many() from None
+        return await self._hashes.run(work, hashes, origin.client, origin.deadline)
 
     async def _answer(self, command: Command, origin: Origin, generated: PinGenerated | bytes = b"") -> Result:
         left_s = origin.deadline - asyncio.get_running_loop().time()

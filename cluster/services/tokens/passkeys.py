@@ -10,7 +10,6 @@ A sign-in challenge also names the roles of the service that asked for it, in pl
 accepts no challenge of the portal. Nodes of release 0.3.0 neither write nor read this mark.
 """
 
-import asyncio
 import json
 import re
 from collections.abc import Callable, Mapping
@@ -42,7 +41,6 @@ from fido2.webauthn import (
 from cluster.services import limits
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
-from cluster.services.sign_in import hashing
 from cluster.services.sign_in.hashing import HashPool
 from cluster.services.sign_in.sign_ins import Origin
 from cluster.state.app import app_devices
@@ -258,10 +256,7 @@ class Passkeys:
 
     async def _run(self, work: Callable[[], T], origin: Origin) -> T:
         try:
-            async with asyncio.timeout_at(origin.deadline):
-                return await self._hashes.run(work, 1, origin.client)
-        except TimeoutError:
-            raise hashing.too_many() from None
+            return await self._hashes.run(work, 1, origin.client, origin.deadline)
         except _MALFORMED:
             raise _no_answer() from None
 

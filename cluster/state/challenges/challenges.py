@@ -91,7 +91,7 @@ from cluster.state.users.fields import LANGUAGE_CHARACTERS_MAX, PHONE_CHARACTERS
 from cluster.state.users.group_methods import methods_of
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, Method, UserDetails
 from factors.challenge import State
-from factors.lockout import Guess, is_locked
+from factors.lockout import Guess
 
 ID_BYTES: Final = 24
 END_TOLD_MS: Final = 10_000  # how long a result other than an acceptance is repeated to the same session
@@ -224,7 +224,7 @@ def verify_caller(transaction: Transaction, command: VerifyCaller, context: Cont
 
 def _check_approval(transaction: Transaction, key: bytes, context: Context) -> None:
     """Raise Rejected unless the helpdesk may send this user an approval request now. It replaces an earlier one."""
-    if (reason := barred(transaction, key, HELPDESK_APPLICATION, context)) is not Reason.NONE:
+    if (reason := barred(transaction, key, HELPDESK_APPLICATION, context, after_password=False)) is not Reason.NONE:
         raise Rejected(reason)
     if not working_factors.has_app(transaction, key):
         raise Rejected(Reason.NO_PHONE)
@@ -248,7 +248,8 @@ def _begun(
     key = command.user_id.encode()
     if lacks_password(context):
         raise Rejected(Reason.METHOD_NOT_POSSIBLE)
-    if reason := barred(transaction, key, command.application, context) or enforcement.refusal(verdict.rule):
+    reason = barred(transaction, key, command.application, context, after_password=context.access.password)
+    if reason := reason or enforcement.refusal(verdict.rule):
         raise Rejected(reason)
     details = transaction.read(USER_DETAILS, key) or NOBODY
     screen = Screen(command.shows_number)
@@ -308,7 +309,7 @@ def _place_of(command: BeginChallenge, context: Context) -> AccessContext:
 def objection(reads: Reads, challenge: Challenge, context: Context) -> Reason:
     """Why a confirmation no longer signs the user in, since the account or the access rules have changed; or NONE."""
     key, rule = challenge.user_id.encode(), verdict_of(reads, challenge, context).rule
-    reason = barred(reads, key, challenge.application, context)
+    reason = barred(reads, key, challenge.application, context, after_password=challenge.place.password)
     if reason := reason or enforcement.refusal(rule, PROOF_OF[challenge.method]):
         return reason
     return Reason.NONE if devices.counts(reads, rule, key, challenge.token_id) else Reason.RULE_METHOD
@@ -354,7 +355,7 @@ def _check_limits(
         raise Rejected(Reason.LIMITED)
 
 
-def barred(reads: Reads, key: bytes, application: str, context: Context) -> Reason:
+def barred(reads: Reads, key: bytes, application: str, context: Context, *, after_password: bool) -> Reason:
     """Return why the user currently cannot sign in by any method, or NONE."""
     user = reads.read(USERS, key)
     if user is None:
@@ -363,11 +364,9 @@ def barred(reads: Reads, key: bytes, application: str, context: Context) -> Reas
         return Reason.DISABLED
     if blocks.is_blocked(reads, key, context.now_ms):
         return Reason.BLOCKED
-    return (
-        Reason.LOCKED
-        if is_locked(attempts.lockout_of(reads, key, _counted_for(application, context)), context.now_ms)
-        else Reason.NONE
-    )
+    counted = _counted_for(application, context)
+    is_locked_out = attempts.has_ordinary_lock(reads, key, context.now_ms, counted, after_password=after_password)
+    return Reason.LOCKED if is_locked_out else Reason.NONE
 
 
 def needs_pin(details: UserDetails, method: Method, rules: Rules) -> bool:

@@ -181,8 +181,8 @@ def requirement_of(reads: Reads, rule: Rule | None, user_id: str, asks: FrontEnd
         return Requirement(Outcome.NO_FACTOR)
     methods = usable_methods(reads, rule, key, now_ms) - ({Proof.PASSKEY} if asks.without_passkeys else set())
     methods &= asks.methods
-    locked_until_ms = attempts.lockout_of(reads, key).locked_until_ms
-    if now_ms < locked_until_ms:  # a lockout does not apply to passkeys
+    if attempts.has_ordinary_lock(reads, key, now_ms, after_password=True):  # it does not apply to passkeys
+        locked_until_ms = attempts.lockout_of(reads, key).locked_until_ms
         outcome = Outcome.SECOND_FACTOR if Proof.PASSKEY in methods else Outcome.LOCKED
         return Requirement(outcome, methods & {Proof.PASSKEY}, locked_until_ms=locked_until_ms)
     return _of_admitted_user(reads, rule or Rule(""), who, methods, asks, now_ms)
@@ -260,7 +260,7 @@ def _are_unenrolled(reads: Reads, names: Sequence[str], now_ms: int) -> bool:
     return not any(
         not is_unenrolled(reads, key, now_ms)
         or _is_barred(reads, key, now_ms)
-        or now_ms < attempts.lockout_of(reads, key).locked_until_ms
+        or attempts.has_ordinary_lock(reads, key, now_ms, after_password=True)
         for key in (each.encode() for each in names)
     )
 

@@ -117,5 +117,7 @@ def _end_challenge(transaction: Transaction, user_id: str, context: Context) -> 
     latest = transaction.read(CHALLENGES, own.latest)
     if latest is None or not latest.state.is_open:
         return ()
-    reason = challenges.barred(transaction, user_id.encode(), latest.application, context) or Reason.CANCELLED
+    key, after_password = user_id.encode(), latest.place.password
+    reason = challenges.barred(transaction, key, latest.application, context, after_password=after_password)
+    reason = reason or Reason.CANCELLED
     return (challenge_ends.end(transaction, own.latest, latest, reason, context),)

@@ -61,9 +61,19 @@ def locked_apart_until_ms(reads: Reads, key: bytes, now_ms: int) -> int:
     return max(locked_until_ms(reads, key, now_ms, table) for table in (FAILURES_APART, FAILED_CONFIRMATIONS))
 
 
+def has_ordinary_lock(
+    reads: Reads, key: bytes, now_ms: int, counted: Table[Failures] = FAILURES, *, after_password: bool
+) -> bool:
+    """Whether the ordinary lock applies. Gateways without a password share their count with sign-ins that check one."""
+    if not is_locked(lockout_of(reads, key, counted), now_ms):
+        return False
+    return not (after_password and long_locks.streak_of(reads, key, counted).spares_passwords)
+
+
 def refuses_guesses(
     reads: Reads, key: bytes, counted: Table[Failures], now_ms: int, *, after_password: bool = False
 ) -> bool:
     """Whether a short code or a PIN must be refused without being examined."""
     streak = long_locks.streak_of(reads, key, counted)
-    return is_locked(lockout_of(reads, key, counted), now_ms) or streak.is_locked(now_ms, after_password=after_password)
+    is_short = has_ordinary_lock(reads, key, now_ms, counted, after_password=after_password)
+    return is_short or streak.is_locked(now_ms, after_password=after_password)

@@ -43,13 +43,14 @@ from cluster.state.sign_in import (
 from cluster.state.sign_in.commands import (
     IdentifyByCode,
     IdentifyByPin,
+    RehashFailure,
     Verify,
     VerifyApart,
     VerifyHidden,
     VerifyPinApart,
     WithPin,
 )
-from cluster.state.sign_in.failures import count_failure
+from cluster.state.sign_in.failures import count_failure, replace_fingerprint
 from cluster.state.sign_in.records import (
     ADDRESS_BYTES_MAX,
     APPLICATION_BYTES_MAX,
@@ -64,7 +65,7 @@ from cluster.state.site.programs import lacks_password
 from cluster.state.tokens import code_search
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users import blocks
-from cluster.state.users.records import USERS, User
+from cluster.state.users.records import USERS, User, existing_user
 from factors.lockout import CLEAR, Guess, is_locked, is_repeated
 from factors.otp import DIGITS, Algorithm, Verdict
 from factors.passcode import PasscodeTooLong, normalise
@@ -212,14 +213,15 @@ def _examine(
     key, now_ms = command.user_id.encode(), context.now_ms
     lockout, streak = attempts.lockout_of(transaction, key, counted), long_locks.streak_of(transaction, key, counted)
     is_long = streak.is_locked(now_ms, after_password=context.access.password)
-    locked = is_locked(lockout, now_ms) or (is_long and typed.lettered is None)
+    is_short = is_locked(lockout, now_ms) and not (context.access.password and streak.spares_passwords)
+    locked = is_short or (is_long and typed.lettered is None)
     if guards_pin := is_long and not locked and typed.pin is not None:
         locked = attempts.refuses_guesses(transaction, key, FAILED_CONFIRMATIONS, now_ms)
         typed = typed if typed.has_issued_code else replace(typed, lettered="")
     found = _decide_by_rule(transaction, user, command, typed, context, rule, locked=locked)
     passcode, repeated = b"", False
     if lockout.passcodes or streak.guesses or found.reason is not Reason.ACCEPTED:
-        passcode = _fingerprint(transaction, user, command, typed, context)
+        passcode = _fingerprint(transaction, user, command, typed.whole, context)
         repeated = is_repeated(lockout, now_ms, context.rules.lockout, passcode) or streak.has(passcode)
         if repeated and _reveals_valid_code(found, context):
             found = _Found(Reason.WRONG)  # otherwise one guess, repeated for long enough, would succeed
@@ -305,18 +307,29 @@ def passcode_salt(reads: Reads, user_id: str) -> bytes:
     return blake2b(user_id.encode(), key=key.key, person=b"passcode salt", digest_size=SALT_BYTES).digest()
 
 
+@handles(RehashFailure)
+def rehash_failure(transaction: Transaction, command: RehashFailure, context: Context) -> Result:
+    user = existing_user(transaction, command.user_id)
+    old, new = (
+        _fingerprint(transaction, user, command, each, context) for each in (command.provisional, command.whole)
+    )
+    for counted in (FAILURES, FAILURES_APART):
+        replace_fingerprint(transaction, command.user_id.encode(), counted, old, new)
+    return Result(Code.OK)
+
+
 def _fingerprint(
-    transaction: Transaction, user: User, command: Verify | WithPin, typed: TypedPasscode, context: Context
+    transaction: Transaction, user: User, command: Verify | WithPin | RehashFailure, whole: bytes, context: Context
 ) -> bytes:
     """Return the keyed digest under which a failed passcode is remembered; empty if the passcode is unknown.
 
     The same digits count as a different passcode for another token, or after the user's tokens have changed.
     """
-    if context.command_version < features.REPEATED_PASSCODES or not typed.whole:
+    if context.command_version < features.REPEATED_PASSCODES or not whole:
         return b""
     key = transaction.read(REQUEST_KEY, SINGLE)
     assert key is not None, "every state has one"
-    asked = msgspec.msgpack.encode((command.user_id, command.token_id, user.token_ids, typed.whole))
+    asked = msgspec.msgpack.encode((command.user_id, command.token_id, user.token_ids, whole))
     return blake2b(asked, key=key.key, person=_PURPOSE, digest_size=_FINGERPRINT_BYTES).digest()
 
 

@@ -116,6 +116,18 @@ class ImportPin(Command, frozen=True):
     hash: PinHash
 
 
+class RehashFailure(Command, frozen=True):
+    """Identifies a failed passcode by its slow hash, after a node has had it counted under a provisional digest."""
+
+    KIND = 1462
+    SINCE = 12
+    ACCESS = allow(Role.FRONTEND, Role.PROGRAM, Role.PORTAL, Role.CONSOLE, key=True, effect=Effect.OWN_USE)
+    user_id: str
+    token_id: str
+    provisional: bytes
+    whole: bytes
+
+
 class RehashPin(Command, frozen=True):
     """Replaces an imported hash with one of the default cost, after the PIN's first use. `generated` is a PinGenerated.
 

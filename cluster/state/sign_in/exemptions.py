@@ -44,7 +44,8 @@ def exempt(transaction: Transaction, command: Exempt, context: Context) -> Resul
         raise Refused(Code.PERMISSION_DENIED, "network")
     key = command.user_id.encode()
     verdict = enforcement.verdict_for(transaction, command, command.user_id, context)
-    reason = barred(transaction, key, command.application, context) or enforcement.refusal(verdict.rule)
+    reason = barred(transaction, key, command.application, context, after_password=context.access.password)
+    reason = reason or enforcement.refusal(verdict.rule)
     because = _exemption(transaction, command, verdict.rule, context) if reason is Reason.NONE else ""
     if not because:
         return Result(Code.OK, reason)

@@ -1,12 +1,12 @@
 """Counts a wrong code or PIN. Every handler that examines one comes here, so that none escapes a limit."""
 
-from cluster.state.core.context import Context
+from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Event
 from cluster.state.core.store import Table, Transaction
 from cluster.state.mail import lockouts as notices
 from cluster.state.sign_in import attempts, long_locks
 from cluster.state.sign_in.records import Failures
-from factors.lockout import Guess, is_locked, record_failure
+from factors.lockout import Guess, record_failure
 
 
 def count_failure(
@@ -18,8 +18,23 @@ def count_failure(
     after = record_failure(before, context.now_ms, context.rules.lockout, guess.passcode)
     transaction.write(counted, key, Failures(*after))
     is_long = long_locks.count(transaction, key, counted, guess, context)
-    if not (is_long or is_locked(after, context.now_ms)):
+    is_short = attempts.has_ordinary_lock(
+        transaction, key, context.now_ms, counted, after_password=guess.after_password
+    )
+    if not (is_long or is_short or after.locked_until_ms > before.locked_until_ms):
         return ()
-    if is_long or guess.after_password:  # anyone can cause an ordinary lock without a password
+    if is_long or (is_short and guess.after_password):  # anyone can cause an ordinary lock without a password
         notices.notify_of_lock(transaction, user_id, context, after_password=guess.after_password)
     return (context.event("user_locked", user_id),)
+
+
+def has_failures(reads: Reads, key: bytes, counted: Table[Failures]) -> bool:
+    return reads.packed(counted, key) is not None or bool(long_locks.streak_of(reads, key, counted).guesses)
+
+
+def replace_fingerprint(transaction: Transaction, key: bytes, counted: Table[Failures], old: bytes, new: bytes) -> None:
+    """Remember a counted passcode under another fingerprint. The counts stay as they are."""
+    if old in (lockout := attempts.lockout_of(transaction, key, counted)).passcodes:
+        passcodes = tuple(new if each == old else each for each in lockout.passcodes)
+        transaction.write(counted, key, Failures(*lockout._replace(passcodes=passcodes)))
+    long_locks.replace_fingerprint(transaction, key, counted, old, new)

@@ -54,6 +54,12 @@ def take_back_pins(transaction: Transaction, key: bytes, counted: Table[Failures
     _write(transaction, key, counted, without_pins(streak_of(transaction, key, counted)))
 
 
+def replace_fingerprint(transaction: Transaction, key: bytes, counted: Table[Failures], old: bytes, new: bytes) -> None:
+    if (streak := streak_of(transaction, key, counted)).has(old):
+        guesses = tuple(each._replace(passcode=new) if each.passcode == old else each for each in streak.guesses)
+        _write(transaction, key, counted, streak._replace(guesses=guesses))
+
+
 def end_all(transaction: Transaction) -> None:
     """End the streaks of all users, who are too many to write in one command."""
     transaction.write(STREAK_EPOCH, SINGLE, _epoch(transaction) + 1)

@@ -53,7 +53,6 @@ from cluster.state.tokens import device_trust, passkeys
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users import blocks
 from cluster.state.users.records import USERS
-from factors.lockout import is_locked
 from factors.passcode import LETTERED
 
 _NOT_SO: Final = Result(Code.OK, Reason.METHOD_NOT_ALLOWED)
@@ -104,7 +103,7 @@ def _opened(transaction: Transaction, user_id: str, result: Result, context: Con
     token = transaction.read(TOKENS, result.token_id.encode())
     if token is not None and not device_trust.opens_console(token, staff):
         return replace(result, reason=Reason.METHOD_NOT_ALLOWED)
-    if is_locked(attempts.lockout_of(transaction, key), context.now_ms):
+    if attempts.has_ordinary_lock(transaction, key, context.now_ms, after_password=True):
         return replace(result, reason=Reason.LOCKED, value="")  # passkey verification ignores lockouts
     proof = proof_of(transaction, result.token_id)
     session, event = sessions.begin(
@@ -180,7 +179,7 @@ def role_of(reads: Reads, user_id: str, now_ms: int) -> Role | None:
     staff, user = reads.read(STAFF, key), reads.read(USERS, key)
     if staff is None or user is None or not user.enabled or blocks.is_blocked(reads, key, now_ms):
         return None
-    return None if is_locked(attempts.lockout_of(reads, key), now_ms) else staff.role
+    return None if attempts.has_ordinary_lock(reads, key, now_ms, after_password=True) else staff.role
 
 
 def roles_of(reads: Reads, user_id: str, now_ms: int) -> frozenset[Role]:

@@ -12,6 +12,9 @@ from cluster.state.core.names import serial_key
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.sign_in import attempts, long_locks
+from cluster.state.sign_in.failures import count_failure
+from cluster.state.sign_in.records import FAILED_CONFIRMATIONS
 from cluster.state.tokens import code_search, deleted_tokens, device_trust
 from cluster.state.tokens.commands import (
     TOKEN_ID_RANDOM_BYTES,
@@ -26,6 +29,7 @@ from cluster.state.tokens.commands import (
 from cluster.state.tokens.records import PASSKEYS, SERIAL_NUMBERS, TOKENS, AddedBy, Token, TokenStatus, TokenType
 from cluster.state.users import deleted_users
 from cluster.state.users.records import USERS, existing_user
+from factors.lockout import Guess
 from factors.otp import STEP_NONE, Verdict, step_at
 from factors.passcode import PasscodeTooLong, normalise
 
@@ -133,9 +137,11 @@ def confirm_token(transaction: Transaction, command: ConfirmToken, context: Cont
     if token.status is not TokenStatus.PENDING:
         raise Refused(Code.FAILED_PRECONDITION, "token_status")
     code = _normalised(command.code, "code")
+    _check_lock(transaction, token, context)
     outcome = code_search.search(token, code, context.now_ms, context.rules)
     if outcome.verdict is not Verdict.ACCEPTED:
-        raise Refused(Code.FAILED_PRECONDITION, "code")
+        return _reject_guess(transaction, token, "code", context)
+    _accept_guess(transaction, token, context)
     confirmed = replace(code_search.used(token, outcome.position, context.now_ms), status=TokenStatus.ACTIVE)
     transaction.write(TOKENS, command.token_id.encode(), confirmed)
     return context.done("token_confirmed", token.user_id, command.token_id)
@@ -148,11 +154,38 @@ def resync_token(transaction: Transaction, command: ResyncToken, context: Contex
     if token.status is TokenStatus.PENDING or not token.type.has_codes:
         raise Refused(Code.FAILED_PRECONDITION, "token_status")
     pair = _normalised(command.first_code, "first_code"), _normalised(command.second_code, "second_code")
+    _check_lock(transaction, token, context)
     found = code_search.resynchronised(token, pair, context.now_ms, context.rules)
     if found is None:
-        raise Refused(Code.FAILED_PRECONDITION, "first_code")
+        return _reject_guess(transaction, token, "first_code", context)
+    _accept_guess(transaction, token, context)
     transaction.write(TOKENS, command.token_id.encode(), found)
     return context.done("token_resynchronised", token.user_id, command.token_id)
+
+
+def _counts_guesses(token: Token, context: Context) -> bool:
+    """A token in stock has no lockout, and admits nobody."""
+    return bool(token.user_id) and context.command_version >= features.BLIND_ANSWERS
+
+
+def _check_lock(transaction: Transaction, token: Token, context: Context) -> None:
+    is_locked = attempts.refuses_guesses(transaction, token.user_id.encode(), FAILED_CONFIRMATIONS, context.now_ms)
+    if is_locked and _counts_guesses(token, context):
+        raise Refused(Code.FAILED_PRECONDITION, "codes_locked")
+
+
+def _reject_guess(transaction: Transaction, token: Token, field: str, context: Context) -> Result:
+    """It counts as a wrong second proof, because a drifted token has often locked its user's sign-ins already."""
+    if not _counts_guesses(token, context):
+        raise Refused(Code.FAILED_PRECONDITION, field)
+    locked = count_failure(transaction, token.user_id, FAILED_CONFIRMATIONS, Guess(), context)
+    return Result(Code.FAILED_PRECONDITION, field=field, events=locked)  # raising it would undo the count
+
+
+def _accept_guess(transaction: Transaction, token: Token, context: Context) -> None:
+    if _counts_guesses(token, context):
+        transaction.delete(FAILED_CONFIRMATIONS, token.user_id.encode())
+        long_locks.restart(transaction, token.user_id.encode(), FAILED_CONFIRMATIONS)
 
 
 @handles(EnableToken)
