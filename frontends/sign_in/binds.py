@@ -19,6 +19,7 @@ from typing import Final
 from msgspec.structs import replace as with_fields
 from structlog.typing import FilteringBoundLogger
 
+from factors.recovery import has_letter
 from frontends.errors import AmbiguousName
 from frontends.password.access import LdapAccess
 from frontends.password.directory import Directory
@@ -163,8 +164,9 @@ class Binds:
         if decided := dialog.apply(required := await dialog.sign_in.assess(account)):
             return decided._replace(because="rule") if required.accepted else decided
         attempt = replace(attempt, account=replace(account, name=dialog.sign_in.user))
-        is_free_guess = attempt.passcode is not None and required.locked_until_ms  # a wrong code would not count
-        if not is_free_guess and await self._is_remembered(attempt):
+        if required.locked_until_ms and attempt.passcode is not None and not has_letter(attempt.passcode):
+            attempt = replace(attempt, remember_s=0)  # a wrong code would not count, so a remembered one must fail
+        if await self._is_remembered(attempt):
             return StepOutcome(steps.Accept(required), "remembered")
         dialog.sign_in = replace(dialog.sign_in, turn=self._turn(await self._sign_in_of(attempt)))
         outcome = await dialog.second_factor(attempt.passcode, attempt.method)

@@ -39,7 +39,7 @@ MUTANTS = (
          ("guess-provisional", authentication.rehash_failure, "old, new)", "old, old)", "counted again"),
          ("guess-each-cache", SignIns._check_from_memory, "return None", "pass", "counted again")),
     *_of(BLIND, "ldap_proxy/test_proxy.py::test_a_remembered_code_cannot_be_guessed_during_a_long_lock",
-         ("guess-remembered", Binds._check, "not is_free_guess and ", "", "a free guess")),
+         ("guess-remembered", Binds._check, ", remember_s=0", "", "a free guess")),
     *_of(BLIND, f"{_CALLS}a_locked_user_gets_the_same_answers_for_right_and_wrong[long-resync_token-False]",
          ("guess-resync", lifecycle._check_lock, "if is_locked and", "if False and", _TOLD)),
     *_of(ENDS, f"{_CALLS}a_stranger_at_a_gateway_without_passwords_keeps_nobody_out_elsewhere[ordinary-begin]",
