@@ -127,7 +127,13 @@ RULES = (
     ),
     _row("skip_at_entra", EXEMPTS, _never(requirements.front_end_of, 'service == "entra"'), _MANAGED),
     _row("exempt_the_disabled", EXEMPTS, _never(_required, "_is_barred(reads, key, now_ms)"), _BARRED, _SKIP),
-    _row("exempt_the_locked", EXEMPTS, _never(_required, "now_ms < locked_until_ms"), _BARRED, _SKIP),
+    _row(
+        "exempt_the_locked",
+        EXEMPTS,
+        _never(_required, "attempts.has_ordinary_lock(reads, key, now_ms, after_password=True)"),
+        _BARRED,
+        _SKIP,
+    ),
     _row(
         "forward_the_disabled",
         EXEMPTS,
