@@ -20,7 +20,7 @@ def test_a_download_finishes_although_newer_data_files_were_written(tmp_path: Pa
     while len(got) < asked.size_bytes:
         parts: list[bytes | None] = []
         stage.data_files.read(asked, len(got), part, parts.append)
-        stage.worker.run()
+        stage.transfers.run()
         assert parts[0] is not None, f"after {len(got)} of {asked.size_bytes} bytes"
         got += parts[0]
         stage.advance(1)
@@ -30,6 +30,6 @@ def test_a_download_finishes_although_newer_data_files_were_written(tmp_path: Pa
         assert stage.write()
     gone: list[bytes | None] = []
     stage.data_files.read(asked, 0, part, gone.append)
-    stage.worker.run()
+    stage.transfers.run()
     assert gone == [None], "no peer asks for this file any more"
     stage.close()

@@ -113,7 +113,7 @@ class _Handlers:
 class _Pool:
     """Replaces the threads that hash PINs."""
 
-    async def run(self, work: Callable[[], Any], hashes: int, client: str = "") -> Any:
+    async def run(self, work: Callable[[], Any], hashes: int, client: str = "", deadline: float | None = None) -> Any:
         return work()
 
 
