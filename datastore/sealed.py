@@ -18,7 +18,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from datastore.errors import Damaged, DatastoreError
-from datastore.files import Files
+from datastore.files import File, Files
 from datastore.header import (
     UNPACK_LIMITS,
     Header,
@@ -31,12 +31,26 @@ from datastore.header import (
 )
 from datastore.wrapping import TAG_BYTES, DataKey, Opens, Random, Seals, derive
 
-__all__ = ["CHUNK_BYTES", "Identity", "SealedReader", "SealedWriter", "Sealing", "check_read_back"]
+__all__ = [
+    "CHUNK_BYTES",
+    "Identity",
+    "SealedReader",
+    "SealedWriter",
+    "Sealing",
+    "append_to_large_file",
+    "check_read_back",
+]
 
 CHUNK_BYTES = 64 * 1024
 SEALED_CHUNK_BYTES = CHUNK_BYTES + TAG_BYTES
-# A large file is synced while it is written. One sync at its end would delay the syncs of the journal for longer.
 SYNCED_AT_ONCE_BYTES = 4 << 20
+
+
+def append_to_large_file(file: File, data: bytes, new_size: int) -> None:
+    """Append, and sync from time to time. A single sync at the end would hold up a journal on the same disk."""
+    file.append(data)
+    if new_size % SYNCED_AT_ONCE_BYTES < len(data):
+        file.sync()
 
 
 def _cipher(stored: StoredHeader, key: DataKey) -> AESGCM:
@@ -106,7 +120,7 @@ class SealedWriter:
         self._sealing = Sealing(identity, kind, schema, keys, random, attributes)
         self._files, self._path = files, path
         self._file = files.create(path)
-        self._unsynced_bytes = 0
+        self._sealed_bytes = 0
         self.contents = hashlib.sha256()  # of all that was written
         try:
             self._file.append(self._sealing.header)
@@ -118,11 +132,8 @@ class SealedWriter:
         """Adds to the contents."""
         self.contents.update(data)
         if sealed := self._sealing.add(data):
-            self._file.append(sealed)
-            self._unsynced_bytes += len(sealed)
-            if self._unsynced_bytes >= SYNCED_AT_ONCE_BYTES:
-                self._file.sync()
-                self._unsynced_bytes = 0
+            self._sealed_bytes += len(sealed)
+            append_to_large_file(self._file, sealed, self._sealed_bytes)
 
     def finish(self) -> None:
         """Writes the last chunk, syncs and closes the file. The caller must sync the directory."""

@@ -31,6 +31,8 @@ class Progress:
 
     def part(self, done: int, of: int, step: str = "") -> None:
         """Show a progress bar. `step` names the current step, if there are several."""
+        if not self.is_shown:
+            return
         share = min(done / of, 1.0) if of else 1.0
         bar = f"[{'#' * int(share * BAR_CHARACTERS):-<{BAR_CHARACTERS}}] {int(100 * share)} %"
         self._show(f"{step} {bar}".lstrip())

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Final
 
 SIGN_INS_WITHIN_S: Final = 5.0  # users count as signing in for this long after the last one has
-PAUSE_FACTOR: Final = 5  # a thread that yields takes a sixth of a core
+PAUSE_FACTOR: Final = 3  # a thread that yields takes a quarter of a core
 PAUSE_S_MAX: Final = 0.05
 
 

@@ -63,7 +63,7 @@ def test_a_good_backup_has_the_state_that_was_written() -> None:
     state, files = busy().state, new_files()
     written = write_backup(files, state, KEYS)
     seen: list[int] = []
-    checked = check_backup(files, PATH, KEYS, seen.append)
+    checked = check_backup(files, PATH, KEYS, lambda done, _total, _step: seen.append(done))
     assert checked.summary == written
     assert list(checked.state.records()) == list(state.records())
     assert (checked.users, checked.tokens) == (2, 3)

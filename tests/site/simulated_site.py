@@ -186,7 +186,7 @@ class SimulatedSite:
         own_time = SimpleNamespace(
             time_ns=lambda: self.clock.wall_ms() * 1_000_000, monotonic=self.clock.monotonic, sleep=lambda _: None
         )
-        for module in (alerts, run, automatic_backups):
+        for module in (alerts, run):
             monkeypatch.setattr(module, "time", own_time)
         monkeypatch.setattr(automatic_backups, "WorkerThread", lambda _: Worker())
         monkeypatch.setattr(automatic_backups, "BackupFiles", lambda: files)

@@ -15,6 +15,7 @@ from datastore.errors import DatastoreError, StorageFailed, WrongKey
 from datastore.files import File, Files
 from datastore.folder_owner import at, mode_of
 from datastore.header import Identity
+from datastore.sealed import append_to_large_file
 from datastore.verification_record import remove_record, sha256_of
 from datastore.wrapping import Opens
 from tools.backup.copy_summary import advised
@@ -110,7 +111,7 @@ class Receiving:
         if self.received > self.description.size_bytes:
             raise _incomplete("the node sent more data than it had announced")
         self._sha256.update(data)
-        self._file.append(data)
+        append_to_large_file(self._file, data, self.received)
 
     def _end(self, sha256: bytes) -> None:
         assert self.description is not None, "the end comes after the description"

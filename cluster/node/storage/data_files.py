@@ -31,6 +31,7 @@ from datastore.files import File, Files
 from datastore.journal import Journal
 from datastore.keys import KeyRing
 from datastore.resealing import opens_only_with, reseal_data_file, reseal_segment
+from datastore.sealed import append_to_large_file
 
 T = TypeVar("T")
 
@@ -297,8 +298,8 @@ class DataFiles:
         else:
             assert self._download is not None, "`receive` has checked it"
             download = self._download
-        download.file.append(chunk)
         download.stored += len(chunk)
+        append_to_large_file(download.file, chunk, download.stored)
         self._report(download.stored, meta.size_bytes, "receiving")
         return download
 
