@@ -1,4 +1,4 @@
-"""A site of 0.6.0 keeps its sessions through the upgrade, raises no false alarm, and all its copies restore.
+"""A recent release's site keeps its sessions through the upgrade, raises no false alarm, and all its copies restore.
 
 The tests run in order.
 """
@@ -19,7 +19,11 @@ from tests.install.site import intranet
 from tests.install.site.company import ANSWERS, IN_DOMAIN, OUTSIDE, Company
 from tests.install.site.upgrading import upgrade
 
-RELEASE = "0.6.0"
+# As a parameter of `lab`, each release gets machines of its own.
+pytestmark = pytest.mark.parametrize(
+    ("lab", "release"), [(each, each) for each in ("0.7.0", "0.6.0")], indirect=["lab"], scope="module"
+)
+
 NOTES = f"{OUTSIDE}/notes"
 STORAGE = """
 for role in writer reader; do
@@ -66,9 +70,14 @@ def copy_off_site(site: Site) -> None:
     site.verify_kit()
 
 
+def read_start_of_period(site: Site) -> str:
+    wait_for(lambda: "restorable period: 2" in site.status(), "a restorable period")
+    return re.search(r"restorable period: (2.*?) to ", site.status())[1]
+
+
 @pytest.fixture(scope="module")
-def company(lab: Lab) -> Company:
-    company = Company(released_site(lab, RELEASE, ANSWERS, IN_DOMAIN, base()))
+def company(lab: Lab, release: str) -> Company:
+    company = Company(released_site(lab, release, ANSWERS, IN_DOMAIN, base()))
     copy_off_site(company.site)
     return company
 
@@ -82,12 +91,13 @@ def copies(company: Company) -> Copies:
     return Copies(*made, site.machines[0].run("date -u +%FT%TZ").strip())
 
 
-def test_the_upgrade_costs_no_sign_in_or_session_and_raises_no_false_alarm(company: Company) -> None:
+def test_the_upgrade_costs_no_sign_in_or_session_and_raises_no_false_alarm(company: Company, release: str) -> None:
     site = company.site
     add = f"watchword application add notes --saml {NOTES} --acs-url {NOTES} --single-sign-on --json"
     start_url = json.loads(site.machines[0].run(add))["start_url"]
     intranet.start(company)
     earlier = len(company.alerts())
+    restorable_from = None if release == "0.6.0" else read_start_of_period(site)  # 0.6.0 shows no period
     with browser_at(site.dc) as browser, browser.visit(intranet.INTRANET) as proxied, browser.visit(start_url) as notes:
         for page, url in ((proxied, intranet.INTRANET), (notes, NOTES)):
             enter(page, user="bob", password=domain.PASSWORD)
@@ -100,10 +110,12 @@ def test_the_upgrade_costs_no_sign_in_or_session_and_raises_no_false_alarm(compa
             notes.wait_for_url(NOTES)
             assert "bob@" in notes.inner_text("body")
 
-        upgrade(company, RELEASE, check_sessions)
+        upgrade(company, release, check_sessions)
         company.until_healthy()
         check_sessions()
 
+    assert restorable_from is None or read_start_of_period(site) <= restorable_from
+    assert "except" not in site.status(), "the restorable period has a gap"
     alerts = company.alerts()[earlier:]
     assert any("version_rise_held" in each for each in alerts), "alerts arrive"
     assert [each for each in alerts if re.search(r"\[[a-z_]+[]:@]", each)] == [], "an alert names a problem"
