@@ -206,7 +206,9 @@ class _Work:
             REPLACEMENT.name: _replacement,
             ROLES.name: self._client,
             TOKENS.name: self._token,
-            **{each.name: partial(_kept, each.name) for each in (BOUND_NAMES, ORIGINS, TRIAL)},  # these only gain one
+            **{
+                each.name: partial(_keep_record, each.name) for each in (BOUND_NAMES, ORIGINS, TRIAL)
+            },  # these only gain one
             # The only member is a new one. It starts with a new data key, under the key that the restore was given.
             MEMBER_REPORTS.name: _gone,
             KEY_ROTATIONS.name: _gone,
@@ -433,7 +435,7 @@ def _replacement(key: bytes, packed: bytes) -> Iterator[Record]:
     yield REPLACEMENT.name, key, _encode(replace(found, step=Step.TRUST) if found.is_under_way else found)
 
 
-def _kept(table: str, key: bytes, packed: bytes) -> Iterator[Record]:
+def _keep_record(table: str, key: bytes, packed: bytes) -> Iterator[Record]:
     yield table, key, packed
 
 

@@ -285,7 +285,7 @@ class Recovery:
     def left(self):
         state, found = self.site.state, exposure.open_break_in(self.site.state)
         owners = remaining.owners_after(state, b"")
-        return at_once(remaining.of_site(state, found)) + at_once(remaining.of_owners(state, found, owners))
+        return at_once(remaining.of_site(state, found)) + at_once(remaining.list_items_of_owners(state, found, owners))
 
     def _rotate_while_listed(self):
         while any(each.kind == Kind.KEK for each in self.left()):

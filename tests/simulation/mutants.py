@@ -246,13 +246,13 @@ def take_a_wrong_pin_for_right(patch: pytest.MonkeyPatch) -> None:
 
 
 def decide_by_a_pin_that_was_changed(patch: pytest.MonkeyPatch) -> None:
-    looked_at = pins._looked_at
+    looked_at = pins._separate_pin
 
     def whichever(transaction: Any, command: Any, generated: Any) -> Any:
         pin = transaction.read(PINS, command.user_id.encode())
         return looked_at(transaction, command, replace(generated, version=pins.version_of(pin)))
 
-    patch.setattr(pins, "_looked_at", whichever)
+    patch.setattr(pins, "_separate_pin", whichever)
 
 
 def let_two_in_by_one_invitation(patch: pytest.MonkeyPatch) -> None:

@@ -275,7 +275,7 @@ class SignInRequest(_PinRequest):
         lengths = pin_state.code_lengths(node.current_state, self.user_id, "")
         ways = splits(normalise(self.passcode), lengths)
         right = [is_pin(way.pin, kept) for way in ways]
-        generated = sign_ins.typed_generated(
+        generated = sign_ins.add_passcode_facts(
             node.current_state,
             PinGenerated(sign_ins.version(kept)),
             whole(normalise(self.passcode), kept),
@@ -306,7 +306,7 @@ class ChangePinRequest(_PinRequest):
         made = quick_hash(self.new_pin, random.randbytes(SALT_BYTES))
         command = ChangePin(self.user_id, sign_ins.loggable_code(self.code, lengths, right))
         generated = PinGenerated(sign_ins.version(kept), made, recent)
-        return command, sign_ins.typed_generated(
+        return command, sign_ins.add_passcode_facts(
             node.current_state, generated, whole(self._old_pin + self.code, kept), self.user_id, self.code
         )
 

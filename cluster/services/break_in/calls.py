@@ -66,7 +66,7 @@ class SiteWithBreakIn(SiteService):
             answer.versions.update({each.value: reviews.version_of(state, each) for each in REVIEWED_AS_A_WHOLE})
             answer.items.extend(await in_slices(remaining.of_site(state, break_in)))
         if owners := remaining.owners_after(state, request.after):
-            answer.items.extend(await in_slices(remaining.of_owners(state, break_in, owners)))
+            answer.items.extend(await in_slices(remaining.list_items_of_owners(state, break_in, owners)))
             answer.next_after = owners[-1]
         return answer
 

@@ -77,7 +77,9 @@ def _store_apps(state: State, break_in: BreakIn, key: bytes) -> Iterator[Item]:
                 yield Item(Kind.STORE_APPS, each)
 
 
-def of_owners(state: State, break_in: BreakIn, owners: list[bytes]) -> Generator[None, None, list[BreakInItem]]:
+def list_items_of_owners(
+    state: State, break_in: BreakIn, owners: list[bytes]
+) -> Generator[None, None, list[BreakInItem]]:
     found: list[BreakInItem] = []
     for owner in owners:
         user_id, items = list_owner_items(state, break_in, owner)

@@ -78,7 +78,7 @@ def tried(sides: Sides, samples: traits.Samples, now_ms: int, *, waits: bool = T
     state, index, keeps_rules = after.state, after.index, after.index is before.index
     warnings = [] if keeps_rules else (yield from review.of_list(state, index, after.applications, now_ms))
     awaited, unread = _awaited(sides, now_ms, waits=waits and not keeps_rules)
-    warnings += review.of_waiting(awaited)
+    warnings += review.warn_of_awaited_groups(awaited)
     names = _examined(sides)
     users = yield from population.sorted_into_kinds(sides, samples if names else ())
     counts = yield from _by_application(users, names, unread, now_ms)

@@ -90,7 +90,7 @@ def of_list(
     return found
 
 
-def of_waiting(awaited: Sequence[str]) -> Iterator[RuleWarning]:
+def warn_of_awaited_groups(awaited: Sequence[str]) -> Iterator[RuleWarning]:
     if awaited:
         text = f"the change takes effect once the directory connector has read {listed(awaited)}; check that it runs"
         detail = ", ".join(awaited[:3]) + (", …" if awaited[3:] else "")

@@ -62,7 +62,7 @@ class Reviews:
         async def tried(keys: Sequence[bytes] | None) -> dry_run.DryRun:
             found = []
             for sides in stages:
-                samples = await self._samples(apart) if keys is None else traits.of_keys(state, keys, apart)
+                samples = await self._samples(apart) if keys is None else traits.read_samples(state, keys, apart)
                 found.append(await in_slices(dry_run.tried(sides, samples, now_ms, waits=not request.at_once)))
             return await in_slices(dry_run.with_interim(*found)) if found[1:] else found[0]
 

@@ -90,10 +90,10 @@ def apart(state: State, after: State, index: RuleIndex, now_ms: int) -> Generato
 
 def everyone(state: State, apart: set[bytes]) -> Samples:
     """Samples without an index, which take longer."""
-    return of_keys(state, users_after(state, b""), apart)
+    return read_samples(state, users_after(state, b""), apart)
 
 
-def of_keys(state: State, keys: Iterable[bytes], apart: set[bytes]) -> Samples:
+def read_samples(state: State, keys: Iterable[bytes], apart: set[bytes]) -> Samples:
     for key in keys:
         if (user := state.read(USERS, key)) is not None:
             yield [

@@ -221,7 +221,7 @@ class SignIns:
         split = loggable_splits(pin_splits, checked.right)
         made = kind(command.user_id, split, command.token_id, command.application, command.address)
         state, generated = self._gateway.state, PinGenerated(version(current))
-        generated = typed_generated(state, generated, checked.whole, command.user_id, pin_splits[0].code)
+        generated = add_passcode_facts(state, generated, checked.whole, command.user_id, pin_splits[0].code)
         return await self._answer(made, origin, generated)
 
     async def verify_code(self, command: OpenForPin, origin: Origin) -> Result:
@@ -279,7 +279,7 @@ class SignIns:
             lengths = pin_state.code_lengths(state, change.user_id, "")
             pin_splits = loggable_code(change.code, lengths, checked.right[0])
             command = ChangePin(change.user_id, pin_splits, "", change.application, change.address)
-            generated = typed_generated(
+            generated = add_passcode_facts(
                 state, PinGenerated(version(current), made, recent), checked.whole, change.user_id, change.code
             )
             return await self._answer(command, origin, generated)
@@ -393,7 +393,7 @@ async def until_settled(gateway: StateGateway, user_id: str, decide: Decide) -> 
     return result
 
 
-def typed_generated(state: State, generated: PinGenerated, whole: bytes, user_id: str, code: str) -> PinGenerated:
+def add_passcode_facts(state: State, generated: PinGenerated, whole: bytes, user_id: str, code: str) -> PinGenerated:
     """Add what is known of the passcode to the generated part, unless some nodes may be too old to support it."""
     if state.identity.command_version < features.REPEATED_PASSCODES:
         return generated

@@ -165,7 +165,7 @@ def _has_portal_limits(application: str, context: Context) -> bool:
     return is_portal(context.roles, application) if is_exact else Role.PORTAL in context.roles
 
 
-def _counted_for(application: str, context: Context) -> Table[Failures]:
+def _choose_failure_table(application: str, context: Context) -> Table[Failures]:
     """Return the table for this client's failures. A portal's are separate, because anyone can cause them."""
     return FAILURES_APART if _has_portal_limits(application, context) else FAILURES
 
@@ -364,7 +364,7 @@ def barred(reads: Reads, key: bytes, application: str, context: Context, *, afte
         return Reason.DISABLED
     if blocks.is_blocked(reads, key, context.now_ms):
         return Reason.BLOCKED
-    counted = _counted_for(application, context)
+    counted = _choose_failure_table(application, context)
     is_locked_out = attempts.has_ordinary_lock(reads, key, context.now_ms, counted, after_password=after_password)
     return Reason.LOCKED if is_locked_out else Reason.NONE
 
@@ -387,7 +387,7 @@ def _check_pin(
     If oath_pin is required, the PIN also precedes an SMS code that is typed at the screen, as it does any other code.
     """
     key = command.user_id.encode()
-    at_portal, counted = _is_of_portal(command, context), _counted_for(command.application, context)
+    at_portal, counted = _is_of_portal(command, context), _choose_failure_table(command.application, context)
     has_password = context.now_ms < sessions.access_of(transaction, command.user_id).password_ms + PASSWORD_MS
     after_password = has_password if at_portal else context.access.password
     is_long_locked = long_locks.streak_of(transaction, key, counted).is_locked(

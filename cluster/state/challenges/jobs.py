@@ -84,7 +84,7 @@ def report_job(transaction: Transaction, command: ReportJob, context: Context) -
         reason = _objection_to_guess(transaction, challenge, context)
     if reason is not Reason.NONE:
         return _next(Next.REFUSED, challenge_ends.end(transaction, command.challenge_id, challenge, reason, context))
-    return _stepped(transaction, command, challenge, event, facts, context)
+    return _apply_step(transaction, command, challenge, event, facts, context)
 
 
 def _is_of(transaction: Transaction, challenge: Challenge, command: ReportJob, context: Context) -> bool:
@@ -114,17 +114,17 @@ def _objection(transaction: Transaction, challenge: Challenge, context: Context)
 
 def _objection_to_guess(transaction: Transaction, challenge: Challenge, context: Context) -> Reason:
     """Return why a PIN or a code from the phone is not examined, or NONE."""
-    key, counted = challenge.user_id.encode(), _counted_for(challenge)
+    key, counted = challenge.user_id.encode(), _choose_failure_table(challenge)
     if attempts.refuses_guesses(transaction, key, counted, context.now_ms, after_password=challenge.place.password):
         return Reason.LOCKED
     return _objection(transaction, challenge, context)
 
 
-def _counted_for(challenge: Challenge) -> Table[Failures]:
+def _choose_failure_table(challenge: Challenge) -> Table[Failures]:
     return FAILURES_APART if challenge.apart else FAILURES
 
 
-def _stepped(
+def _apply_step(
     transaction: Transaction,
     command: ReportJob,
     before: Challenge,
@@ -141,7 +141,7 @@ def _stepped(
     is_code = before.state is State.TEXTED or (before.pin and not facts.pin_right)
     if Effect.FAILURE in effect and is_code:  # a wrong digit is a typing error, not a guess
         guess = Guess(is_pin=before.pin and not facts.pin_right, after_password=before.place.password)
-        if locked := count_failure(transaction, before.user_id, _counted_for(before), guess, context):
+        if locked := count_failure(transaction, before.user_id, _choose_failure_table(before), guess, context):
             events += locked
             after = replace(after, state=State.REFUSED)
     if not after.state.is_open:
@@ -192,9 +192,9 @@ def ended(
     if Effect.CLEAR in effect:
         transaction.delete(FAILURES, key)
         if before.state is State.TEXTED:
-            long_locks.restart(transaction, key, _counted_for(before))
+            long_locks.restart(transaction, key, _choose_failure_table(before))
         elif before.pin:
-            long_locks.take_back_pins(transaction, key, _counted_for(before))
+            long_locks.take_back_pins(transaction, key, _choose_failure_table(before))
     if is_accepted and context.command_version >= features.ENROLLMENT_BY_PHONE:
         working_factors.mark_enrolled(transaction, key)
         failure_budget.note_address(transaction, key, before.address, context)

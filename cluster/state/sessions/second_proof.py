@@ -81,7 +81,7 @@ def confirm_by_pin(transaction: Transaction, command: ConfirmByPin, context: Con
         raise Refused(Code.STALE, "pin")
     if pin is None:
         return Result(Code.OK, Reason.NO_PIN)
-    return _decided(transaction, command.session, session, SecondProof.PIN, context, is_right=check.right)
+    return _decide_proof(transaction, command.session, session, SecondProof.PIN, context, is_right=check.right)
 
 
 @handles(MailConfirmation)
@@ -110,10 +110,10 @@ def confirm_by_mail(transaction: Transaction, command: ConfirmByMail, context: C
     if not session.mailed or SecondProof.EMAIL not in available(transaction, session.user_id):
         return Result(Code.OK, Reason.METHOD_NOT_ALLOWED)
     is_right = compare_digest(session.mailed, _digest(command.session, command.code))
-    return _decided(transaction, command.session, session, SecondProof.EMAIL, context, is_right=is_right)
+    return _decide_proof(transaction, command.session, session, SecondProof.EMAIL, context, is_right=is_right)
 
 
-def _decided(
+def _decide_proof(
     transaction: Transaction, key: bytes, session: Session, proof: SecondProof, context: Context, *, is_right: bool
 ) -> Result:
     user_key = session.user_id.encode()

@@ -48,7 +48,7 @@ _LENGTHS: Final = (LETTERED, 6, 8)
 def verify_pin(transaction: Transaction, command: VerifyPin, context: Context) -> Result:
     if not context.rules.pin_required:
         raise Refused(Code.STALE, "oath_pin")
-    typed = _looked_at(transaction, command, _generated_of(context))
+    typed = _separate_pin(transaction, command, _decode_generated(context))
     return authentication.attempt(transaction, command, context, typed)
 
 
@@ -57,10 +57,10 @@ def change_pin(transaction: Transaction, command: ChangePin, context: Context) -
     """Sign in, then change the PIN. If the new PIN was used before, the command is refused, and no code is used up."""
     if not context.rules.pin_required:
         raise Refused(Code.FAILED_PRECONDITION, "oath_pin")
-    generated = _generated_of(context)
+    generated = _decode_generated(context)
     if generated.hash is None:
         raise Refused(Code.INVALID_ARGUMENT, "generated")
-    typed = _looked_at(transaction, command, generated)
+    typed = _separate_pin(transaction, command, generated)
     result = authentication.attempt(transaction, command, context, typed)
     if result.decision is not Decision.ACCEPT:
         return result
@@ -74,7 +74,7 @@ def change_pin(transaction: Transaction, command: ChangePin, context: Context) -
 
 @handles(SetPin)
 def set_pin(transaction: Transaction, command: SetPin, context: Context) -> Result:
-    generated = _generated_of(context)
+    generated = _decode_generated(context)
     if generated.hash is None:
         raise Refused(Code.INVALID_ARGUMENT, "generated")
     if transaction.packed(USERS, command.user_id.encode()) is None:
@@ -103,7 +103,7 @@ def import_pin(transaction: Transaction, command: ImportPin, context: Context) -
 
 @handles(RehashPin)
 def rehash_pin(transaction: Transaction, command: RehashPin, context: Context) -> Result:
-    key, hashed = command.user_id.encode(), _generated_of(context).hash
+    key, hashed = command.user_id.encode(), _decode_generated(context).hash
     pin = transaction.read(PINS, key)
     if hashed is None or pin is None or not pin.imported or hashed.salt != pin.version:
         raise Refused(Code.STALE, "pin")
@@ -133,14 +133,14 @@ def version_of(pin: Pin | None) -> bytes:
     return b"" if pin is None else pin.version
 
 
-def _generated_of(context: Context) -> LetteredGenerated:
+def _decode_generated(context: Context) -> LetteredGenerated:
     try:
         return _generated.decode(context.generated)
     except (msgspec.DecodeError, UnicodeDecodeError):
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None
 
 
-def _looked_at(transaction: Transaction, command: WithPin, generated: LetteredGenerated) -> TypedPasscode:
+def _separate_pin(transaction: Transaction, command: WithPin, generated: LetteredGenerated) -> TypedPasscode:
     """The passcode without its PIN. Raises Refused: STALE if the service must start again, or INVALID_ARGUMENT."""
     pin = transaction.read(PINS, command.user_id.encode())
     if generated.version != version_of(pin):

@@ -218,7 +218,7 @@ def explain(
         of_methods = tuple(map(_as_cause, of_methods))
     locked = long_locks.refused_methods(state, key, now_ms)
     works = tuple(each for each in works if PROOF_OF[each] not in locked)
-    long = _of_long_locks(case, is_total=not works and not _has_passkey(case))
+    long = _find_long_locks(case, is_total=not works and not _has_passkey(case))
     tried_ms, refused = case.tries[0].at_ms if case.tries else 0, tuple(_of_refusals(case))
     recent = (*(each for each in refused if each.since_ms >= tried_ms), *_recent(case), *refused)  # the latest first
     problems = tuple(
@@ -277,7 +277,7 @@ def _barred(case: _Case) -> Iterator[Problem]:
         yield from _without_pin(case)
 
 
-def _of_long_locks(case: _Case, *, is_total: bool) -> Iterator[Problem]:
+def _find_long_locks(case: _Case, *, is_total: bool) -> Iterator[Problem]:
     """Yield the lock of sign-ins with a password, and the longest of the others. `is_total`: no other method works."""
     streaks = long_locks.streaks_of(case.state, case.key)
     wrong = next((each for each in case.failed if each.reason in {*_GUESSES, Reason.LOCKED}), None)
