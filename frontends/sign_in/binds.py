@@ -19,7 +19,6 @@ from typing import Final
 from msgspec.structs import replace as with_fields
 from structlog.typing import FilteringBoundLogger
 
-from factors.recovery import has_letter
 from frontends.errors import AmbiguousName
 from frontends.password.access import LdapAccess
 from frontends.password.directory import Directory
@@ -164,7 +163,8 @@ class Binds:
         if decided := dialog.apply(required := await dialog.sign_in.assess(account)):
             return decided._replace(because="rule") if required.accepted else decided
         attempt = replace(attempt, account=replace(account, name=dialog.sign_in.user))
-        if required.locked_until_ms and attempt.passcode is not None and not has_letter(attempt.passcode):
+        is_short_code = attempt.passcode is not None and not any(map(str.isalpha, attempt.passcode))
+        if required.locked_until_ms and is_short_code:
             attempt = replace(attempt, remember_s=0)  # a wrong code would not count, so a remembered one must fail
         if await self._is_remembered(attempt):
             return StepOutcome(steps.Accept(required), "remembered")
