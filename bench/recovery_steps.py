@@ -106,7 +106,7 @@ class Site:
         assert await cluster.leader() == FIRST, "the leader has changed"
         async with self._signing_in(cluster, "writing_join"):
             set_age(cluster, never_s, NOW_S)
-            while not (written := next((cluster.directory / FIRST).glob(f"{DATA_FILE}.*.tmp"), None)):  # noqa: ASYNC110
+            while not (written := next((cluster.directory / FIRST).glob(f"{DATA_FILE}.*.tmp"), None)):  # noqa: ASYNC110 - another process
                 await asyncio.sleep(POLL_S)
             set_age(cluster, NOW_S, never_s)
             began = time.monotonic()

@@ -23,7 +23,7 @@ OnProgress = Callable[[int, int, str], None]  # how much is done, of how much, a
 
 
 def no_progress(_done: int, _total: int, _step: str) -> None:
-    """Do nothing. The `OnProgress` of callers that show no progress."""
+    """Ignore a progress report. This is the default for callers that display none."""
 
 
 class ProgressFile:
