@@ -81,6 +81,26 @@ def test_a_backup_that_is_not_stored_fails_and_does_not_count(watchword):
     assert watchword("status")["last_backup"]
 
 
+WITH_A_HANGING_DISK = """
+import os
+from tools import long_work, main
+long_work.STALLED_S = 3.0
+os.fsync = os.fdatasync = lambda _: os.read(os.pipe()[0], 1)
+main.main()
+"""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("target", [".", "-"])
+def test_a_backup_gives_up_when_the_local_disk_hangs(watchword, tmp_path, monkeypatch, target):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    command = [sys.executable, "-c", WITH_A_HANGING_DISK, "backup", "create", target]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, timeout=40, check=False)
+    assert (done.returncode, done.stdout) == (4, b"")
+    assert b"nothing was read or written" in done.stderr
+    assert watchword("status")["last_backup"] is None
+
+
 @pytest.mark.long
 def test_the_manuals_recipe_for_restic(watchword, tmp_path, monkeypatch):
     program("restic", "restic")

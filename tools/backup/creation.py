@@ -17,7 +17,7 @@ from datastore.wrapping import Opens
 from tools.backup.receiving import NotStored, Receiving, Target
 from tools.backup.verification import note_verification
 from tools.long_work import exiting_if_stalled
-from tools.output import Output
+from tools.output import ExitCode, Output
 from tools.progress import Progress
 from watchword.client import Client
 from watchword.errors import InvalidArgument, Unexpected, WatchwordError, one_line
@@ -75,9 +75,9 @@ async def back_up(
     if keys is not None:
         await check_keys(client, keys)
     if target is None:
-        document = await _to_standard_output(client, recipients, keys)
+        document = await _to_standard_output(client, recipients, keys, output)
     else:
-        with exiting_if_stalled(output):
+        with exiting_if_stalled(output, ExitCode.UNEXPECTED):
             document = await create(client, target, recipients, keys)
     await _confirm(client, document, output)
     lines = (
@@ -122,11 +122,14 @@ async def create(
         raise NotStored(str(error)) from error
 
 
-async def _to_standard_output(client: Client, recipients: Sequence[str], keys: Opens | None) -> dict[str, Any]:
+async def _to_standard_output(
+    client: Client, recipients: Sequence[str], keys: Opens | None, output: Output
+) -> dict[str, Any]:
     """Like `create`. The backup is verified in a temporary folder first, so a reader gets no byte of a bad one."""
     with tempfile.TemporaryDirectory(prefix="watchword-backup-") as folder:
-        document = await create(client, Target(Path(folder), None), recipients, keys)
-        _write_out(Path(document["file"]))
+        with exiting_if_stalled(output, ExitCode.UNEXPECTED):
+            document = await create(client, Target(Path(folder), None), recipients, keys)
+        _write_out(Path(document["file"]))  # without a limit, since the reader may wait for a person
     return document | {"file": "standard output"}
 
 
