@@ -65,7 +65,7 @@ async def reviewed(state: State, users: UserIndex | None, before: Policy, after:
     sides = await asyncio.to_thread(population.sides_of, before, after)
     apart = await in_slices(traits.apart(state, state, after.index, NOW_MS))
     samples = users.samples(apart) if users else traits.everyone(state, apart)
-    found = await in_slices(dry_run.tried(sides, samples, NOW_MS))
+    found = await in_slices(dry_run.try_change(sides, samples, NOW_MS))
     assert found.review.changes, "each of these changes affects some users"
     return found.review
 

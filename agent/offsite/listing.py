@@ -36,7 +36,7 @@ class Copies:
         """The bundles whose names claim a later entry, or a later time."""
         return [it.stored for it in self._bundles() if it.said.last > after_index or it.said.created_s > or_after_s]
 
-    def ends(self) -> Iterator[tuple[int, int]]:
+    def list_ends(self) -> Iterator[tuple[int, int]]:
         """The last entry and the time in milliseconds that each name claims."""
         return ((each.said.last, each.said.created_s * 1000) for each in chain(self.backups, self._bundles()))
 

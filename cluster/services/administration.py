@@ -182,7 +182,8 @@ class AdministrationService(
             token = (
                 state.read(TOKENS, command.token_id.encode()) if error.reason == ErrorKind.FIRST_CODE.reason else None
             )
-            if token and (until_ms := used_up_until_ms(token, state.position.stamp_ms, Rules.of(state.settings))):
+            rules = Rules.from_settings(state.settings)
+            if token and (until_ms := used_up_until_ms(token, state.position.stamp_ms, rules)):
                 until = datetime.fromtimestamp(until_ms // 1000, UTC)
                 raise CallError(ErrorKind.USED_UP_CODES, f"{until:%Y-%m-%d %H:%M:%S} UTC") from None
             raise

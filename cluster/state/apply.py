@@ -514,7 +514,7 @@ class State:
         """Decode the records that every command needs. Called again when one of them changes."""
         self._identity = self._store.single(IDENTITY)
         self._settings = self._store.single(SETTINGS)
-        self._rules = Rules.of(self._settings)
+        self._rules = Rules.from_settings(self._settings)
         self._prefix = client_prefix(self._identity.cluster_id)
         self._persons = self._prefix + STAFF_USER
         self._keys = self._prefix + KEY

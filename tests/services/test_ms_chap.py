@@ -115,7 +115,7 @@ async def add_counting_token(server: RunningServer) -> None:
 def test_the_codes_that_a_restore_closed_are_searched() -> None:
     """Otherwise such a code is a failure, not RESTORED."""
     token = replace(NO_TOKEN, type=TokenType.HOTP, period_s=0, counter=60, closed=50)
-    assert code_at(token.otp, 10) in codes_around(token, START_MS, Rules.of(Settings()))
+    assert code_at(token.otp, 10) in codes_around(token, START_MS, Rules.from_settings(Settings()))
 
 
 async def test_an_old_code_is_one_failure_after_other_sign_ins(
@@ -134,7 +134,7 @@ async def test_an_old_code_is_one_failure_after_other_sign_ins(
 
 
 def test_a_token_notes_few_positions_and_each_search_is_equally_long() -> None:
-    rules, token, now = Rules.of(Settings()), NO_TOKEN, step_at(START_MS, 30)
+    rules, token, now = Rules.from_settings(Settings()), NO_TOKEN, step_at(START_MS, 30)
     lengths = set()
     for step in range(now - 2000, now + 1, 100):
         lengths.add(len(codes_around(token, START_MS, rules)))

@@ -242,7 +242,7 @@ def test_samples_give_the_same_dry_run_as_all_users(seed: int) -> None:
         present = policies.in_effect(state, now_ms)
         sides = population.sides_of(present, present.proposing(rules, {}))
         few, unindexed, every = (
-            done(dry_run.tried(sides, each, now_ms)) for each in (samples, traits.everyone(state, apart), alone)
+            done(dry_run.try_change(sides, each, now_ms)) for each in (samples, traits.everyone(state, apart), alone)
         )
         for each in (*few.review.changes, *unindexed.review.changes, *every.review.changes):
             each.ClearField("examples")

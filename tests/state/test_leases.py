@@ -48,7 +48,7 @@ LOST = (Code.FAILED_PRECONDITION, "lease_lost")
 
 def check(driver: Driver, epoch: int, client: str = FIRST) -> None:
     short = client.removeprefix(f"watchword://{CLUSTER_ID}/")
-    rules = Rules.of(driver.state.settings)
+    rules = Rules.from_settings(driver.state.settings)
     check_lease(
         driver.state, "directory", epoch, Context(driver.now_ms, rules, client, short, "r", b"", frozenset(), 6)
     )

@@ -198,7 +198,7 @@ class Fetching:
         incarnation = History(self._cluster_id, said.counter, said.prefix)
         if (newest := self._newest(own)) is None:
             needs_key = any(each.stored in self._with_other_key for each in own.backups)
-            last = find_last_by_name(own.ends(), self._wanted.choice)
+            last = find_last_by_name(own.list_ends(), self._wanted.choice)
             return [
                 replace(incarnation, began_ms=own.first_ms, written_ms=last[1] if last else None, needs_key=needs_key)
             ]

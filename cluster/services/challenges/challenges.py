@@ -26,7 +26,7 @@ from cluster.services.sign_in import hashing
 from cluster.services.sign_in.authentication import access_of, origin_of
 from cluster.services.sign_in.hashing import HashPool
 from cluster.services.sign_in.programs import confine
-from cluster.services.sign_in.sign_ins import Origin, until_settled, version
+from cluster.services.sign_in.sign_ins import Origin, repeat_while_stale, version
 from cluster.services.views import enrollment_status
 from cluster.state.challenges import reads as challenges
 from cluster.state.challenges.challenges import ID_BYTES, is_portal
@@ -105,7 +105,7 @@ class Beginner:
                 command, origin.request_id, origin.client, left_s, _encode(facts), origin.access
             )
 
-        return await until_settled(self._gateway, user_id, decide)
+        return await repeat_while_stale(self._gateway, user_id, decide)
 
     async def is_pin(self, typed: str, current: PinHash | None, origin: Origin) -> bool:
         """Return whether the text is the PIN. It takes the same time if the user has no PIN."""

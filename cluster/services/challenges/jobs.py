@@ -17,7 +17,7 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.sign_in.authentication import origin_of
-from cluster.services.sign_in.sign_ins import Origin, until_settled, version
+from cluster.services.sign_in.sign_ins import Origin, repeat_while_stale, version
 from cluster.services.users.user_details import held_lease
 from cluster.state.app.commands import ForgetPush
 from cluster.state.app.records import PUSH_ADDRESS_CHARACTERS_MAX, is_listed
@@ -166,7 +166,7 @@ class ErrandsService(errands_pb2_grpc.ErrandsServicer):
             left_s = origin.deadline - asyncio.get_running_loop().time()
             return await self._gateway.answer(command, origin.request_id, origin.client, left_s, _encode(facts))
 
-        result = await until_settled(self._gateway, challenge.user_id if challenge else "", decide)
+        result = await repeat_while_stale(self._gateway, challenge.user_id if challenge else "", decide)
         return messages.ReportResponse(next=messages.Next.ValueType(command.ANSWER.of(result)))
 
     async def _facts(self, challenge: Challenge, digits: str, current: PinHash | None, origin: Origin) -> ReportFacts:

@@ -221,7 +221,7 @@ class Comparison:
                 new = self._verdict(_AFTER, user, each.address, at_ms, each.hours_after)
                 rules.append((self._number(old), self._number(new)))
                 if at_ms == self._now_ms and (watched := self._users.after.watched & user.groups):
-                    overlaps[supposition].update(self._overlaps.of(new, watched))
+                    overlaps[supposition].update(self._overlaps.find(new, watched))
                 yield
             cases.add(_Case(supposition, each.are_exempt, tuple(rules)))
         certain = set.intersection(*overlaps)

@@ -69,10 +69,12 @@ def compared(before: State, after: State, now_ms: int) -> AccessReview:
     """Who gains and who loses if `after` replaces `before`, which has the same users. It runs without a pause."""
     sides = population.sides_of(policies.in_effect(before, now_ms), policies.coming(before, after, now_ms))
     samples = traits.everyone(before, at_once(traits.apart(before, sides.after.state, sides.after.index, now_ms)))
-    return at_once(tried(sides, samples, now_ms)).review
+    return at_once(try_change(sides, samples, now_ms)).review
 
 
-def tried(sides: Sides, samples: traits.Samples, now_ms: int, *, waits: bool = True) -> Generator[None, None, DryRun]:
+def try_change(
+    sides: Sides, samples: traits.Samples, now_ms: int, *, waits: bool = True
+) -> Generator[None, None, DryRun]:
     """Work for `in_slices`. Only new rules get warnings. `waits`: they wait until their groups have been read."""
     before, after = sides
     state, index, keeps_rules = after.state, after.index, after.index is before.index

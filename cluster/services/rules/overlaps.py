@@ -50,7 +50,7 @@ class Overlaps:
     def __init__(self, before: RuleIndex, after: RuleIndex, application: Application | None) -> None:
         self._before, self._after, self._application = before, after, application
 
-    def of(self, verdict: Verdict, watched: int) -> Iterator[Overlap]:
+    def find(self, verdict: Verdict, watched: int) -> Iterator[Overlap]:
         """`watched` are the new rules whose groups hold for the user."""
         if not verdict.applied or not (matching := reduce(and_, verdict.holds, watched)):
             return

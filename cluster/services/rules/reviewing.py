@@ -63,7 +63,7 @@ class Reviews:
             found = []
             for sides in stages:
                 samples = await self._samples(apart) if keys is None else traits.read_samples(state, keys, apart)
-                found.append(await in_slices(dry_run.tried(sides, samples, now_ms, waits=not request.at_once)))
+                found.append(await in_slices(dry_run.try_change(sides, samples, now_ms, waits=not request.at_once)))
             return await in_slices(dry_run.with_interim(*found)) if found[1:] else found[0]
 
         if request.HasField("list_after"):

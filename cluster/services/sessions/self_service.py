@@ -290,7 +290,7 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         if request.type == messages.DEVICE_TYPE_PASSKEY:
             state = await self._gateway.fresh(context)
             session = self._session(state, request.session)
-            if own_rights.needs_second_proof(session, OwnRules.of(state.settings)):
+            if own_rights.needs_second_proof(session, OwnRules.from_settings(state.settings)):
                 raise CallError(ErrorKind.PASSWORD_NEEDED)
             return messages.AddDeviceResponse(passkey_options=self._passkeys.creation_options(session.user_id, key))
         if request.type != messages.DEVICE_TYPE_APP:

@@ -37,7 +37,7 @@ def self_message(state: State, session: Session) -> messages.Self:
         each for each in token_reads.list_tokens(state, session.user_id) or () if each.status is not TokenStatus.PENDING
     ]
     pin_required = bool(state.settings.oath_pin)
-    rules, second_proofs = OwnRules.of(state.settings), second_proof.available(state, session.user_id)
+    rules, second_proofs = OwnRules.from_settings(state.settings), second_proof.available(state, session.user_id)
     limiting = enforcement.rules_for(state, state.access_rules, session.user_id, now_ms)
     return messages.Self(
         user_id=session.user_id,
@@ -73,7 +73,7 @@ def self_message(state: State, session: Session) -> messages.Self:
 
 def _permissions(state: State, session: Session, *, has_factor: bool) -> messages.Permissions:
     """Return what the session may do. Nothing is permitted while the second proof is missing."""
-    rules = OwnRules.of(state.settings)
+    rules = OwnRules.from_settings(state.settings)
 
     def may(right: Right) -> bool:
         if exposure.is_exposed(state, session):

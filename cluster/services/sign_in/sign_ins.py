@@ -189,7 +189,7 @@ class SignIns:
                     self._memory.keep(command.user_id, typed, current)
             return result
 
-        return await until_settled(self._gateway, command.user_id, decide)
+        return await repeat_while_stale(self._gateway, command.user_id, decide)
 
     async def _rehash(self, user_id: str, typed: str, salt: bytes, origin: Origin) -> None:
         """Replace an imported hash with a cheaper one. If that fails, the next sign-in tries again."""
@@ -284,7 +284,7 @@ class SignIns:
             )
             return await self._answer(command, origin, generated)
 
-        return await until_settled(self._gateway, change.user_id, decide)
+        return await repeat_while_stale(self._gateway, change.user_id, decide)
 
     async def set_pin(self, user_id: str, new_pin: str, must_change: bool, origin: Origin) -> Result:
         self._check_rules("pin", new_pin, self._phone_numbers(user_id))
@@ -301,7 +301,7 @@ class SignIns:
             generated = PinGenerated(version(current), made, recent)
             return await self._answer(SetPin(user_id, must_change), origin, generated)
 
-        return await until_settled(self._gateway, user_id, decide)
+        return await repeat_while_stale(self._gateway, user_id, decide)
 
     async def set_own_pin(self, session: bytes, user_id: str, old: str, new: str, origin: Origin) -> PinOutcome:
         """Set the PIN of a user who is signed in to the portal, and knows the old one if there is one."""
@@ -324,7 +324,7 @@ class SignIns:
             return await self._answer(SetOwnPin(session), origin, _encode(facts))
 
         try:
-            result = await until_settled(self._gateway, user_id, decide)
+            result = await repeat_while_stale(self._gateway, user_id, decide)
         except CallError as error:
             if error.reason == ErrorKind.NEW_PIN.reason:
                 return PinOutcome.RECENT
@@ -341,7 +341,7 @@ class SignIns:
                 ConfirmByPin(session), origin, _encode(PinCheck(version(current), checked.right[0]))
             )
 
-        return await until_settled(self._gateway, user_id, decide)
+        return await repeat_while_stale(self._gateway, user_id, decide)
 
     def _phone_numbers(self, user_id: str) -> list[str]:
         phones = get_details(self._gateway.state, user_id).phones
@@ -375,7 +375,7 @@ class SignIns:
         return await self._gateway.answer(command, origin.request_id, origin.client, left_s, packed, origin.access)
 
 
-async def until_settled(gateway: StateGateway, user_id: str, decide: Decide) -> Result:
+async def repeat_while_stale(gateway: StateGateway, user_id: str, decide: Decide) -> Result:
     """Repeat `decide` until the result is not STALE. Raises CallError for a refusal."""
     result = Result(Code.STALE)
     for _ in range(LOOKS_MAX):

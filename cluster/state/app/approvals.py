@@ -95,7 +95,7 @@ def _decided(transaction: Transaction, given: Given, challenge: Challenge, token
     transaction.write(CHALLENGES, given.challenge_id, after)
     events: list[Event]
     if challenge.state.is_open:
-        events = jobs.ended(transaction, challenge, after, effect, context)
+        events = jobs.apply_ending(transaction, challenge, after, effect, context)
     else:
         fraud_reports.note(transaction, token.user_id, challenge.application, challenge.address, context)
         events = [blocks.after_fraud(transaction, token.user_id, jobs.FRAUD_IN_APP, context)]

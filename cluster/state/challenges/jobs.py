@@ -146,7 +146,7 @@ def _apply_step(
             after = replace(after, state=State.REFUSED)
     if not after.state.is_open:
         after = replace(after, ended_ms=context.now_ms, reason=REASONS[after.state])
-        events.extend(ended(transaction, before, after, effect, context))
+        events.extend(apply_ending(transaction, before, after, effect, context))
     transaction.write(CHALLENGES, command.challenge_id, after)
     if after.state.is_open:
         events.append(challenge_ends.event_of(after, "phone_tried", context, command.challenge_id))
@@ -170,7 +170,7 @@ def _next_phone(
     return replace(after, attempt=before.attempt + 1, tries=0, until_ms=until_ms), list(events)
 
 
-def ended(
+def apply_ending(
     transaction: Transaction, before: Challenge, after: Challenge, effect: Effect, context: Context
 ) -> list[Event]:
     """Apply the effects of a finished challenge on counters, lockouts, attempts and blocks. Returns the events."""

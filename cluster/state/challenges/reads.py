@@ -120,5 +120,5 @@ def get_block(state: State, user_id: str, now_ms: int) -> Block | None:
 def paused_until_ms(state: State, user_id: str, now_ms: int) -> int:
     """Return the end of the user's pause of calls, text messages and approval requests; 0 if there is none."""
     own = state.read(USER_CHALLENGES, user_id.encode())
-    until_ms = rate_limits.paused_until_ms(own, PhoneRules.of(state.settings)) if own is not None else 0
+    until_ms = rate_limits.paused_until_ms(own, PhoneRules.from_settings(state.settings)) if own is not None else 0
     return until_ms if max(now_ms, state.position.stamp_ms) < until_ms else 0

@@ -38,7 +38,7 @@ class PhoneRules(NamedTuple):
     app_question_ms: int
 
     @classmethod
-    def of(cls, settings: Settings) -> "PhoneRules":
+    def from_settings(cls, settings: Settings) -> "PhoneRules":
         return cls(
             settings.call_expects,
             settings.ring_ms,
@@ -71,7 +71,7 @@ class OwnRules(NamedTuple):
     code_alone: bool
 
     @classmethod
-    def of(cls, settings: Settings) -> "OwnRules":
+    def from_settings(cls, settings: Settings) -> "OwnRules":
         return cls(
             bool(settings.self_enrolment),
             bool(settings.self_devices),
@@ -105,7 +105,7 @@ class Rules(NamedTuple):
     long_locks: bool
 
     @classmethod
-    def of(cls, settings: Settings) -> "Rules":
+    def from_settings(cls, settings: Settings) -> "Rules":
         return cls(
             LockoutPolicy(settings.lockout_failures, settings.lockout_window_ms, settings.lockout_duration_ms),
             HotpWindow(settings.hotp_look_ahead, settings.hotp_look_behind),
@@ -116,8 +116,8 @@ class Rules(NamedTuple):
             settings.pin_history,
             settings.pin_max_age_ms,
             bool(settings.pin_initial_kept),
-            PhoneRules.of(settings),
-            OwnRules.of(settings),
+            PhoneRules.from_settings(settings),
+            OwnRules.from_settings(settings),
             settings.failure_budget_hour,
             bool(settings.long_locks),
         )

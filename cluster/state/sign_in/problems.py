@@ -207,7 +207,7 @@ def explain(
         state.read(USER_DETAILS, key) or NOBODY,
         tuple((token_id, token) for token_id, token in found if token is not None),
         tuple(reversed(kept)),
-        Rules.of(state.settings),
+        Rules.from_settings(state.settings),
         now_ms,
         country_of,
     )

@@ -111,7 +111,7 @@ def _user_view(state: State, user_id: str, user: User, now_ms: int) -> UserView:
     failures = state.read(FAILURES, user_id.encode())
     lockout = Lockout() if failures is None else Lockout(failures.failures_ms, failures.locked_until_ms)
     now_ms = max(now_ms, state.position.stamp_ms)
-    left = decayed(lockout, now_ms, Rules.of(state.settings).lockout)
+    left = decayed(lockout, now_ms, Rules.from_settings(state.settings).lockout)
     key = user_id.encode()
     pin, codes, bypass = state.read(PINS, key), state.read(RECOVERY_CODES, key), state.read(BYPASSES, key)
     return UserView(
