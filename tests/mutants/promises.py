@@ -258,7 +258,7 @@ PROMISES: tuple[Mutant, ...] = (
         "archive gap",
         replacing(directory_check, "find_gaps", lambda *_: []),
         "node/test_archive_check.py::test_a_gap_that_nothing_bridges_is_not_good",
-        r"assert not checked\.ok",
+        r"assert checked\.gaps",
     ),
     _row(
         "read_no_file_again",
@@ -333,7 +333,7 @@ PROMISES: tuple[Mutant, ...] = (
     _row(
         "accept_whoever_was_disabled_meanwhile",
         "acceptance looks again",
-        replacing(challenges, "barred", lambda *_: Reason.NONE),
+        replacing(challenges, "barred", lambda *_, **__: Reason.NONE),
         "state/test_challenges.py::test_acceptance_looks_at_the_user_again",
         "VERIFIED",
     ),
