@@ -15,6 +15,7 @@ from tests.install.terminal import from_manual
 
 COMMANDS_S = 300
 DNS_LATE_S = 120
+SYNC_INTERVAL_S = 300
 NEWER = "99.0.0"
 
 
@@ -68,13 +69,15 @@ def test_sign_ins_come_back_after_a_power_cut_with_dns_two_minutes_late(site: Si
     for machine in site.machines:
         machine.start(wait=False)
     time.sleep(DNS_LATE_S)
+    wait_for(lambda: site.status().startswith("3 of 3 nodes"), "the cluster, without DNS", pause_s=2)
     site.dc.start()
     domain.wait_until_ready(site.dc)
     began = time.monotonic()
-    wait_for(lambda: site.status().startswith("Healthy: 3 of 3 nodes"), "the cluster")
     wait_for(site.signs_in_everywhere, "sign-ins", pause_s=2)
     print(f"sign-ins worked {time.monotonic() - began:.0f} s after DNS")  # noqa: T201
     wait_for(site.has_pages_everywhere, "the portal")
+    # The first synchronization has failed without DNS, and `status` warns until the next one.
+    wait_for(lambda: site.status().startswith("Healthy: 3 of 3 nodes"), "a healthy site", SYNC_INTERVAL_S, pause_s=2)
     for machine in site.machines:
         assert machine.run("systemctl list-units --failed --no-legend 'watchword*'") == "", machine.journal()
 
