@@ -6,11 +6,13 @@ import asyncio
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
+from cluster.services.limits import SIGN_INS_ANSWERED_MAX
 from tests.support.end_to_end.running import code, enrol
 from watchword.client import Client
 from watchword.errors import WatchwordError
 
 ENROLL_EVERY = 8  # sign-ins of a worker
+CHECKED_AT_ONCE = SIGN_INS_ANSWERED_MAX // 2  # beyond its limit, a slow node refuses sign-ins as overload
 
 
 @dataclass(slots=True)
@@ -82,7 +84,8 @@ class Ledger:
 
     async def check(self, client: Client) -> None:
         """Checks each user: the last accepted code must be refused, and a new one accepted."""
-        await asyncio.gather(*(self._check(client, user) for user in self.users))
+        for first in range(0, len(self.users), CHECKED_AT_ONCE):
+            await asyncio.gather(*(self._check(client, user) for user in self.users[first : first + CHECKED_AT_ONCE]))
 
     async def _check(self, client: Client, user: User) -> None:
         if user.accepted is not None:
