@@ -116,9 +116,6 @@ class Ext4Disk:
         self.settle()
 
     def _mount(self) -> None:
-        """Always on a new loop device. `mount -o loop` would take the former one again if a process in another mount
-        namespace still has it, and with it the file system that was shut down.
-        """
         device = self._tried("losetup", "--find", "--show", str(self._image))
         self._tried("mount", device, str(self.at))
         run("losetup", "--detach", device)  # once it is unmounted
@@ -150,8 +147,15 @@ class Ext4Disk:
         return "shut down"
 
     def mount_again(self) -> None:
-        """Mounts the disk with its synced data. No process may use it."""
+        """Mounts the disk with its synced data. No process may use it.
+
+        The image is replaced by a copy. Another test's mount namespace may still hold the former mount, which writes
+        its outdated blocks to the image when that namespace ends.
+        """
         run("umount", self.at)
+        copy = self._image.with_suffix(".copy")
+        run("cp", "--sparse=always", self._image, copy)
+        copy.replace(self._image)
         self._mount()
 
     def close(self) -> None:
