@@ -54,6 +54,7 @@ def test_the_wheel_is_complete_and_has_one_package(server: Path) -> None:
     }
     expected |= set((ROOT / "connectors/imports/vocabulary").glob("*.toml"))
     expected.add(ROOT / "tools/generate_reference/site_options.toml")
+    expected.remove(ROOT / "proto/requirements.txt")  # only `make proto` needs it
     expected |= set(manual.files().values())
     assert names == {f"watchword_server/{path.relative_to(ROOT)}" for path in expected}
 
