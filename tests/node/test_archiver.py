@@ -32,6 +32,7 @@ def gaps(stage: Stage) -> list[tuple[int, int]]:
         (DirectoryContents(tip=100), 180, 101, 180),
         (DirectoryContents(oldest=60), None, 0, 60),
         (DirectoryContents(tip=40, oldest=60), None, 50, 60),
+        (DirectoryContents(tip=55, oldest=60), None, 50, 55),
         (DirectoryContents(tip=80, oldest=60), None, 50, 80),
         (DirectoryContents(tip=100, oldest_useful=150), 180, 101, 150),
         (DirectoryContents(tip=100), 180, 181, None),
@@ -142,6 +143,17 @@ async def test_a_new_process_continues_after_the_last_archived_entry(stage: Stag
         (2, 50),
         (51, 100),
     ]
+
+
+async def test_the_first_backup_of_a_busy_site_leaves_no_gap(stage: Stage) -> None:
+    stage.commit(30)
+    node = Node(stage, 1, leads=True)
+    node.catch_up()
+    while not list_archives(stage.files, PATH, IDENTITY):
+        node.archiver.tick()
+    run_nodes(stage, [node], 15, lambda: stage.commit(1))
+    assert node.logged("backup_written") == 1
+    assert (gaps(stage), node.logged("archive_gap")) == ([], 0)
 
 
 async def test_a_backup_bridges_the_gap_if_the_journal_begins_too_late(stage: Stage) -> None:

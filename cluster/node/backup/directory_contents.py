@@ -52,9 +52,11 @@ def start_after(contents: DirectoryContents, begun: int | None, base_index: int)
     The journal holds the entries after `base_index`. `begun` is the index after which this node has started the
     archive over before. If entries are missing in between, a full backup bridges the gap.
     """
-    held = max(contents.tip, contents.oldest or 0)
-    if held >= base_index:
-        return held
+    if contents.tip and contents.tip >= base_index:
+        return contents.tip  # also if the first backup has overtaken the archive
+    oldest = contents.oldest or 0
+    if oldest >= base_index:
+        return oldest
     starts = [index for index in (contents.oldest_useful, begun) if index is not None and index >= base_index]
     return min(starts, default=None)
 
