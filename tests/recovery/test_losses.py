@@ -8,6 +8,7 @@ from cluster.node.backup.sharing import Folder
 from cluster.node.restore.directory_check import check_directory
 from cluster.state.members.commands import RemoveMember, RequestBackup
 from cluster.state.members.membership import members_of
+from datastore.archive_directory import list_directory
 from datastore.backup_files import BackupFiles
 from datastore.errors import WrongKey
 from tests.recovery.aging_site import DAY, HOUR, AgingSite
@@ -45,7 +46,12 @@ def test_a_loss_outlasts_restarts_and_a_failover_until_the_files_return(site, tm
 
 
 def test_the_archive_outlasts_vanished_backups_until_they_return_or_are_given_up(site, tmp_path):
-    began_ms, first = site.period.from_ms, site.files(".archive")[1]
+    def archived_entries():
+        """Files may be merged, so their names change."""
+        (holding,) = list_directory(BackupFiles(), str(site.share)).holdings
+        return {index for each in holding.archives for index in range(each.first_index, each.last_index + 1)}
+
+    began_ms, early = site.period.from_ms, archived_entries()
 
     def take_backups_away():
         moved = {each: each.rename(tmp_path / each.name) for each in site.files(".backup")}
@@ -62,9 +68,9 @@ def test_the_archive_outlasts_vanished_backups_until_they_return_or_are_given_up
     site.acknowledge()
     site.look()
     site.wait(2 * HOUR)
-    assert first.exists(), "it stays as long as a backup of its time would"
+    assert early <= archived_entries(), "it stays as long as a backup of its time would"
     site.wait(32 * DAY)
-    assert not first.exists()
+    assert min(archived_entries()) > max(early)
 
 
 def test_damaged_backups_are_kept_until_their_loss_is_acknowledged(site):
