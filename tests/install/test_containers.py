@@ -131,15 +131,17 @@ class Gateway:
     def __init__(self, containers: Containers, secret: str) -> None:
         self.containers, self.secret, self.counters = containers, secret, count()
         self.radclient = program("radclient", "freeradius-utils")
+        self.token = threading.Lock()  # a later code that overtakes an earlier one invalidates it
 
     def ask(self, server: str, counter: int | None = None) -> str:
         """Accept, Reject, or empty if the server does not answer."""
-        passcode = code(next(self.counters) if counter is None else counter)
-        request = f"User-Name = alice, User-Password = {passcode}, Message-Authenticator = 0x00"
         places = self.containers.places
         line = ["nsenter", f"--net=/run/netns/{places['gateway'].namespace}", self.radclient, "-r", "2", "-t", "4"]
         line += [places[server].address, "auth", self.secret]
-        output = subprocess.run(line, input=request, capture_output=True, text=True, check=False).stdout
+        with self.token:
+            passcode = code(next(self.counters) if counter is None else counter)
+            request = f"User-Name = alice, User-Password = {passcode}, Message-Authenticator = 0x00"
+            output = subprocess.run(line, input=request, capture_output=True, text=True, check=False).stdout
         return next((each for each in ("Accept", "Reject") if f"Received Access-{each}" in output), "")
 
     def until_answering(self, server: str) -> None:
