@@ -33,7 +33,7 @@ from demo.telephones.handset import Handset
 from demo.telephones.message_center import MessageCenter
 from demo.telephones.telephone import Telephones
 from tools.nodes.development_layout import LOOPBACK
-from watchword.client import Client
+from watchword.client import TIMEOUT_S_MAX, Client
 from watchword.profile import load_profile
 
 if TYPE_CHECKING:
@@ -57,15 +57,17 @@ async def run(
             telephones.handset.text = words
 
     log, trunk, center = structlog.get_logger(), place.layout.sip_trunk, place.layout.sms_center
+    profile = load_profile(place.profile)
     async with (
-        Client(load_profile(place.profile)) as client,
+        Client(profile, timeout_s=TIMEOUT_S_MAX) as client,  # all programs start at once
+        Client(profile) as page_client,
         Telephones.open(trunk.host, trunk.port, on_call=on_call) as telephones,
         MessageCenter.open(center.host, on_text, center.port),
     ):
         await until_serving(client)
         apps, app = asyncio.Event(), demo.web.app if demo else ""
         working = asyncio.gather(
-            _run_apps(client, place, app, apps.set, tell), _serve_demo(demo, client, telephones.handset)
+            _run_apps(client, place, app, apps.set, tell), _serve_demo(demo, page_client, telephones.handset)
         )
         waiting = asyncio.ensure_future(
             _tell_when_ready(client, {VOICE, TEXTS} if has_calls() else {TEXTS}, apps, ready)
