@@ -11,10 +11,11 @@ from tools.restore import drill_stored
 
 TRUE = "what is said about backups, a restore delivers"
 _MONTHS = "months.py::test_months[2]"
+_LOSS = "losses.py::test_a_loss_outlasts_restarts_and_a_failover_until_the_files_return"
 
 _ROWS = (
     ("period_trusts_a_read_file", Readings.of, " or known[0] != version", "", _MONTHS, "ends too early"),
-    ("period_shrinks_unnoticed", periods.lost, "each.backup_ms > pruned_until_ms", "False", _MONTHS, "not reported"),
+    ("period_shrinks_unnoticed", periods.lost, "each.backup_ms > pruned_until_ms", "False", _LOSS, "not reported"),
     ("pruning_is_a_loss", periods.lost, "each.backup_ms > pruned_until_ms", "True", _MONTHS, "without damage"),
     (
         "foreign_file_is_ours",
