@@ -105,7 +105,7 @@ def _groups(groups: tuple[object, ...]) -> tuple[Group, ...]:
 
 
 def stamp_of(data: bytes) -> int | None:
-    """Read an entry's timestamp without decoding its groups; None for a no-op. Raises FrameRefused like `unpack`."""
+    """Read an entry's timestamp, or raise FrameRefused; None for a no-op. Only `unpack` checks the whole entry."""
     if data == NO_OP:
         return None
     if data[:1] != REGULAR:

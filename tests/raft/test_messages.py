@@ -6,7 +6,7 @@ from typing import Any
 
 import msgpack
 import pytest
-from hypothesis import given
+from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from cluster.raft import entries, messages
@@ -161,10 +161,24 @@ def test_bytes_of_chance_are_no_entry(data: bytes) -> None:
 
 @given(anything)
 def test_an_entry_of_another_shape_is_refused(value: Any) -> None:
+    assume(not (isinstance(value, list) and len(value) == 4 and value[:2] in ([0, 1], [1, 1])))  # an entry's header
     data = entries.REGULAR + msgpack.packb(value)
     for read in (entries.unpack, entries.stamp_of):
         with pytest.raises(FrameRefused):
             read(data)
+
+
+@pytest.mark.parametrize("stamp", [-1, True, 1.0, None, "1"])
+def test_an_entry_with_a_malformed_stamp_is_refused(stamp: Any) -> None:
+    for read in (entries.unpack, entries.stamp_of):
+        with pytest.raises(FrameRefused):
+            read(entries.REGULAR + msgpack.packb([0, 1, stamp, []]))
+
+
+@pytest.mark.parametrize("value", [[False, True, 0, []], [0, 1, 0, None], [0, 1, 0, [[b"id"]]], [1, 1, 0, []]])
+def test_a_malformed_entry_with_a_readable_stamp_is_not_unpacked(value: Any) -> None:
+    with pytest.raises(FrameRefused):
+        entries.unpack(entries.REGULAR + msgpack.packb(value))
 
 
 @pytest.mark.parametrize("kind", [b"", b"\x02", b"\x03", b"\x01\x00", b"\xff"])
