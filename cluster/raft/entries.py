@@ -105,7 +105,10 @@ def _groups(groups: tuple[object, ...]) -> tuple[Group, ...]:
 
 
 def stamp_of(data: bytes) -> int | None:
-    """Read an entry's timestamp, or raise FrameRefused; None for a no-op. Only `unpack` checks the whole entry."""
+    """Return an entry's timestamp, or None for a no-op.
+
+    Raises FrameRefused if the header can't be read. Only `unpack` checks the whole entry.
+    """
     if data == NO_OP:
         return None
     if data[:1] != REGULAR:
