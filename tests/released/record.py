@@ -68,17 +68,17 @@ def fill(directory: Path) -> None:
         if keep:
             (directory / f"{keep}.json").write_text(done.stdout)
 
-    async def sign_in(user: str, passcode: str) -> None:
+    async def sign_in(user: str, passcode: str, *, is_right: bool = True) -> None:
         async with Client(load_profile(profile), timeout_s=30) as client:
-            assert (await client.verify(user, passcode)).accepted
+            assert (await client.verify(user, passcode)).accepted == is_right
 
     for name, text in FILES.items():
         (directory / name).write_text(text)
     for user in ("dora", "gina"):  # the demo has users with these names
         run(f"user delete {user} --yes")
-    for user in (f"anna {ANNA}", f"carla {CARLA}", "dora", "erin", "bjørn", "blocked", "former"):
+    for user in (f"anna {ANNA}", f"carla {CARLA}", "dora", "erin", "bjørn", "blocked", "former", "guessed"):
         run(f"user add {user}")
-    for user in ("anna", "dora", "bjørn", "former"):
+    for user in ("anna", "dora", "bjørn", "former", "guessed"):
         run(f"token add {user} --type hotp --secret {SECRET}")
         asyncio.run(sign_in(user, code(0)))
     run(f"token add anna --type totp --algorithm sha256 --digits 8 --secret {TOTP_SECRET}")
@@ -94,6 +94,10 @@ def fill(directory: Path) -> None:
     run("api-key add script --role auditor")
     run("client add pages --role frontend --role sessions")
     run("settings set disconnects_max 7")
+    run("settings set lockout_failures 100 lockout_duration_ms 7d")  # so that only a long lock begins
+    for counter in range(1000, 1015):
+        asyncio.run(sign_in("guessed", code(counter), is_right=False))
+    run("settings set lockout_failures 5 lockout_duration_ms 15m")
     for user in ("anna", "dora"):
         run(f"pin set {user}", f"{PIN}\n")
     run("settings set oath_pin required")

@@ -105,6 +105,11 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
         stored.answer("unlock", "bjørn")
     assert stored.verify("bjørn", code(1)) == "ACCEPT"
 
+    if COMMAND_VERSIONS[version] >= 12:
+        assert stored.verify("guessed", code(1)) == "REJECT"
+        stored.answer("settings", "set", "long_locks", "off")
+        assert stored.verify("guessed", code(2)) == "ACCEPT"
+
     if COMMAND_VERSIONS[version] >= 9:
         deleted = "ines" if has_wiki else "former"
         assert stored.verify(deleted, code(1)) == "REJECT"
