@@ -11,7 +11,14 @@ from tests.install.installation import ANSWERS, KIT, Site
 from tests.install.machines import Lab
 from tests.install.terminal import typed
 
-COMMITS = {"0.3.0": "41912b96", "0.4.0": "973fde15", "0.5.0": "3d1d5294", "0.6.0": "d8e5538c", "0.7.0": "3fbb7ab1"}
+COMMITS = {
+    "0.3.0": "41912b96",
+    "0.4.0": "973fde15",
+    "0.5.0": "3d1d5294",
+    "0.6.0": "d8e5538c",
+    "0.7.0": "3fbb7ab1",
+    "0.8.0": "d0d92076",
+}
 
 
 def released_package(version: str) -> Path:

@@ -117,3 +117,6 @@ NEW_METHOD_NOTICES: Final = 12  # an enrolled user is told of each new method, w
 UNDONE_DEPARTURES: Final = 12  # a user who is permitted again is no longer disconnected
 CLEAN_RECOVERY: Final = 12  # after a break-in, exposed callers have a short list, and new keys remove old readers
 HASHED_DIGESTS: Final = 12  # a node's status has only a hash of the running digest
+
+# Version 13, release 0.9.0
+SITE_OPTIONS_AFTER_0_8: Final = 13  # the site file may have options that release 0.8.0 doesn't know
