@@ -27,8 +27,8 @@ from cluster.state.core.names import Address, client_prefix
 from cluster.state.core.records import Role
 from cluster.state.sign_in.commands import Verify
 from datastore.archive import archive_name, write_archive
-from datastore.backup_files import BackupFiles
-from datastore.backup_names import backup_name
+from datastore.backups.files import BackupFiles
+from datastore.backups.names import backup_name
 from datastore.datafile import Position, write_data_file
 from datastore.files import RealFiles
 from datastore.keys import KeyRing, key_text, new_kek, write_kek_file

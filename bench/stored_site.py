@@ -34,8 +34,8 @@ from cluster.state.core.results import Reason
 from cluster.state.sign_in.commands import Verify
 from cluster.state.sign_in.records import ATTEMPTS
 from datastore.archive import archive_name, write_archive
-from datastore.backup_files import BackupFiles
-from datastore.backup_names import backup_name
+from datastore.backups.files import BackupFiles
+from datastore.backups.names import backup_name
 from datastore.datafile import Identity, Position, write_data_file
 from datastore.files import RealFiles, write_file
 from datastore.keys import KeyRing, key_text, new_kek, write_kek_file

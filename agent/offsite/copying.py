@@ -25,14 +25,14 @@ from agent.offsite import names
 from agent.offsite.access import Access, StoreFailed
 from agent.offsite.progress import Progress
 from agent.offsite.store import LONG_S, SECRET_BYTES_MAX, Store, rclone_path, secret_in
-from cluster.node.backup.directory import CLOCK_DIFFERENCE_MS_MAX
-from cluster.node.backup.pieces import UNREADABLE
+from cluster.node.backup.folder import CLOCK_DIFFERENCE_MS_MAX
+from cluster.node.backup.log_positions import UNREADABLE
 from cluster.node.logs import make_logger
 from cluster.node.service_manager import ServiceManager
 from connectors.configuration import load_options, read_private
-from datastore.archive_directory import ArchiveFile, list_archives, reach
-from datastore.backup_files import BackupFiles, retry_if_removed
-from datastore.backup_names import parse_backup_name
+from datastore.backups.files import BackupFiles, retry_if_removed
+from datastore.backups.listing import ArchiveFile, list_archives, reach
+from datastore.backups.names import parse_backup_name
 from datastore.errors import DatastoreError, NotFound, StorageFailed
 from datastore.generations import data_file_place
 from datastore.header import Identity, header_of

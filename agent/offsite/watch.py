@@ -19,7 +19,7 @@ from agent.program_files import OPTIONS_FILE
 from cluster.node.configuration.options import LoadedConfiguration, parse_configuration
 from cluster.node.directory import DATA_FILE
 from cluster.node.errors import NodeError
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.errors import DatastoreError
 from datastore.header import header_of, incarnation_name
 from frontends.site.machine_options import MachineOptions

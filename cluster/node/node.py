@@ -65,6 +65,7 @@ from cluster.services.api_keys.api_keys import ApiKeysService
 from cluster.services.app.app import AppService
 from cluster.services.app.store_app import StoreAppService
 from cluster.services.audit.events import EventsService
+from cluster.services.backup.service import BackupService
 from cluster.services.challenges.challenges import Beginner, ChallengesService
 from cluster.services.challenges.jobs import ErrandsService
 from cluster.services.challenges.phone_operations import PhonesService
@@ -75,7 +76,6 @@ from cluster.services.core.health import Health
 from cluster.services.core.slices import at_once
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.streams import Streams
-from cluster.services.members.backup import BackupService
 from cluster.services.members.cluster import ClusterService
 from cluster.services.members.membership import Hosting
 from cluster.services.members.redemption import Redemption

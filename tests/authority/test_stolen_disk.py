@@ -12,7 +12,7 @@ from agent.machine.host import NODE
 from cluster.node.configuration.options import SITE_BACKUPS
 from cluster.node.restore.source import recover_source
 from cluster.state.clients.reads import issuing_key
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.recipients import new_recovery_key, recipient_text
 from tests.authority.thief import logged_fingerprints
 from tests.support.datastore.folder_reader import FolderReader

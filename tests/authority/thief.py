@@ -18,7 +18,7 @@ from cluster.node.restore.source import from_node
 from cluster.raft.framing import encode_frame
 from cluster.raft.handshake import Introduction, encode_introduction
 from cluster.state.clients import reads as client_reads
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.keys import load_kek
 from datastore.recipients import OpeningKeys
 from tools.times import now_ms

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from datastore.archive_directory import (
+from datastore.backups.listing import (
     BackupFile,
     Gap,
     bridged_at,

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.errors import Damaged, InsecurePermissions, NotFound, StorageFailed
 
 

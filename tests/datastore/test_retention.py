@@ -8,11 +8,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from datastore.archive_directory import ArchiveFile, BackupFile, Holding
-from datastore.backup_names import backup_name, parse_backup_name
+from datastore.backups.listing import ArchiveFile, BackupFile, IncarnationFiles
+from datastore.backups.names import backup_name, parse_backup_name
+from datastore.backups.retention import Evidence, KeepNumbers, Reason, plan_pruning
+from datastore.backups.verification_record import Takeover
 from datastore.header import Identity
-from datastore.retention import Evidence, KeepNumbers, Reason, plan_pruning
-from datastore.verification_record import Takeover
 from tests.support.datastore.sample import IDENTITY
 
 NOON = datetime(2026, 3, 1, 12, 30, tzinfo=UTC)
@@ -28,7 +28,7 @@ def incarnation(ages_days, counter=1):
     identity, places = Identity(IDENTITY.cluster_id, counter, "ab" * 16), [*enumerate(ages_days, 1)]
     backups = (BackupFile(index, backup_name(identity, index, ago_ms(days)), ("key",)) for index, days in places)
     archives = (ArchiveFile(index + 1, index + 1, f"{counter}-after-{index}") for index, _ in places)
-    return Holding(counter, "abababab", tuple(archives), tuple(backups))
+    return IncarnationFiles(counter, "abababab", tuple(archives), tuple(backups))
 
 
 def deleted(holdings, keep, **evidence):

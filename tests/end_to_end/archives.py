@@ -8,8 +8,8 @@ from pathlib import Path
 from cluster.node.restore.source import recover_source
 from cluster.state.apply import State
 from cluster.state.users.reads import get_user
-from datastore.archive_directory import find_gaps, list_directory
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
+from datastore.backups.listing import find_gaps, list_directory
 from datastore.keys import load_kek_file
 from datastore.recipients import OpeningKeys
 from tests.support.end_to_end.running import Cluster

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import Any
 
 import tools.backup.creation
-import tools.backup.directory
+import tools.backup.listing
 import tools.restore.restore_run  # noqa: F401 - imported here once, and not in each fork
 from tools.main import run
 

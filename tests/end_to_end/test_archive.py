@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from datastore.archive_directory import list_directory
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
+from datastore.backups.listing import list_directory
 from tests.end_to_end.archives import Start, missing, restored, with_archive
 from tests.support.end_to_end.running import WAIT_S, Cluster, Process, code, enrol, wait_for
 from watchword.client import Client

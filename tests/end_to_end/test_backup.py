@@ -16,7 +16,7 @@ import pytest
 from cluster.node.backup.file_check import CheckedBackup, check_backup
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.records import USERS
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.keys import load_kek_file
 from datastore.recipients import OpeningKeys
 from tests.support.end_to_end.running import COMMAND, WAIT_S, Cluster, code, enrol

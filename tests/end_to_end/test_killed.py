@@ -14,7 +14,7 @@ import pytest
 from cluster.node.backup.file_check import check_backup
 from cluster.node.configuration.options import load_configuration
 from cluster.node.storage.opened_node import open_node
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.files import RealFiles
 from datastore.keys import load_kek_file
 from datastore.recipients import OpeningKeys

@@ -17,7 +17,7 @@ from cluster.raft.fence_notice import Notice, encode_notice
 from cluster.raft.framing import encode_frame
 from cluster.state.members.records import Member
 from cluster.state.restored_state import Options
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.keys import load_kek
 from datastore.recipients import OpeningKeys
 from tests.support.end_to_end.fixtures import start

@@ -9,7 +9,7 @@ import typer
 
 from cluster.node.consensus import observation
 from cluster.node.events import addresses, earlier, pages, verification
-from cluster.node.restore import period
+from cluster.node.restore import period_replay
 from cluster.state.core import event_details, features
 from cluster.state.staff import console
 from tests.mutants.credentials import editing
@@ -62,7 +62,7 @@ AUDIT_TRAIL: tuple[Mutant, ...] = (
     ),
     _row(
         "replay_without_naming_what_is_missing",
-        editing(period.PeriodReplay._run, "*found.missing, *_uncovered(found.covered)", ""),
+        editing(period_replay.PeriodReplay._run, "*found.missing, *_uncovered(found.covered)", ""),
         f"{_REPLAYED}the_off_site_copies_answer_across_a_gap_and_a_failover",
         "missing without notice",
     ),
@@ -74,7 +74,7 @@ AUDIT_TRAIL: tuple[Mutant, ...] = (
     ),
     _row(
         "keep_the_events_of_a_forged_archive",
-        replacing(period.PeriodReplay, "_leave_out", lambda *_: None),
+        replacing(period_replay.PeriodReplay, "_leave_out", lambda *_: None),
         f"{_REPLAYED}a_file_that_does_not_continue_the_history_adds_no_events",
         "a forged event is shown",
     ),

@@ -2,8 +2,8 @@
 
 from cluster.node.backup.archiver import Archiver
 from cluster.node.backup.continuity import Continuity
-from cluster.node.backup.directory import BackupDirectory
-from cluster.node.backup.pieces import Point
+from cluster.node.backup.folder import BackupDirectory
+from cluster.node.backup.log_positions import Point
 from cluster.node.restore import histories
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test

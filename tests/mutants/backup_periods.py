@@ -1,10 +1,10 @@
 """Mutants for what is said about backups. Most bring back a fault of release 0.6.0."""
 
 from cluster.node.backup import periods
-from cluster.node.backup.readings import Readings
+from cluster.node.backup.file_cache import Readings
 from cluster.node.backup.schedule import BackupSchedule
 from cluster.node.restore import damage
-from datastore import archive_directory, retention
+from datastore.backups import listing, retention
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tools.restore import drill_stored
@@ -19,7 +19,7 @@ _ROWS = (
     ("pruning_is_a_loss", periods.lost, "each.backup_ms > pruned_until_ms", "True", _MONTHS, "without damage"),
     (
         "foreign_file_is_ours",
-        archive_directory.list_directory,
+        listing.list_directory,
         "_begins_like_ours(files, path)",
         "True",
         "months.py::test_months[0]",

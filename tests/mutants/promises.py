@@ -11,7 +11,7 @@ import pytest
 from fido2.server import Fido2Server
 from msgspec.structs import replace
 
-from cluster.node.restore import directory_check
+from cluster.node.restore import folder_check
 from cluster.node.scrub.detection import DamageDetector
 from cluster.raft.agreement import Agreement, Verdict
 from cluster.raft.dispatch import Dispatcher
@@ -256,7 +256,7 @@ PROMISES: tuple[Mutant, ...] = (
     _row(
         "see_no_gap_in_an_archive",
         "archive gap",
-        replacing(directory_check, "find_gaps", lambda *_: []),
+        replacing(folder_check, "find_gaps", lambda *_: []),
         "node/test_archive_check.py::test_a_gap_that_nothing_bridges_is_not_good",
         r"assert checked\.gaps",
     ),

@@ -1,6 +1,6 @@
 """Mutants for unanswered commit notices, background work, recovery, and the room for sign-ins in progress."""
 
-from cluster.node.backup.directory import BackupDirectory
+from cluster.node.backup.folder import BackupDirectory
 from cluster.node.pace import Pace
 from cluster.node.progress import Patience
 from cluster.node.storage.data_files import DataFiles

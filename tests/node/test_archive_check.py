@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from cluster.node.restore.directory_check import CheckedIncarnation, FoundGap, check_directory
+from cluster.node.restore.folder_check import CheckedIncarnation, FoundGap, check_directory
 from datastore.archive import archive_name
-from datastore.archive_directory import list_archives, list_directory
+from datastore.backups.listing import list_archives, list_directory
 from datastore.errors import WrongKey
 from datastore.files import RealFiles
 from datastore.keys import KeyRing, key_text, new_kek, write_kek_file

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from cluster.node.backup.archiver import FAILING, HANGING, TAKE_OVER_S
-from cluster.node.backup.directory_contents import DirectoryContents, seconds_behind, start_after
+from cluster.node.backup.folder_contents import DirectoryContents, seconds_behind, start_after
 from datastore.archive import archive_name
-from datastore.archive_directory import find_gaps, list_archives, list_directory
+from datastore.backups.listing import find_gaps, list_archives, list_directory
 from tests.support.node.archive_stage import IDENTITY, INTERVAL_S, PATH, Node, Stage, run_nodes
 
 

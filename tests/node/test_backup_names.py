@@ -6,8 +6,8 @@ import pytest
 
 from cluster.node.backup.archiver import SUSPECT
 from datastore.archive import archive_name
-from datastore.archive_directory import list_archives, list_directory
-from datastore.backup_names import backup_name
+from datastore.backups.listing import list_archives, list_directory
+from datastore.backups.names import backup_name
 from tests.support.node.archive_stage import EVERY_S, IDENTITY, PATH, Node, Stage, run_nodes
 
 

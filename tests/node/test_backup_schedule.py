@@ -6,19 +6,19 @@ import random
 
 import pytest
 
-from cluster.node.backup import directory as directory_module
-from cluster.node.backup.directory import BackupDirectory, Merged
+from cluster.node.backup import folder as folder_module
+from cluster.node.backup.folder import BackupDirectory, Merged
 from cluster.node.backup.problems import describe
 from cluster.node.backup.schedule import AFTER_THE_LEADER_S, DAMAGED, FAILING, HANGING, NOT_PRUNED, OVERDUE
 from datastore.archive import archive_name, verify_archive
-from datastore.archive_directory import list_archives, list_directory
-from datastore.backup_names import parse_backup_name
+from datastore.backups.listing import list_archives, list_directory
+from datastore.backups.names import parse_backup_name
+from datastore.backups.retention import KeepNumbers
+from datastore.backups.verification_record import read_record
 from datastore.datafile import verify_data_file
 from datastore.errors import Damaged, StorageFailed
 from datastore.header import Identity
 from datastore.keys import KeyRing, new_kek
-from datastore.retention import KeepNumbers
-from datastore.verification_record import read_record
 from tests.support.long import long_except
 from tests.support.node.archive_stage import EVERY_S, IDENTITY, KEYS, PATH, Node, Stage, run_nodes
 
@@ -284,7 +284,7 @@ async def test_files_are_merged_up_to_a_size_and_never_over_a_gap(
     run_nodes(stage, [node], 120, stage.commit)
     archives = list_archives(stage.files, PATH, IDENTITY)
     size = len(stage.files.contents(archives[5].path))
-    monkeypatch.setattr(directory_module, "MERGED_BYTES_MAX", 20 * size)
+    monkeypatch.setattr(folder_module, "MERGED_BYTES_MAX", 20 * size)
     stage.files.remove(archives[30].path)
     merged = node.archiver._directory.merge()
     assert merged.files > 30

@@ -14,9 +14,9 @@ from cluster.node.backup import on_demand_backups
 from cluster.node.backup.file_check import check_backup
 from cluster.node.backup.on_demand_backups import RESERVE_BYTES, BackupJob, OnDemandBackups
 from cluster.services import limits
-from cluster.services.members.backup_source import BackupFailed, BackupView, NoRecipient, NoRoom, TooManyBackups
+from cluster.services.backup.source import BackupFailed, BackupView, NoRecipient, NoRoom, TooManyBackups
 from cluster.state.apply import State
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.errors import StorageFailed
 from datastore.files import RealFiles
 from datastore.generations import Generations
@@ -118,7 +118,7 @@ async def test_a_backup_holds_the_frozen_state_and_opens_with_the_kek_and_recove
         checked = check_backup(BackupFiles(), str(path), keys)
         assert list(checked.state.records()) == before
         assert checked.summary.digest == view.digest
-    from datastore.verification_record import sha256_of
+    from datastore.backups.verification_record import sha256_of
 
     assert sha256_of(BackupFiles(), str(path)) == view.sha256.hex()
     assert KEYS.active.key not in path.read_bytes()

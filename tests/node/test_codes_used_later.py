@@ -21,7 +21,7 @@ from cluster.state.sign_in.commands import Verify
 from cluster.state.tokens.commands import AddToken, DeleteToken, ResyncToken
 from cluster.state.tokens.records import TOKENS, Token, TokenType
 from cluster.state.users.commands import AddUser
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.header import Identity
 from datastore.journal import JournalEntry
 from factors.otp import Algorithm, Otp, code_at, step_at

@@ -42,7 +42,7 @@ from cluster.state.members.records import Trial
 from cluster.state.restored_state import Options
 from cluster.state.site.commands import ActivateSite, PutPart
 from cluster.state.users import reads as user_reads
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.errors import ForeignFile, InUse, StorageFailed
 from datastore.files import RealFiles
 from datastore.keys import new_kek

@@ -23,7 +23,7 @@ from cluster.state.members.records import Member
 from cluster.state.restored_state import Options, Successor, reincarnate
 from cluster.state.users import reads as user_reads
 from datastore.archive import archive_name
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.errors import Damaged, DatastoreError, InUse, NotFound, WrongKey
 from datastore.files import RealFile
 from datastore.header import Identity
@@ -31,7 +31,7 @@ from datastore.keys import new_kek
 from datastore.recipients import OpeningKeys, new_recovery_key
 from tests.support.node.recovering import recover, same
 from tests.support.node.stopped import FILES, KEYS, NOW, SECOND, Stopped, flip, stopped_node, write_copy
-from tools.backup.copy_summary import advised
+from tools.backup.error_messages import advised
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ from agent.offsite.names import described_by
 from agent.offsite.progress import Freshness, Progress, progress_in
 from cluster.node.errors import DataRefusedError
 from cluster.node.storage.replay import Until
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from tests.support.offsite.folders import IDENTITY, PUBLIC, START_MS, STRANGE, Folder, LocalStore, fetch
 
 

@@ -22,7 +22,7 @@ from cluster.node.restore.restored_node import begin_incarnation
 from cluster.node.restore.state_copy import Recovered
 from cluster.raft.entries import pack_groups
 from cluster.raft.messages import Group
-from cluster.services.members.backup import description_of
+from cluster.services.backup.service import description_of
 from cluster.services.problems.backups import find_folder_problems
 from cluster.state.clients.commands import ReportHolder, StepAuthority
 from cluster.state.clients.reads import issuing_key
@@ -37,8 +37,8 @@ from cluster.state.restored_state import Options
 from cluster.state.site.commands import AcknowledgeProblem
 from cluster.state.users.commands import AddUser
 from datastore.archive import parse_archive_name
-from datastore.backup_files import BackupFiles
-from datastore.backup_names import parse_backup_name
+from datastore.backups.files import BackupFiles
+from datastore.backups.names import parse_backup_name
 from datastore.files import RealFiles
 from datastore.generations import Generations
 from datastore.keys import KeyRing, new_kek

@@ -5,11 +5,11 @@ import shutil
 import pytest
 
 from cluster.node.backup.sharing import Folder
-from cluster.node.restore.directory_check import check_directory
+from cluster.node.restore.folder_check import check_directory
 from cluster.state.members.commands import RemoveMember, RequestBackup
 from cluster.state.members.membership import members_of
-from datastore.archive_directory import list_directory
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
+from datastore.backups.listing import list_directory
 from datastore.errors import WrongKey
 from tests.recovery.aging_site import DAY, HOUR, AgingSite
 from tests.support.node.stopped import flip

@@ -7,10 +7,10 @@ import shutil
 import pytest
 
 from cluster.node.errors import DataRefusedError
-from cluster.node.restore.directory_check import check_directory
+from cluster.node.restore.folder_check import check_directory
 from cluster.node.storage.replay import Until
 from cluster.state.restored_state import Options
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.files import RealFiles
 from datastore.keys import KeyRing, key_text, new_kek, write_kek_file
 from datastore.recipients import new_recovery_key

@@ -10,7 +10,7 @@ import pytest
 from cluster.node.errors import DataRefusedError
 from cluster.node.storage.replay import Until
 from datastore.archive import read_archive, write_archive
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.header import header_of
 from datastore.recipients import new_recovery_key
 from datastore.wrapping import new_data_key, wrap

@@ -7,7 +7,7 @@ import pytest
 
 from agent.offsite.copying import incarnation_of
 from cluster.node.restore.source import recover_source
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.keys import parse_kek
 from datastore.recipients import OpeningKeys
 from tests.released.releases import COMMAND_VERSIONS, HERE, extract

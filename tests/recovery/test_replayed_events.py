@@ -31,7 +31,7 @@ from cluster.state.users.commands import AddUser, DeleteUser, ForgetUser, PutUse
 from cluster.state.users.records import FORMER_USERS, USERS
 from datastore import archive
 from datastore.archive import archive_name, write_archive
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.files import RealFiles
 from datastore.keys import parse_kek
 from datastore.recipients import OpeningKeys

@@ -16,15 +16,15 @@ import structlog
 from cluster.node.backup.file_check import CheckedBackup, check_backup
 from cluster.node.backup.on_demand_backups import RESERVE_BYTES, OnDemandBackups
 from cluster.services import limits
+from cluster.services.backup.service import BackupService
 from cluster.services.core.state_gateway import StateGateway
-from cluster.services.members.backup import BackupService
 from cluster.state.core.records import Role
 from cluster.state.core.store import SINGLE
 from cluster.state.members.records import LAST_BACKUP
 from cluster.state.tokens.commands import AddToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import AddUser
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.errors import WrongKey
 from datastore.files import RealFiles
 from datastore.generations import Generations

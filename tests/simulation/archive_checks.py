@@ -9,7 +9,7 @@ from cluster.node.restore.source import Recovered, from_archive
 from cluster.node.storage.replay import Until
 from cluster.raft import entries as envelopes
 from datastore.archive import read_archive
-from datastore.archive_directory import ArchiveFile, Holding, bridged_at, find_gaps, list_directory
+from datastore.backups.listing import ArchiveFile, IncarnationFiles, bridged_at, find_gaps, list_directory
 from tests.simulation.backups import Vault
 from tests.simulation.mount import BACKUPS
 from tests.simulation.world import Violation
@@ -70,12 +70,12 @@ class Archives:
             if index is not None and index > tip and archiving_s >= RECOVERY_POINT_S:
                 raise Violation(f"{call.request_id} was acknowledged at index {index}, and is archived up to {tip}")
 
-    def _check_gaps(self, holding: Holding) -> None:
+    def _check_gaps(self, holding: IncarnationFiles) -> None:
         for seen_s in self._open_gaps(holding):
             if self._is_backup_due and self.vault.archiving_time.sum_s - seen_s > BRIDGED_S:
                 raise Violation("entries are missing in the archive, and nothing bridges them")
 
-    def _open_gaps(self, holding: Holding) -> list[float]:
+    def _open_gaps(self, holding: IncarnationFiles) -> list[float]:
         """When each gap was seen first, in archiving time."""
         known, now_s = self.vault.gaps, self.vault.archiving_time.sum_s
         gaps = [gap for gap in find_gaps(holding.archives) if bridged_at(gap, holding.backups) is None]
@@ -86,7 +86,7 @@ class Archives:
         """Whether a backup is due by now. After a failure of the mount, the next one waits longer than a history."""
         return self.vault.mount.was_always_well and self.vault.incarnation_archiving_s >= BRIDGED_S
 
-    def _recovered(self, holding: Holding, choice: Choice = NO_CHOICE) -> Recovered | None:
+    def _recovered(self, holding: IncarnationFiles, choice: Choice = NO_CHOICE) -> Recovered | None:
         vault = self.vault
         try:
             return from_archive(vault.mount, BACKUPS, vault.keys, choice=choice)

@@ -16,7 +16,7 @@ from cluster.node.errors import NewerDataError
 from cluster.state.core.codec import pack
 from cluster.state.core.commands import VERSION, Barrier
 from cluster.state.core.results import Result
-from datastore.archive_directory import find_gaps, list_archives
+from datastore.backups.listing import find_gaps, list_archives
 from datastore.errors import Damaged
 from datastore.keys import KeyEncryptionKey
 from datastore.recipients import OpeningKeys

@@ -8,7 +8,7 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node.backup.archiver import Archiver
 from cluster.node.backup.automatic_backups import TICK_S, NodeLog
-from cluster.node.backup.directory import BackupDirectory
+from cluster.node.backup.folder import BackupDirectory
 from cluster.node.backup.on_demand_backups import OnDemandBackups
 from cluster.node.backup.problems import WorkProblems
 from cluster.node.backup.schedule import BackupSchedule
@@ -20,9 +20,9 @@ from cluster.node.storage.opened_node import OpenedNode
 from cluster.raft.engine import Engine
 from cluster.state.apply import State
 from cluster.state.core.results import Result
+from datastore.backups.retention import KeepNumbers
 from datastore.errors import DatastoreError
 from datastore.journal import Journal
-from datastore.retention import KeepNumbers
 from tests.simulation.mount import BACKUPS, Mount, Mounted
 from tests.simulation.storage import Worker, WorkResult
 

@@ -11,20 +11,20 @@ from typing import Any
 
 import pytest
 
-from datastore.backup_files import BackupFiles
-from datastore.backup_names import backup_name
+from cluster.node.backup.pruning import delete_planned
+from datastore.backups.files import BackupFiles
+from datastore.backups.names import backup_name
+from datastore.backups.retention import KeepNumbers
+from datastore.backups.verification_record import VerificationRecord, sha256_of, write_record
 from datastore.files import RealFiles
 from datastore.header import Identity
 from datastore.keys import key_text, write_kek_file
-from datastore.pruning import delete_planned
-from datastore.retention import KeepNumbers
-from datastore.verification_record import VerificationRecord, sha256_of, write_record
 from tests.support.datastore.sample import OTHER_CLUSTER
 from tests.support.node.backups import PATH, identity_of, new_files, new_ring, write_backup
 from tests.support.state.fixtures import new_state
 from tools import output
 from tools.backup import commands
-from tools.backup.directory import list_backups, plan_directory
+from tools.backup.listing import list_backups, plan_directory
 from tools.main import run
 
 KEYS = new_ring()

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
+from datastore.backups.verification_record import read_record
 from datastore.files import RealFiles
 from datastore.keys import key_text, write_kek_file
-from datastore.verification_record import read_record
 from tests.support.datastore.sample import with_version
 from tests.support.node.backups import CREATED_MS, PATH, new_files, new_ring, on_disk, write_backup
 from tests.support.state.populated import busy

@@ -19,7 +19,7 @@ from cluster.node.restore.source import recover_source
 from cluster.state.apply import State
 from cluster.state.users.records import USERS
 from datastore import datafile
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.errors import Damaged
 from datastore.files import RealFiles
 from datastore.keys import key_text, new_kek, write_kek_file

@@ -10,7 +10,7 @@ import yaml
 
 from agent.machine import sealing
 from agent.machine.host import Host
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from frontends.site.machine_options import MachineOptions
 from tests.tools.container import LAYOUT
 from tools.container import layout

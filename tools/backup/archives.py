@@ -13,7 +13,7 @@ from tools.times import moment
 from watchword.errors import InvalidArgument
 
 if TYPE_CHECKING:
-    from cluster.node.restore.directory_check import CheckedIncarnation
+    from cluster.node.restore.folder_check import CheckedIncarnation
 
 archives = group("archive", "List and verify the files of the continuous archive.")
 Directory = Annotated[
@@ -77,8 +77,8 @@ def verify(session: Session, directory: Directory, kek: KekOption = None) -> int
 def verify_directory(session: Session, directory: Path, kek: list[Path] | None) -> int:
     """Verify a directory, for both `archive verify` and `backup verify`."""
     from cluster.node.errors import NewerDataError
-    from cluster.node.restore.directory_check import check_directory
-    from datastore.backup_files import BackupFiles
+    from cluster.node.restore.folder_check import check_directory
+    from datastore.backups.files import BackupFiles
     from datastore.errors import DatastoreError, NewerFormat, WrongKey
     from tools.backup.verification import VerifyCode
     from tools.kek_source import required_keys
@@ -103,7 +103,7 @@ def verify_directory(session: Session, directory: Path, kek: list[Path] | None) 
 
 
 def _print_refusal(session: Session, code: int, word: str, error: Exception) -> int:
-    from tools.backup.copy_summary import advised
+    from tools.backup.error_messages import advised
 
     document = {"ok": False, "incarnations": [], "error": word, "message": advised(error)}
     session.output.answer(document, f"not good: {advised(error)}")
@@ -136,8 +136,8 @@ def listed(directory: Path) -> list[dict[str, Any]]:
     Raises:
         InvalidArgument: the directory cannot be read.
     """
-    from datastore.archive_directory import bridged_at, find_gaps, list_directory
-    from datastore.backup_files import BackupFiles
+    from datastore.backups.files import BackupFiles
+    from datastore.backups.listing import bridged_at, find_gaps, list_directory
     from datastore.errors import DatastoreError
 
     try:
@@ -171,8 +171,8 @@ def listed(directory: Path) -> list[dict[str, Any]]:
 
 def _written_ms(path: str) -> int | None:
     """The time in a backup's name, or else that of the file."""
-    from datastore.backup_files import BackupFiles
-    from datastore.backup_names import parse_backup_name
+    from datastore.backups.files import BackupFiles
+    from datastore.backups.names import parse_backup_name
 
     if name := parse_backup_name(Path(path).name):
         return name.created_ms

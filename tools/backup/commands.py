@@ -12,8 +12,8 @@ from watchword.errors import InvalidArgument
 from watchword.plurals import counted
 
 if TYPE_CHECKING:
-    from datastore.backup_files import BackupFiles
-    from tools.backup.directory import Listed, Plan
+    from datastore.backups.files import BackupFiles
+    from tools.backup.listing import Listed, Plan
 
 backups = group("backup", "Create, verify, list and prune backups.")
 
@@ -184,7 +184,7 @@ def list_(
     "size_bytes", "verified", "verified_ms"}], "archives": what `watchword archive list` answers}
     """
     from tools.backup.archives import listed, print_archives
-    from tools.backup.directory import list_backups
+    from tools.backup.listing import list_backups
     from tools.times import duration, moment, now_ms
 
     if directory is None:
@@ -262,10 +262,10 @@ def prune(
     With --json: {"directory", "dry_run", "kept": [FILE], "removed": [FILE], "newest_verified": [FILE], "unverified":
     [CLUSTER_ID], "archives_removed": [FILE], "reasons": {FILE: TEXT}}
     """
+    from cluster.node.backup.pruning import delete_planned
+    from datastore.backups.retention import KeepNumbers
     from datastore.errors import DatastoreError
-    from datastore.pruning import delete_planned
-    from datastore.retention import KeepNumbers
-    from tools.backup import directory as backup_directory
+    from tools.backup import listing
     from tools.backup.receiving import NotStored
     from tools.kek_source import required_keys
     from tools.times import now_ms
@@ -274,12 +274,12 @@ def prune(
     keep = KeepNumbers() if given == (None,) * 4 else KeepNumbers(*(number or 0 for number in given))
     keys = required_keys(session, kek) if kek else None
     files = _files_of(directory)
-    listed = backup_directory.list_backups(files, directory)
-    plan = backup_directory.plan_directory(files, directory, listed, keep, keys)
+    listed = listing.list_backups(files, directory)
+    plan = listing.plan_directory(files, directory, listed, keep, keys)
     if not dry_run:
         try:
             delete_planned(files, str(directory), plan.reasons)
-            for path in backup_directory.left_overs(files, directory, now_ms()):
+            for path in listing.left_overs(files, directory, now_ms()):
                 files.remove(path)
         except DatastoreError as error:
             raise NotStored(str(error)) from error
@@ -288,7 +288,7 @@ def prune(
 
 
 def _print_pruning(session: Session, directory: Path, listed: "list[Listed]", plan: "Plan", *, dry_run: bool) -> None:
-    from datastore.archive_directory import BACKUP_SUFFIX
+    from datastore.backups.listing import BACKUP_SUFFIX
 
     deleted = [path for path, reason in plan.reasons.items() if reason.deletes]
     removed = [each for each in deleted if each.endswith(BACKUP_SUFFIX)]
@@ -318,7 +318,7 @@ def _print_pruning(session: Session, directory: Path, listed: "list[Listed]", pl
 
 def _files_of(directory: Path) -> "BackupFiles":
     """Access to the files of a directory. Raises InvalidArgument if there is no such directory."""
-    from datastore.backup_files import BackupFiles
+    from datastore.backups.files import BackupFiles
     from datastore.errors import DatastoreError
     from datastore.folder_owner import is_folder
 

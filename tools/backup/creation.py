@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.errors import DatastoreError, NotFound, StorageFailed
 from datastore.recipients import OpeningKeys, load_recipient, recipient_text
 from datastore.wrapping import Opens

@@ -6,12 +6,12 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.node.backup.mounts import mounts_for
-from datastore.archive_directory import list_directory
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
+from datastore.backups.listing import list_directory
 from datastore.errors import DatastoreError
 from datastore.folder_owner import is_folder
 from frontends.site import reading
-from tools.backup.directory import list_backups
+from tools.backup.listing import list_backups
 from tools.session import Session
 from watchword.client import Client
 from watchword.errors import InvalidArgument, WatchwordError

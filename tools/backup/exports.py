@@ -116,7 +116,7 @@ def open_(
 
     For example: watchword export open people.sealed --kek recovery.key --out people.csv
     """
-    from datastore.backup_files import BackupFiles
+    from datastore.backups.files import BackupFiles
     from datastore.errors import DatastoreError
     from datastore.sealed import SealedReader
 

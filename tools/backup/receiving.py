@@ -10,15 +10,15 @@ from pathlib import Path
 from cluster.node.backup.file_check import check_backup
 from cluster.node.errors import NodeError
 from cluster.node.progress import OnProgress, no_progress
-from datastore.backup_names import backup_name
+from datastore.backups.names import backup_name
+from datastore.backups.verification_record import remove_record, sha256_of
 from datastore.errors import DatastoreError, StorageFailed, WrongKey
 from datastore.files import File, Files
 from datastore.folder_owner import at, mode_of
 from datastore.header import Identity
 from datastore.sealed import append_to_large_file
-from datastore.verification_record import remove_record, sha256_of
 from datastore.wrapping import Opens
-from tools.backup.copy_summary import advised
+from tools.backup.error_messages import advised
 from watchword.errors import AlreadyExists, InvalidArgument, Unexpected, WatchwordError
 from watchword.v1 import backup_pb2 as messages
 

@@ -8,12 +8,12 @@ from typing import Any
 
 from cluster.node.backup.file_check import CheckedBackup, check_backup
 from cluster.node.errors import DataRefusedError, NewerDataError
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
+from datastore.backups.verification_record import VerificationRecord, read_record, record_path, sha256_of, write_record
 from datastore.errors import DatastoreError, NewerFormat, NotFound, StorageFailed, WrongKey
 from datastore.folder_owner import at
-from datastore.verification_record import VerificationRecord, read_record, record_path, sha256_of, write_record
 from datastore.wrapping import Opens
-from tools.backup.copy_summary import advised, file_reason_of
+from tools.backup.error_messages import advised, file_reason_of
 from tools.progress import Progress
 from tools.times import now_ms
 

@@ -6,14 +6,14 @@ nodes have forgotten.
 
 from dataclasses import replace
 
-from cluster.node.backup.pieces import Point
+from cluster.node.backup.log_positions import Point
 from cluster.node.errors import DirectoryError
 from cluster.node.restore.histories import Choice
 from cluster.node.restore.source import recover_source
 from cluster.node.restore.state_copy import Recovered
 from cluster.state.codes_used_later import LaterUse
 from cluster.state.members.foreign_entries import ForeignEntry
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.recipients import OpeningKeys
 from tools.failover.place import Place
 from tools.progress import Progress

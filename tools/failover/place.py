@@ -27,7 +27,7 @@ from cluster.node.restore.checks import check_not_trial
 from cluster.node.restore.source import from_node
 from cluster.node.restore.state_copy import Recovered
 from cluster.state.core.names import ALL_ADDRESSES
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.datafile import Identity
 from datastore.files import RealFiles, write_file
 from datastore.keys import KeyEncryptionKey

@@ -21,7 +21,7 @@ from cluster.state.apply import State
 from cluster.state.core.store import SINGLE
 from cluster.state.members.foreign_entries import foreign_entry
 from cluster.state.members.records import FAILOVER
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.errors import DatastoreError
 from datastore.keys import key_text, parse_kek
 from datastore.private_files import replace_file

@@ -17,12 +17,12 @@ from cluster.state.members.records import MEMBERS_MAX
 from cluster.state.site.records import FLOATING_ADDRESSES_MAX
 from connectors.configuration import client_context
 from connectors.outgoing import HttpAccess, http_client, problem_of
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.folder_owner import at, is_folder
 from frontends.addresses import parse_network
 from frontends.errors import ConfigurationError
 from frontends.site.keepalived import parse_addresses
-from tools.backup.directory import list_backups
+from tools.backup.listing import list_backups
 from tools.install import nodes
 from tools.install.certificates import chain_in, check_for_browsers, is_untrusted, pem_in
 from tools.install.dialog import Dialog

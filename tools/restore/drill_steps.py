@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 from cluster.node.errors import NodeError
 from datastore.errors import DatastoreError
-from tools.backup.copy_summary import advised
+from tools.backup.error_messages import advised
 from tools.output import reason_of
 from watchword.errors import Unexpected, WatchwordError, one_line
 

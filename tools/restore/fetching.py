@@ -20,7 +20,7 @@ from agent.offsite import names
 from agent.offsite.access import Stored
 from agent.offsite.listing import Copies, Copy, by_incarnation
 from agent.offsite.store import Store
-from cluster.node.backup.pieces import Piece, archive_piece, backup_piece
+from cluster.node.backup.log_positions import Piece, archive_piece, backup_piece
 from cluster.node.errors import DataRefusedError
 from cluster.node.restore.histories import (
     NO_CHOICE,
@@ -35,9 +35,9 @@ from cluster.node.restore.survey import origins_in
 from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.core.digest import hash_to_show
 from datastore.archive import archive_name, parse_archive_name
-from datastore.archive_directory import ArchiveFile, list_archives, reach
-from datastore.backup_files import BackupFiles
-from datastore.backup_names import backup_name
+from datastore.backups.files import BackupFiles
+from datastore.backups.listing import ArchiveFile, list_archives, reach
+from datastore.backups.names import backup_name
 from datastore.datafile import verify_data_file
 from datastore.errors import Damaged, ForeignFile, NewerFormat, WrongKey
 from datastore.header import Identity

@@ -10,7 +10,7 @@ from agent.machine import sealing
 from agent.machine.host import Host
 from cluster.node.bootstrap import CA_FILE, CERTIFICATE_FILE
 from cluster.node.certificates.x509 import identity_of
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.errors import DatastoreError
 from datastore.files import read_file
 from datastore.keys import parse_kek

@@ -13,8 +13,8 @@ from agent.directory import IN_MEMORY, file_system_of
 from cluster.node.directory import DATA_FILE
 from cluster.node.restore.histories import Choice
 from cluster.node.storage.replay import EVERYTHING, Until
-from datastore.archive_directory import list_directory
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
+from datastore.backups.listing import list_directory
 from datastore.errors import DatastoreError
 from datastore.folder_owner import is_folder
 from tools.output import Output

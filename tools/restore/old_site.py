@@ -22,7 +22,7 @@ from cluster.node.restore.archive_source import ARCHIVE
 from cluster.node.restore.state_copy import Recovered
 from cluster.state.core.names import parse_address
 from cluster.state.members import reads as member_reads
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.errors import DatastoreError
 from datastore.header import header_of
 from tools.install import kits

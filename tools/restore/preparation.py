@@ -16,7 +16,7 @@ from cluster.node.errors import CertificateError, DataRefusedError, DirectoryErr
 from cluster.node.restore.archive_source import ARCHIVE
 from cluster.node.restore.damage import count_rest, describe_damage
 from cluster.node.restore.histories import Choice
-from cluster.node.restore.period import END_MS, ObserverT, PeriodReplay, Replayed
+from cluster.node.restore.period_replay import END_MS, ObserverT, PeriodReplay, Replayed
 from cluster.node.restore.source import BACKUP, NODE, recover_source
 from cluster.node.restore.state_copy import Recovered, StateCopy
 from cluster.node.storage.replay import EVERYTHING, Until
@@ -24,7 +24,7 @@ from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.records import ROLES
 from cluster.state.core.names import client_name
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.folder_owner import is_folder
 from datastore.recipients import OpeningKeys
 from tools.install.kits import CLIENT_PREFIX

@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import Final
 
 from cluster.node.errors import DataRefusedError
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.errors import DatastoreError
 from datastore.header import header_of
 from datastore.recipients import OpeningKeys

@@ -22,7 +22,7 @@ from datastore.errors import DatastoreError, NewerFormat, UnusableKey, WrongKey
 from datastore.files import RealFiles
 from datastore.keys import KeyEncryptionKey, key_text, new_kek, write_kek_file
 from datastore.recipients import OpeningKeys
-from tools.backup.copy_summary import advised
+from tools.backup.error_messages import advised
 from tools.kek_source import CREDENTIAL, KEK_VARIABLE, required_keys, sources
 from tools.nodes import development_layout
 from tools.nodes.errors import print_node_error
@@ -71,7 +71,7 @@ def restore_command(session: Session, asked: RestoreArguments) -> int:
 
             return rehearse(session, asked, asked.kit)
         if asked.is_packaged:
-            from tools.restore.packaged import restore_machine
+            from tools.restore.whole_machine import restore_machine
 
             return restore_machine(session, asked)
         return _restore(session, asked)
@@ -134,7 +134,7 @@ def _restore(session: Session, asked: RestoreArguments) -> int:
             raise InvalidArgument("--write-kek needs --recovery-key", field="write-kek", advice="give the key by --kek")
         check_kek_place(asked.write_kek.absolute(), next(iter(asked.keks), None))
     keys = _keys(session, asked, directory, in_development=layout is not None)
-    prepared = steps.prepared_for(asked, Keys(keys.opening), session.output, system_wall_ms())
+    prepared = steps.read_source(asked, Keys(keys.opening), session.output, system_wall_ms())
     recovered, now_ms = prepared.recovered, system_wall_ms()
     if asked.directory is None and not asked.name:  # for a dry run, any former node will do
         asked = replace(asked, name=min(each.name for each in member_reads.members(recovered.state).values()))
@@ -156,7 +156,7 @@ def _restore(session: Session, asked: RestoreArguments) -> int:
         options=steps.options_in(asked),
         tables={} if layout is None else {"log": {"file": development_layout.LOG_FILE}},
     )
-    made, document = steps.restored(prepared, plan, session.output, now_ms)
+    made, document = steps.build_incarnation(prepared, plan, session.output, now_ms)
     if asked.dry_run:
         return steps.end_dry_run(prepared, document, session.output)
     with _written(kek, asked.write_kek):

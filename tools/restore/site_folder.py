@@ -17,9 +17,9 @@ from cluster.node.restore.source import recover_source
 from cluster.node.restore.state_copy import Recovered
 from cluster.state.apply import State
 from cluster.state.codes_used_later import progress_of
-from datastore.archive_directory import Holding, list_directory
-from datastore.backup_files import BackupFiles
-from datastore.backup_names import backup_name_within, parse_backup_name
+from datastore.backups.files import BackupFiles
+from datastore.backups.listing import IncarnationFiles, list_directory
+from datastore.backups.names import backup_name_within, parse_backup_name
 from datastore.errors import DatastoreError
 from datastore.header import Identity, header_of
 from datastore.wrapping import Opens
@@ -52,7 +52,9 @@ def compared_with(folder: Path, recovered: Recovered, keys: Opens) -> tuple[Reco
                 " exist; mount it if you can, and if the site was restored since this copy was made, use --incarnation"
             )
         ]
-    highest = highest_incarnation((Holding(counter, "") for counter, _ in ends), recovered.highest_incarnation, [])
+    highest = highest_incarnation(
+        (IncarnationFiles(counter, "") for counter, _ in ends), recovered.highest_incarnation, []
+    )
     recovered = replace(recovered, highest_incarnation=highest)
     if max(ends) <= progress_of(recovered.state):
         return recovered, []

@@ -19,7 +19,7 @@ from tools.restore.keys import Keys
 from tools.restore.preparation import Prepared, Purpose, Request, prepare
 
 
-def prepared_for(asked: RestoreArguments, keys: Keys, output: Output, now_ms: int) -> Prepared:
+def read_source(asked: RestoreArguments, keys: Keys, output: Output, now_ms: int) -> Prepared:
     until, choice = Until(index=asked.index, stamp_ms=asked.at_ms), Choice(asked.from_incarnation)
     wanted = Wanted(until, asked.stored_before_ms, choice, asked.recovery_key_files)
     purpose = Purpose.DRY_RUN if asked.dry_run else Purpose.REHEARSAL if asked.trial else Purpose.RESTORE
@@ -30,7 +30,9 @@ def options_in(asked: RestoreArguments) -> Options:
     return Options(asked.counter_jump, asked.accept_earlier_clock, asked.keep_one_time_codes)
 
 
-def restored(prepared: Prepared, plan: Plan, output: Output, now_ms: int) -> tuple[Restoration, dict[str, Any]]:
+def build_incarnation(
+    prepared: Prepared, plan: Plan, output: Output, now_ms: int
+) -> tuple[Restoration, dict[str, Any]]:
     """The new incarnation in memory, and the report for --json. Raises NodeError."""
     output.note("Preparing the new incarnation.")
     made = restore_in_memory(prepared.recovered, plan, os.urandom, now_ms)

@@ -101,7 +101,7 @@ def is_sealed(path: Path) -> bool:
 
 def sealed_lines(path: Path, keys: "OpeningKeys") -> Iterator[str]:
     """The decrypted lines, which are never written to a disk. Raises Unexpected if the file or the key is wrong."""
-    from datastore.backup_files import BackupFiles
+    from datastore.backups.files import BackupFiles
     from datastore.errors import DatastoreError
     from datastore.sealed import SealedReader
 

@@ -18,10 +18,10 @@ from typing import Final, Protocol
 from structlog.typing import FilteringBoundLogger
 
 from cluster.node.backup.continuity import Continuity, OwnLog
-from cluster.node.backup.directory import BackupDirectory
-from cluster.node.backup.directory_contents import DirectoryContents, seconds_behind, start_after
+from cluster.node.backup.folder import BackupDirectory
+from cluster.node.backup.folder_contents import DirectoryContents, seconds_behind, start_after
 from cluster.node.backup.idle_entries import IdleEntries
-from cluster.node.backup.pieces import Point
+from cluster.node.backup.log_positions import Point
 from cluster.node.backup.problems import WorkProblems, defect, describe, not_responding
 from cluster.node.offload import SingleTaskWorker
 from cluster.services.problems.comparisons import AHEAD, explained
@@ -30,9 +30,9 @@ from cluster.state.members.commands import RecordForeignEntry
 from cluster.state.members.foreign_entries import foreign_entry
 from cluster.state.members.origins import origins_of
 from datastore.archive import ArchiveSummary
+from datastore.backups.retention import DatedBackup
 from datastore.datafile import Pause, no_pause
 from datastore.header import incarnation_name
-from datastore.retention import DatedBackup
 from datastore.segment import JournalEntry
 
 # Names of problems in `watchword status`.

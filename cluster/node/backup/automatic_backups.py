@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Final
 from structlog.typing import FilteringBoundLogger
 
 from cluster.node.backup.archiver import SECOND_COPY, Archiver
-from cluster.node.backup.directory import BackupDirectory
-from cluster.node.backup.directory_contents import seconds_behind
+from cluster.node.backup.folder import BackupDirectory
+from cluster.node.backup.folder_contents import seconds_behind
 from cluster.node.backup.inventory import Inventory
+from cluster.node.backup.log_positions import Point, points_of
 from cluster.node.backup.period_watch import PeriodWatch, Restorable
-from cluster.node.backup.pieces import Point, points_of
 from cluster.node.backup.problems import WorkProblems
 from cluster.node.backup.recipients import describe_ignored, permitted_recipients
 from cluster.node.backup.schedule import BackupSchedule
@@ -29,9 +29,9 @@ from cluster.state.apply import Snapshot, State
 from cluster.state.clients.commands import HoldNodeLease
 from cluster.state.core.commands import Command
 from cluster.state.core.results import Code, Result
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
+from datastore.backups.retention import KeepNumbers
 from datastore.recipients import parse_recipient
-from datastore.retention import KeepNumbers
 from datastore.segment import JournalEntry
 from datastore.wrapping import KeyRing
 

@@ -11,7 +11,7 @@ import math
 from collections.abc import Callable
 from typing import Final, Protocol
 
-from cluster.node.backup.pieces import Point
+from cluster.node.backup.log_positions import Point
 from cluster.state.core.commands import Barrier, Command
 
 BARRIER_AFTER_S: Final = 2.0  # a node that merely lags needs no barrier

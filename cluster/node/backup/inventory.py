@@ -12,26 +12,26 @@ from functools import partial
 
 import msgpack
 
+from cluster.node.backup.file_cache import Readings
+from cluster.node.backup.log_positions import UNREADABLE, archive_piece, backup_piece
 from cluster.node.backup.periods import Intact, spans_of
-from cluster.node.backup.pieces import UNREADABLE, archive_piece, backup_piece
-from cluster.node.backup.readings import Readings
 from cluster.state.members.records import Span
 from datastore.archive import KIND_ARCHIVE
-from datastore.archive_directory import ArchiveFile, BackupFile, Holding, list_directory
-from datastore.backup_names import parse_backup_name
+from datastore.backups.listing import ArchiveFile, BackupFile, IncarnationFiles, list_directory
+from datastore.backups.names import parse_backup_name
+from datastore.backups.verification_record import read_record, sha256_of
 from datastore.datafile import Pause, paced
 from datastore.errors import Damaged, NewerFormat, StorageFailed, WrongKey
 from datastore.files import Files
 from datastore.header import Header, header_of
 from datastore.sealed import SealedReader
-from datastore.verification_record import read_record, sha256_of
 from datastore.wrapping import Opens
 
 NAME_PRECISION_MS = 1000
 
 
 @dataclass(frozen=True, slots=True)
-class Stock:
+class CheckedFiles:
     intact: tuple[Intact, ...]
     damaged: frozenset[str]
     spans: tuple[Span, ...]
@@ -43,7 +43,7 @@ class Inventory:
         self._files, self._path, self._cluster_id, self._keys, self._pause = files, path, cluster_id, keys, pause
         self._verdicts, self._ends = Readings[Intact | None](files), Readings[int | None](files)
 
-    def take(self, incarnations: Collection[str]) -> Stock:
+    def take(self, incarnations: Collection[str]) -> CheckedFiles:
         """The files of these incarnations. Raises DatastoreError, also if one is merged or pruned meanwhile."""
         found: dict[str, Intact | None] = {}
         listed = list_directory(self._files, self._path, self._cluster_id).holdings
@@ -59,9 +59,9 @@ class Inventory:
         intact = tuple(filter(None, found.values()))
         spans = spans_of(intact, lambda file: self._ends.of(file.path, partial(self._end_ms, file)))
         tips = {each.incarnation_counter: max((it.last_index for it in each.archives), default=0) for each in holdings}
-        return Stock(intact, frozenset(path for path, each in found.items() if each is None), tuple(spans), tips)
+        return CheckedFiles(intact, frozenset(path for path, each in found.items() if each is None), tuple(spans), tips)
 
-    def _checks(self, holding: Holding) -> Iterator[tuple[str, Callable[[], Intact | None]]]:
+    def _checks(self, holding: IncarnationFiles) -> Iterator[tuple[str, Callable[[], Intact | None]]]:
         """Backups that the operator has named don't count, since they are the operator's to delete."""
         for archive in holding.archives:
             yield archive.path, partial(self._archive, holding, archive)
@@ -69,7 +69,7 @@ class Inventory:
             if name := parse_backup_name(os.path.basename(backup.path)):
                 yield backup.path, partial(self._backup, holding, backup, name.created_ms + NAME_PRECISION_MS)
 
-    def _archive(self, holding: Holding, archive: ArchiveFile) -> Intact | None:
+    def _archive(self, holding: IncarnationFiles, archive: ArchiveFile) -> Intact | None:
         header, place = self._header_if_intact(archive.path), (archive.first_index, archive.last_index)
         if (
             header
@@ -79,7 +79,7 @@ class Inventory:
             return Intact(holding.incarnation_counter, *place, archive.path, header.kek_ids)
         return None
 
-    def _backup(self, holding: Holding, backup: BackupFile, at_ms: int) -> Intact | None:
+    def _backup(self, holding: IncarnationFiles, backup: BackupFile, at_ms: int) -> Intact | None:
         if self._header_if_intact(backup.path) is None:
             return None
         with suppress(*UNREADABLE):  # its writer's clock may have been behind the leader's

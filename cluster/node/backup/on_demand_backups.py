@@ -19,17 +19,18 @@ from typing import Final, TypeVar
 
 from structlog.typing import FilteringBoundLogger
 
-from cluster.node.backup.directory import CLOCK_DIFFERENCE_MS_MAX
+from cluster.node.backup.folder import CLOCK_DIFFERENCE_MS_MAX
 from cluster.node.backup.token_export import KIND, SCHEMA, TokenExport
 from cluster.node.consensus.consensus import Consensus
 from cluster.node.offload import WorkerThread, run_in
 from cluster.node.progress import OnProgress, no_progress
 from cluster.node.storage.state_file import write_snapshot
 from cluster.services import limits
-from cluster.services.members.backup_source import BackupFailed, BackupView, NoRecipient, NoRoom, TooManyBackups
+from cluster.services.backup.source import BackupFailed, BackupView, NoRecipient, NoRoom, TooManyBackups
 from cluster.state.apply import Snapshot
 from cluster.state.core.copy_on_write import Frozen
 from cluster.state.core.records import SCHEMA_VERSION
+from datastore.backups.verification_record import sha256_of
 from datastore.datafile import Pause, no_pause
 from datastore.errors import DatastoreError, UnusableKey
 from datastore.files import File, Files, RealFiles
@@ -37,7 +38,6 @@ from datastore.generations import Generations
 from datastore.header import Identity, header_of
 from datastore.recipients import Recipient, SealingKeys, parse_recipient
 from datastore.sealed import Sealing
-from datastore.verification_record import sha256_of
 from datastore.wrapping import KeyRing, new_data_key
 
 T = TypeVar("T")
@@ -81,7 +81,7 @@ def backups_of(
 
 
 class OnDemandBackups:
-    """Implements `cluster.services.members.backup_source.BackupSource`. Event loop only."""
+    """Implements `cluster.services.backup.source.BackupSource`. Event loop only."""
 
     def __init__(
         self,
@@ -216,7 +216,7 @@ def _parse_recipients(recipients: Sequence[str]) -> tuple[Recipient, ...]:
 
 
 class BackupJob:
-    """One backup, in a thread of its own. Implements `cluster.services.members.backup_source.Making`."""
+    """One backup, in a thread of its own. Implements `cluster.services.backup.source.Making`."""
 
     def __init__(
         self,

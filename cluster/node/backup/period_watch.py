@@ -17,8 +17,8 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node.backup import periods
 from cluster.node.backup.archiver import AppliedLog
-from cluster.node.backup.directory import CLOCK_DIFFERENCE_MS_MAX, BackupDirectory
-from cluster.node.backup.inventory import NAME_PRECISION_MS, Inventory, Stock
+from cluster.node.backup.folder import CLOCK_DIFFERENCE_MS_MAX, BackupDirectory
+from cluster.node.backup.inventory import NAME_PRECISION_MS, CheckedFiles, Inventory
 from cluster.node.backup.problems import defect, describe
 from cluster.node.backup.sharing import Folder
 from cluster.node.offload import SingleTaskWorker
@@ -30,10 +30,10 @@ from cluster.state.members.commands import ReportBackupFolder
 from cluster.state.members.origins import origins_of
 from cluster.state.members.records import BackupFolder, Span
 from cluster.state.site.records import KIT
+from datastore.backups.retention import DatedBackup, KeepNumbers, horizon_ms
 from datastore.errors import NotFound, UnusableKey
 from datastore.header import incarnation_name
 from datastore.recipients import parse_recipient
-from datastore.retention import DatedBackup, KeepNumbers, horizon_ms
 from datastore.wrapping import KeyRing
 
 LOOK_S: Final = 20.0
@@ -96,7 +96,7 @@ class PeriodWatch:
             names.add(incarnation_name(state.identity.incarnation_counter, state.identity.incarnation_id))
             key_ids = self._present_keys()
 
-            def look() -> tuple[Stock, int | None]:
+            def look() -> tuple[CheckedFiles, int | None]:
                 stock = self._inventory.take(names)
                 return stock, periods.opens_from_ms(stock.intact, key_ids)
 
@@ -140,7 +140,7 @@ class PeriodWatch:
         if defect(error):
             self._log.error("archive_failing", reason=describe(error), exc_info=error)
 
-    def _looked(self, stock: Stock, opens_from_ms: int | None) -> None:
+    def _looked(self, stock: CheckedFiles, opens_from_ms: int | None) -> None:
         self._next_at, self._opens_from_ms = self._monotonic() + LOOK_S, opens_from_ms
         self._directory.damaged, state = stock.damaged, self._applied.state
         self._backups_ms = sorted(each.backup_ms for each in stock.intact if each.backup_ms)[-BACKUPS_LISTED_MAX:]

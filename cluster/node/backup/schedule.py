@@ -19,8 +19,8 @@ from typing import Final, Protocol
 
 from structlog.typing import FilteringBoundLogger
 
-from cluster.node.backup.directory import BackupDirectory, Merged, Pruned
-from cluster.node.backup.directory_contents import DirectoryContents
+from cluster.node.backup.folder import BackupDirectory, Merged, Pruned
+from cluster.node.backup.folder_contents import DirectoryContents
 from cluster.node.backup.problems import WorkProblems, defect, describe, not_responding
 from cluster.node.offload import SingleTaskWorker
 from cluster.state.apply import Snapshot, State
@@ -28,9 +28,9 @@ from cluster.state.core.store import SINGLE
 from cluster.state.members.backup_folders import folders_of, open_losses
 from cluster.state.members.origins import origins_of
 from cluster.state.members.records import BACKUP_REQUEST, BackupRequest
+from datastore.backups.retention import DatedBackup, KeepNumbers
+from datastore.backups.verification_record import Takeover
 from datastore.errors import DatastoreError
-from datastore.retention import DatedBackup, KeepNumbers
-from datastore.verification_record import Takeover
 
 # Names of problems in `watchword status`.
 FAILING: Final = "backup_failing"

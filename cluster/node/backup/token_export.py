@@ -38,7 +38,7 @@ COLUMNS: Final = (
 
 
 class TokenExport:
-    """Exports tokens, encrypted for the recipients. Implements `cluster.services.members.backup_source.TokenExport`."""
+    """Exports tokens, encrypted for the recipients. Implements `cluster.services.backup.source.TokenExport`."""
 
     def __init__(
         self,

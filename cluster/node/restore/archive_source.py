@@ -23,8 +23,16 @@ from cluster.node.restore.survey import survey
 from cluster.node.storage.replay import EVERYTHING, OnEntry, Until, replay
 from cluster.state.codes_used_later import LaterUse
 from datastore.archive import ArchiveReader, read_archive
-from datastore.archive_directory import ArchiveFile, BackupFile, Holding, Listing, list_directory, reach, read_entries
-from datastore.backup_names import parse_backup_name
+from datastore.backups.listing import (
+    ArchiveFile,
+    BackupFile,
+    IncarnationFiles,
+    Listing,
+    list_directory,
+    reach,
+    read_entries,
+)
+from datastore.backups.names import parse_backup_name
 from datastore.errors import (
     ArchiveGap,
     ArchivesDiffer,
@@ -114,7 +122,7 @@ def _from_chosen(
     raise no_good_backup(holdings, directory, until, problems)
 
 
-def _count_entries(holding: Holding, copy: StateCopy, on_progress: OnProgress) -> OnEntry:
+def _count_entries(holding: IncarnationFiles, copy: StateCopy, on_progress: OnProgress) -> OnEntry:
     first = copy.state.position.index
     total = holding.reach(first) - first
     return lambda state, _stamp_ms, _results: on_progress(state.position.index - first, total, "replaying")
@@ -133,7 +141,7 @@ def _naming(passed_over: str) -> Iterator[None]:
 
 def histories_in(
     files: Files, listing: Listing, keys: Opens, choice: Choice
-) -> tuple[dict[History, Holding], list[str]]:
+) -> tuple[dict[History, IncarnationFiles], list[str]]:
     """The cluster's histories with their files, and the problems of its unreadable backups. Raises Undecided."""
     surveyed = survey(files, listing.holdings, keys, choice)
     holdings = {each: surveyed[each] for each in of_cluster([*surveyed], choice)}
@@ -155,8 +163,8 @@ def _later_ones(history: History, histories: Iterable[History], until: Until, ch
 
 
 def _build_recovered(
-    holdings: Mapping[History, Holding],
-    holding: Holding,
+    holdings: Mapping[History, IncarnationFiles],
+    holding: IncarnationFiles,
     backup: BackupFile,
     copy: StateCopy,
     later: LaterUse,
@@ -178,7 +186,7 @@ def _build_recovered(
     )
 
 
-def applied_archives(holding: Holding, copy: StateCopy) -> tuple[str, ...]:
+def applied_archives(holding: IncarnationFiles, copy: StateCopy) -> tuple[str, ...]:
     """The paths of the archive files that have entries between the copy's backup and its present state."""
     after, last = copy.summary.position.index, copy.state.position.index
     return tuple(
@@ -186,7 +194,9 @@ def applied_archives(holding: Holding, copy: StateCopy) -> tuple[str, ...]:
     )
 
 
-def no_good_backup(holdings: Mapping[History, Holding], directory: str, until: Until, problems: list[str]) -> NodeError:
+def no_good_backup(
+    holdings: Mapping[History, IncarnationFiles], directory: str, until: Until, problems: list[str]
+) -> NodeError:
     if not holdings and not problems:
         return DirectoryError(
             f"{directory}: is neither a node's directory nor one with backups; specify a backup file, a stopped node's"
@@ -203,7 +213,7 @@ def no_good_backup(holdings: Mapping[History, Holding], directory: str, until: U
     return DataRefusedError(f"{directory}: holds no good backup{which}{reasons}; {advice}")
 
 
-def _check_not_behind(holding: Holding, copy: StateCopy, unread: tuple[int, int, str]) -> None:
+def _check_not_behind(holding: IncarnationFiles, copy: StateCopy, unread: tuple[int, int, str]) -> None:
     """Refuse to restore an older state than that of a backup that is only temporarily unreadable."""
     reached = copy.state.position.index
     incarnation, index, problem = unread
@@ -216,7 +226,7 @@ def _check_not_behind(holding: Holding, copy: StateCopy, unread: tuple[int, int,
         )
 
 
-def highest_incarnation(holdings: Iterable[Holding], used: int, problems: list[str]) -> int:
+def highest_incarnation(holdings: Iterable[IncarnationFiles], used: int, problems: list[str]) -> int:
     """Return the highest incarnation number in the directory, which the new incarnation must exceed.
 
     The numbers in names and headers are not authenticated yet, so a number far above `used` is ignored.
@@ -231,7 +241,7 @@ def highest_incarnation(holdings: Iterable[Holding], used: int, problems: list[s
     return highest
 
 
-def _first_file(holding: Holding) -> str:
+def _first_file(holding: IncarnationFiles) -> str:
     paths = [backup.path for backup in holding.backups] + [archive.path for archive in holding.archives]
     return os.path.basename(paths[0]) if paths else "nothing"
 
@@ -249,13 +259,13 @@ class _LaterReader:
     problems: list[str]
     use: LaterUse = field(default_factory=LaterUse)
 
-    def read_rest(self, holding: Holding, copy: StateCopy) -> StateCopy:
+    def read_rest(self, holding: IncarnationFiles, copy: StateCopy) -> StateCopy:
         """Read the chosen history after the target. Returns the copy with the state at the target again."""
         copy, reached = self._follow(holding, copy)
         self.read(replace(holding, backups=tuple(each for each in holding.backups if each.index > reached)))
         return copy
 
-    def read(self, holding: Holding, *, is_successor: bool = True) -> None:
+    def read(self, holding: IncarnationFiles, *, is_successor: bool = True) -> None:
         """Only a history that has continued the chosen one shows which changes the restore undoes."""
         latest = self.use.state
         for backup in reversed(holding.backups):
@@ -272,7 +282,7 @@ class _LaterReader:
         if not is_successor:
             self.use.state = latest
 
-    def _follow(self, holding: Holding, copy: StateCopy) -> tuple[StateCopy, int]:
+    def _follow(self, holding: IncarnationFiles, copy: StateCopy) -> tuple[StateCopy, int]:
         def apply_rest(rest: StateCopy) -> None:
             apply_archives(self.files, holding, rest, self.keys, self.directory, EVERYTHING)
 
@@ -287,7 +297,7 @@ def _read_backup(files: Files, backup: BackupFile, keys: Opens, until: Until, on
 
 def apply_archives(
     files: Files,
-    holding: Holding,
+    holding: IncarnationFiles,
     copy: StateCopy,
     keys: Opens,
     directory: str,
@@ -333,7 +343,7 @@ def apply_archives(
     return problems
 
 
-def _possibly_forged(files: Files, holding: Holding, copy: StateCopy, keys: Opens, proven_index: int) -> str:
+def _possibly_forged(files: Files, holding: IncarnationFiles, copy: StateCopy, keys: Opens, proven_index: int) -> str:
     """Return a file that may have supplied forged entries after the last digest that has matched, or an empty string.
 
     Anyone with the public recovery key can seal a file, but can't know the running digest at its end. A target or
@@ -360,7 +370,7 @@ def _opens(files: Files, archive: ArchiveFile, keys: Opens, copy: StateCopy) -> 
 
 def _apply_readable(
     files: Files,
-    holding: Holding,
+    holding: IncarnationFiles,
     copy: StateCopy,
     keys: Opens,
     directory: str,

@@ -13,8 +13,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from cluster.node.backup.directory import CLOCK_DIFFERENCE_MS_MAX
-from cluster.node.backup.pieces import Line, Piece, Point
+from cluster.node.backup.folder import CLOCK_DIFFERENCE_MS_MAX
+from cluster.node.backup.log_positions import Line, Piece, Point
 from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.core.digest import hash_to_show
 from cluster.state.members.records import Origin

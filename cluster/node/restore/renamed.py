@@ -11,18 +11,18 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from cluster.node.backup.directory import TEMPORARY_SUFFIX
+from cluster.node.backup.folder import TEMPORARY_SUFFIX
 from cluster.node.restore.histories import Choice
 from cluster.node.restore.state_copy import Recovered
 from cluster.node.storage.replay import EVERYTHING, Until
 from datastore.archive import KIND_ARCHIVE, archive_name_within, parse_archive_name
-from datastore.archive_directory import BACKUP_SUFFIX, Holding, Listing
-from datastore.backup_names import backup_name_within, parse_backup_name
+from datastore.backups.listing import BACKUP_SUFFIX, IncarnationFiles, Listing
+from datastore.backups.names import backup_name_within, parse_backup_name
+from datastore.backups.verification_record import SUFFIX as RECORD_SUFFIX
 from datastore.errors import DatastoreError
 from datastore.files import Files
 from datastore.generations import place_in
 from datastore.header import Identity, header_of, incarnation_name
-from datastore.verification_record import SUFFIX as RECORD_SUFFIX
 
 _EXPECTED: Final = (BACKUP_SUFFIX + RECORD_SUFFIX, TEMPORARY_SUFFIX)
 
@@ -46,7 +46,7 @@ def unrecognized(files: Files, directory: str, listing: Listing) -> Iterator[str
 
 
 def hiding(
-    files: Files, directory: str, holding: Holding, recovered: Recovered, until: Until, choice: Choice
+    files: Files, directory: str, holding: IncarnationFiles, recovered: Recovered, until: Until, choice: Choice
 ) -> Iterator[str]:
     """The unrecognized files with changes between the recovery point and the target. `holding` was restored."""
     counter, index = recovered.identity.incarnation_counter, recovered.state.position.index

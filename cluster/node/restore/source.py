@@ -30,8 +30,8 @@ from cluster.raft.entries import stamp_of
 from cluster.raft.errors import FrameRefused
 from cluster.state.codes_used_later import LaterUse
 from datastore.archive import SUFFIX as ARCHIVE_SUFFIX
-from datastore.archive_directory import BACKUP_SUFFIX
-from datastore.backup_files import retry_if_removed
+from datastore.backups.files import retry_if_removed
+from datastore.backups.listing import BACKUP_SUFFIX
 from datastore.datafile import Generations
 from datastore.errors import Damaged, NotFound, WrongKey
 from datastore.files import Files

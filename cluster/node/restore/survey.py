@@ -10,11 +10,11 @@ from functools import partial
 
 import msgspec
 
-from cluster.node.backup.pieces import UNREADABLE, Piece, archive_piece, backup_piece
+from cluster.node.backup.log_positions import UNREADABLE, Piece, archive_piece, backup_piece
 from cluster.node.restore.histories import NO_CHOICE, Choice, History, find_last_by_name, histories_of
 from cluster.state.members.records import ORIGINS, Origin
-from datastore.archive_directory import ArchiveFile, Holding
-from datastore.backup_names import parse_backup_name
+from datastore.backups.listing import ArchiveFile, IncarnationFiles
+from datastore.backups.names import parse_backup_name
 from datastore.datafile import read_data_file
 from datastore.errors import WrongKey
 from datastore.files import Files
@@ -23,10 +23,10 @@ from datastore.wrapping import Opens
 
 
 def survey(
-    files: Files, holdings: Iterable[Holding], keys: Opens, choice: Choice = NO_CHOICE
-) -> dict[History, Holding]:
+    files: Files, holdings: Iterable[IncarnationFiles], keys: Opens, choice: Choice = NO_CHOICE
+) -> dict[History, IncarnationFiles]:
     """The histories, each with its files. A file that can't be read stays with all histories of its incarnation."""
-    found: dict[History, Holding] = {}
+    found: dict[History, IncarnationFiles] = {}
     for holding in holdings:
         found |= _Incarnation(files, holding, keys).histories(choice)
     return found
@@ -44,11 +44,11 @@ def origins_in(files: Files, backups: Iterable[Piece], keys: Opens) -> dict[int,
 @dataclass(slots=True)
 class _Incarnation:
     files: Files
-    holding: Holding
+    holding: IncarnationFiles
     keys: Opens
     has_other_key: bool = False
 
-    def histories(self, choice: Choice) -> dict[History, Holding]:
+    def histories(self, choice: Choice) -> dict[History, IncarnationFiles]:
         holding, identity = self.holding, self._identity()
         backups = self._read(partial(backup_piece, self.files, it.path, self.keys, identity) for it in holding.backups)
         from_index = min((each.end.index for each in backups[-2:]), default=0)
@@ -93,7 +93,7 @@ class _Incarnation:
                 self.has_other_key |= isinstance(error, WrongKey)
         return pieces
 
-    def _files_of(self, history: History, pieces: Sequence[Piece]) -> Holding:
+    def _files_of(self, history: History, pieces: Sequence[Piece]) -> IncarnationFiles:
         foreign = {each.path for each in pieces} - {each.path for each in history.pieces}
         return replace(
             self.holding,

@@ -1,1 +1,1 @@
-"""The cluster's nodes: membership, command versions, key rotation and backups."""
+"""The cluster's nodes: membership, command versions and key rotation."""

@@ -18,11 +18,11 @@ from grpc import aio
 from cluster.node.backup.on_demand_backups import RESERVE_BYTES, OnDemandBackups
 from cluster.node.certificates.x509 import make_issuing, make_root
 from cluster.services.audit.events import EventsService
+from cluster.services.backup.service import BackupService
 from cluster.services.core.call_streams import CallsService
 from cluster.services.core.gate import Gate
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.streams import Streams
-from cluster.services.members.backup import BackupService
 from cluster.services.roles import ALLOWED, FOR_INVITED
 from cluster.state.apply import State
 from cluster.state.clients.records import IssuingKey

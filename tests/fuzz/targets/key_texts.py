@@ -3,6 +3,7 @@
 from contextlib import suppress
 
 from datastore import keys
+from datastore.backups.verification_record import VerificationRecord, read_record, record_path, write_record
 from datastore.errors import DatastoreError
 from datastore.keys import ARGON2_MEMORY_KIB, key_text, parse_kek, passphrase_text
 from datastore.recipients import (
@@ -13,7 +14,6 @@ from datastore.recipients import (
     recipient_text,
     recovery_text,
 )
-from datastore.verification_record import VerificationRecord, read_record, record_path, write_record
 from tests.fuzz.targets.sealing import KEYS, PATH, disk, fixed_random, one_line
 from tools.install import kit_file
 from watchword.errors import InvalidArgument

@@ -5,7 +5,7 @@ from cluster.services.core.paging import decode_page_token, encode_page_token
 from cluster.services.errors import CallError
 from cluster.state.core.names import parse_address
 from datastore.archive import archive_name, parse_archive_name
-from datastore.backup_names import parse_backup_name
+from datastore.backups.names import parse_backup_name
 from factors.otp import Algorithm, Otp
 from factors.passcode import PASSCODE_CHARACTERS_MAX, PasscodeTooLong, normalise, splits
 from factors.recovery import canonical, fingerprint

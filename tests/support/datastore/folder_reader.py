@@ -3,7 +3,7 @@
 from contextlib import suppress
 from types import SimpleNamespace
 
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from datastore.errors import DatastoreError
 from datastore.header import header_of
 from datastore.recipients import OpeningKeys

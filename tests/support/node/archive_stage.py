@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from typing import TypeVar
 
 from cluster.node.backup.archiver import Archiver
-from cluster.node.backup.directory import BackupDirectory
-from cluster.node.backup.pieces import Point, points_of
+from cluster.node.backup.folder import BackupDirectory
+from cluster.node.backup.log_positions import Point, points_of
 from cluster.node.backup.problems import WorkProblems
 from cluster.node.backup.schedule import BackupSchedule
 from cluster.node.logs import make_logger
@@ -24,11 +24,11 @@ from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.commands import Command
 from cluster.state.members.membership import members_of
 from cluster.state.users.commands import AddUser
-from datastore.archive_directory import list_directory, read_entries
+from datastore.backups.listing import list_directory, read_entries
+from datastore.backups.retention import KeepNumbers
 from datastore.datafile import read_data_file
 from datastore.header import Identity
 from datastore.keys import KeyRing, new_kek
-from datastore.retention import KeepNumbers
 from datastore.segment import JournalEntry
 from tests.support.datastore.memory_files import MemoryFiles
 from tests.support.state.fixtures import CLUSTER_ID, OPERATOR, START_MS, new_state

@@ -8,7 +8,7 @@ from cluster.node.restore.source import recover_source
 from cluster.node.restore.state_copy import Recovered
 from cluster.node.storage.replay import Until
 from cluster.state.apply import State
-from datastore.backup_files import BackupFiles
+from datastore.backups.files import BackupFiles
 from tests.support.node.stopped import KEYS
 
 

@@ -13,8 +13,8 @@ from agent.offsite.copying import Copier, incarnation_of
 from cluster.node.restore.histories import Choice
 from cluster.raft.entries import pack_groups
 from datastore.archive import archive_name, write_archive
-from datastore.backup_files import BackupFiles
-from datastore.backup_names import backup_name
+from datastore.backups.files import BackupFiles
+from datastore.backups.names import backup_name
 from datastore.datafile import Position, write_data_file
 from datastore.header import Identity
 from datastore.keys import KeyRing, new_kek

@@ -12,16 +12,16 @@ from pathlib import Path
 from typing import Any
 
 from cluster.node.backup.file_check import check_backup
+from cluster.node.backup.pruning import list_cluster
 from cluster.node.errors import NodeError
-from datastore.backup_names import parse_backup_name
+from datastore.backups.names import parse_backup_name
+from datastore.backups.retention import Evidence, KeepNumbers, Reason, plan_pruning
+from datastore.backups.verification_record import SUFFIX, VerificationRecord, read_record, record_path, sha256_of
 from datastore.errors import DatastoreError
 from datastore.files import Files
 from datastore.folder_owner import at
 from datastore.generations import data_file_place
 from datastore.header import Identity
-from datastore.pruning import list_cluster
-from datastore.retention import Evidence, KeepNumbers, Reason, plan_pruning
-from datastore.verification_record import SUFFIX, VerificationRecord, read_record, record_path, sha256_of
 from datastore.wrapping import Opens
 from tools.backup.receiving import TEMPORARY_PREFIX, TEMPORARY_SUFFIX
 
@@ -38,7 +38,7 @@ class Listed:
     index: int
     size_bytes: int
     made_ms: int
-    named: bool  # named by `backup create`, which does so only after verification
+    has_automatic_name: bool  # named by `backup create`, which does so only after verification
     record: VerificationRecord | None
     changed: bool = False  # the size differs from that of the verified file
 
@@ -52,7 +52,7 @@ class Listed:
         """How it was verified: `opened`, `compared`, `made` (known only from its name), or None."""
         if self.record is not None:
             return "opened" if self.record.opened else "compared"
-        return "made" if self.named and not self.changed else None
+        return "made" if self.has_automatic_name and not self.changed else None
 
     @property
     def verified_ms(self) -> int | None:
@@ -115,7 +115,7 @@ def plan_directory(
     plan = Plan({}, [], [])
     for cluster_id in dict.fromkeys(each.identity.cluster_id for each in listed):
         own = [each for each in listed if each.identity.cluster_id == cluster_id]
-        automatic = [each for each in own if each.named]
+        automatic = [each for each in own if each.has_automatic_name]
         good = next((each.path for each in automatic or own if is_good(files, each, keys)), None)
         if good is None:
             plan.unverified.append(cluster_id)
@@ -126,7 +126,7 @@ def plan_directory(
         verified = good and os.path.join(directory, os.path.basename(good))  # the listing doesn't leave out "./"
         reasons = plan_pruning(holdings, keep, Evidence(verified, takeovers, has_unreadable=unreadable is not None))
         plan.reasons.update((str(Path(path)), reason) for path, reason in reasons.items())
-    plan.reasons.update((each.path, Reason.NAMED) for each in listed if not each.named)
+    plan.reasons.update((each.path, Reason.NAMED) for each in listed if not each.has_automatic_name)
     return plan
 
 

@@ -15,10 +15,11 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
-from cluster.node.backup.directory_contents import DirectoryContents
+from cluster.node.backup.file_cache import Readings
+from cluster.node.backup.folder_contents import DirectoryContents
 from cluster.node.backup.idle_entries import WAIT_MS
-from cluster.node.backup.pieces import UNREADABLE, Point, archive_piece, backup_piece
-from cluster.node.backup.readings import Readings
+from cluster.node.backup.log_positions import UNREADABLE, Point, archive_piece, backup_piece
+from cluster.node.backup.pruning import delete_planned, list_cluster, read_records
 from cluster.node.storage.state_file import size_of, write_snapshot
 from cluster.raft.entries import NO_OP, stamp_of
 from cluster.state.apply import Snapshot
@@ -32,8 +33,17 @@ from datastore.archive import (
     read_archive,
     write_archive,
 )
-from datastore.archive_directory import ArchiveFile, Holding, list_archives, reach, read_entries
-from datastore.backup_names import backup_name, parse_backup_name
+from datastore.backups.listing import ArchiveFile, IncarnationFiles, list_archives, reach, read_entries
+from datastore.backups.names import backup_name, parse_backup_name
+from datastore.backups.retention import DatedBackup, Evidence, KeepNumbers, plan_pruning
+from datastore.backups.verification_record import (
+    TAKEOVERS_MAX,
+    Takeover,
+    VerificationRecord,
+    read_record,
+    sha256_of,
+    write_record,
+)
 from datastore.datafile import Pause, no_pause, paced
 from datastore.errors import (
     ArchivesDiffer,
@@ -49,17 +59,7 @@ from datastore.files import Files
 from datastore.generations import data_file_place
 from datastore.header import Identity, header_of, incarnation_name
 from datastore.keys import new_data_key
-from datastore.pruning import delete_planned, list_cluster, read_records
-from datastore.retention import DatedBackup, Evidence, KeepNumbers, plan_pruning
 from datastore.segment import JournalEntry
-from datastore.verification_record import (
-    TAKEOVERS_MAX,
-    Takeover,
-    VerificationRecord,
-    read_record,
-    sha256_of,
-    write_record,
-)
 from datastore.wrapping import KeyRing
 
 TEMPORARY_SUFFIX: Final = ".tmp"
@@ -430,7 +430,7 @@ class BackupDirectory:
             self._files.remove(path)
 
 
-def _has_span(holdings: Iterable[Holding], span: Span) -> bool:
+def _has_span(holdings: Iterable[IncarnationFiles], span: Span) -> bool:
     """Whether the names of the files still cover the span. A backup that no archive follows may be thinned out."""
     own = (each for each in holdings if each.incarnation_counter == span.incarnation)
     return span.first_index == span.last_index or any(

@@ -20,8 +20,16 @@ from cluster.node.restore.histories import Choice
 from cluster.node.restore.state_copy import StateCopy, read_copy
 from cluster.node.storage.replay import EVERYTHING
 from datastore.archive import verify_archive
-from datastore.archive_directory import ArchiveFile, Gap, Holding, bridged_at, find_gaps, list_directory, read_entries
-from datastore.backup_files import retry_if_removed
+from datastore.backups.files import retry_if_removed
+from datastore.backups.listing import (
+    ArchiveFile,
+    Gap,
+    IncarnationFiles,
+    bridged_at,
+    find_gaps,
+    list_directory,
+    read_entries,
+)
 from datastore.errors import ArchiveGap, ArchivesDiffer, Damaged, ForeignFile, NotFound, WrongKey
 from datastore.files import Files
 from datastore.header import Identity, header_of
@@ -117,7 +125,7 @@ def _try_restore(files: Files, directory: str, keys: Opens, latest: Identity) ->
         return find_damage(Choice(latest.name, latest.cluster_id, is_running=True))
 
 
-def _read_identity(files: Files, holding: Holding) -> Identity | None:
+def _read_identity(files: Files, holding: IncarnationFiles) -> Identity | None:
     """Return the identity in the first readable header. All other files must have the same identity."""
     for path in (*(one.path for one in holding.backups), *(one.path for one in holding.archives)):
         try:
@@ -128,7 +136,9 @@ def _read_identity(files: Files, holding: Holding) -> Identity | None:
 
 
 class _Incarnation:
-    def __init__(self, files: Files, directory: str, keys: Opens, holding: Holding, count: Callable[[], None]) -> None:
+    def __init__(
+        self, files: Files, directory: str, keys: Opens, holding: IncarnationFiles, count: Callable[[], None]
+    ) -> None:
         self._files, self._directory, self._keys = files, directory, keys
         self._holding, self._count = holding, count
         self._problems: list[str] = []

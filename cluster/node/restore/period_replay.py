@@ -16,8 +16,8 @@ from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.apply import State
 from cluster.state.core.results import Result
 from cluster.state.genesis import GENESIS_INDEX
-from datastore.archive_directory import BackupFile, Holding, list_archives, list_directory
-from datastore.backup_files import retry_if_removed
+from datastore.backups.files import retry_if_removed
+from datastore.backups.listing import BackupFile, IncarnationFiles, list_archives, list_directory
 from datastore.errors import DatastoreError, NotFound
 from datastore.files import Files
 from datastore.wrapping import Opens
@@ -102,7 +102,7 @@ class PeriodReplay(Generic[ObserverT]):
         found.missing = [(first, last) for first, last in periods if first <= self.last_ms and last >= self.since_ms]
         return found
 
-    def _history(self, history: History, holding: Holding, found: Replayed[ObserverT]) -> bool:
+    def _history(self, history: History, holding: IncarnationFiles, found: Replayed[ObserverT]) -> bool:
         """Replay one history. Returns whether it has a usable backup."""
         origin, is_used = history.origins.get(history.counter), False
         index, at_ms = (origin.index, origin.at_ms) if origin else (GENESIS_INDEX, 0)
@@ -124,7 +124,7 @@ class PeriodReplay(Generic[ObserverT]):
             del copy  # so that only one state is in memory at a time
         return is_used
 
-    def _in_order(self, history: History, holding: Holding) -> list[BackupFile]:
+    def _in_order(self, history: History, holding: IncarnationFiles) -> list[BackupFile]:
         """The backups from before the period, newest first, and then the others, oldest first."""
         early = {each.path for each in history.pieces if each.is_backup and (each.end.stamp_ms or 0) < self.since_ms}
         before = [each for each in reversed(holding.backups) if each.path in early]
@@ -140,7 +140,7 @@ class PeriodReplay(Generic[ObserverT]):
             return None
         return copy
 
-    def _follow(self, history: History, holding: Holding, copy: StateCopy, found: Replayed[ObserverT]) -> bool:
+    def _follow(self, history: History, holding: IncarnationFiles, copy: StateCopy, found: Replayed[ObserverT]) -> bool:
         """Apply the archive as far as it can be read. Returns whether it has reached the end of the period."""
         until, archives, on_entry = Until(stamp_ms=self.last_ms), holding.archives, found.observer.applied
         while True:

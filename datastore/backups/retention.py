@@ -15,9 +15,9 @@ from itertools import accumulate, pairwise, takewhile
 from os.path import basename
 from typing import Final, NamedTuple
 
-from datastore.archive_directory import BackupFile, Holding, reach
-from datastore.backup_names import parse_backup_name
-from datastore.verification_record import Takeover
+from datastore.backups.listing import BackupFile, IncarnationFiles, reach
+from datastore.backups.names import parse_backup_name
+from datastore.backups.verification_record import Takeover
 
 HOUR_MS: Final = 3_600_000
 DAY_MS: Final = 24 * HOUR_MS
@@ -80,7 +80,7 @@ class Evidence:
     loss_ms: int | None = None  # when files were found missing, unless an operator has accepted that
 
 
-def plan_pruning(holdings: Sequence[Holding], keep: KeepNumbers, evidence: Evidence) -> dict[str, Reason]:
+def plan_pruning(holdings: Sequence[IncarnationFiles], keep: KeepNumbers, evidence: Evidence) -> dict[str, Reason]:
     """Give a reason for each file of one cluster, by path.
 
     Backups come before archive files, so that deleting in this order leaves no gap if it is interrupted.
@@ -177,14 +177,14 @@ class _Ages:
         return [*takewhile(lambda each: self.has_expired(each.created_ms), credible)]
 
 
-def _list_dated_backups(holding: Holding) -> list[DatedBackup]:
+def _list_dated_backups(holding: IncarnationFiles) -> list[DatedBackup]:
     """The backups with automatic names, in the order of the log."""
     named = ((each, parse_backup_name(basename(each.path))) for each in holding.backups)
     return [DatedBackup(name.created_ms, each.index, each.path) for each, name in named if name is not None]
 
 
 def _protect_backups(
-    holdings: Sequence[Holding], dated: Sequence[DatedBackup], ages: _Ages, evidence: Evidence
+    holdings: Sequence[IncarnationFiles], dated: Sequence[DatedBackup], ages: _Ages, evidence: Evidence
 ) -> dict[str, Reason]:
     """The backups that stay whatever the retention is."""
     dates_ms = {each.path: each.created_ms for each in dated}
@@ -203,7 +203,9 @@ def _protect_backups(
     return protected
 
 
-def _end_ms(holding: Holding, holdings: Sequence[Holding], takeovers: Collection[Takeover]) -> int | None:
+def _end_ms(
+    holding: IncarnationFiles, holdings: Sequence[IncarnationFiles], takeovers: Collection[Takeover]
+) -> int | None:
     """The time from which another incarnation ages; None if nothing shows it.
 
     That is its last backup, the first one of a later incarnation, or a restore that has taken its data or has gone back
@@ -218,7 +220,7 @@ def _end_ms(holding: Holding, holdings: Sequence[Holding], takeovers: Collection
 
 
 def _thin_out(
-    own: Holding, keep: KeepNumbers, ages: _Ages, protected: Mapping[str, Reason], damaged: Collection[str]
+    own: IncarnationFiles, keep: KeepNumbers, ages: _Ages, protected: Mapping[str, Reason], damaged: Collection[str]
 ) -> dict[str, Reason]:
     """The reason for keeping or deleting each backup of the current incarnation, by path."""
     usable = [
@@ -241,7 +243,9 @@ def _thin_out(
     return {each.path: reasons[each.path] for each in own.backups}
 
 
-def _find_irreplaceable(own: Holding, reasons: Mapping[str, Reason], damaged: Collection[str]) -> Iterator[str]:
+def _find_irreplaceable(
+    own: IncarnationFiles, reasons: Mapping[str, Reason], damaged: Collection[str]
+) -> Iterator[str]:
     """The backups that must stay after all, because no earlier one leads to the archive files after them."""
     intact = [each for each in own.archives if each.path not in damaged]
     kept: BackupFile | None = None

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from cluster.node.backup.pieces import Point
-from datastore.retention import DatedBackup
+from cluster.node.backup.log_positions import Point
+from datastore.backups.retention import DatedBackup
 
 
 @dataclass(frozen=True, slots=True)

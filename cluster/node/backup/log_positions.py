@@ -16,7 +16,7 @@ from typing import Final
 from cluster.raft.entries import stamp_of
 from cluster.raft.errors import FrameRefused
 from datastore.archive import read_archive
-from datastore.archive_directory import ArchiveFile
+from datastore.backups.listing import ArchiveFile
 from datastore.datafile import Pause, no_pause, paced, read_data_file
 from datastore.errors import Damaged, ForeignFile, InsecurePermissions, NewerFormat, StorageFailed, WrongKey
 from datastore.files import Files

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from datastore.archive import ArchiveReader, parse_archive_name, read_archive
-from datastore.backup_names import parse_backup_name
+from datastore.backups.names import parse_backup_name
 from datastore.errors import (
     ArchiveGap,
     ArchivesDiffer,
@@ -60,7 +60,7 @@ class Gap:
 
 
 @dataclass(frozen=True, slots=True)
-class Holding:
+class IncarnationFiles:
     """The files of one incarnation, in the order of the log. `prefix` is the beginning of the incarnation's id."""
 
     incarnation_counter: int
@@ -94,13 +94,13 @@ class Listing:
     error. `others` has the names of all that is neither a backup nor an archive file.
     """
 
-    holdings: tuple[Holding, ...]
+    holdings: tuple[IncarnationFiles, ...]
     unreadable: tuple[tuple[str, DatastoreError], ...] = ()
     others: tuple[str, ...] = ()
 
-    def of(self, identity: Identity) -> Holding:
+    def of(self, identity: Identity) -> IncarnationFiles:
         """The files of that incarnation, if there are any."""
-        empty = Holding(identity.incarnation_counter, identity.incarnation_id[:8])
+        empty = IncarnationFiles(identity.incarnation_counter, identity.incarnation_id[:8])
         return next((holding for holding in self.holdings if holding.is_of(identity)), empty)
 
 
@@ -144,7 +144,7 @@ def list_directory(files: Files, directory: str, cluster_id: str | None = None) 
         else:
             others.append(file_name)
     holdings = (
-        Holding(counter, prefix, tuple(sorted(one.archives)), tuple(sorted(one.backups)))
+        IncarnationFiles(counter, prefix, tuple(sorted(one.archives)), tuple(sorted(one.backups)))
         for (counter, prefix), one in sorted(found.items())
     )
     return Listing(tuple(holdings), tuple(unreadable), tuple(others))

@@ -8,12 +8,7 @@ import msgspec
 from grpc import aio
 
 from cluster.services import limits
-from cluster.services.core import fields
-from cluster.services.core.gate import current_caller
-from cluster.services.core.refusals import check
-from cluster.services.core.state_gateway import StateGateway
-from cluster.services.errors import CallError, ErrorKind, invalid
-from cluster.services.members.backup_source import (
+from cluster.services.backup.source import (
     BackupFailed,
     BackupSource,
     BackupView,
@@ -22,6 +17,11 @@ from cluster.services.members.backup_source import (
     NoRoom,
     TooManyBackups,
 )
+from cluster.services.core import fields
+from cluster.services.core.gate import current_caller
+from cluster.services.core.refusals import check
+from cluster.services.core.state_gateway import StateGateway
+from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.state.core.commands import Command
 from cluster.state.members.commands import AnnounceBackup, BackupMade, ConfirmBackup, RecordBackup, RecordTokenExport
 from cluster.state.members.records import STATE_DIGEST_BYTES

@@ -47,8 +47,8 @@ def restore_machine(session: Session, asked: RestoreArguments) -> int:
     """Raises NodeError and DatastoreError as `restore` does."""
     host, output = hosts.this_host(), session.output
     if asked.dry_run:
-        _, prepared, plan = _planned(host, asked, output)
-        return steps.end_dry_run(prepared, steps.restored(prepared, plan, output, system_wall_ms())[1], output)
+        _, prepared, plan = _plan_restore(host, asked, output)
+        return steps.end_dry_run(prepared, steps.build_incarnation(prepared, plan, output, system_wall_ms())[1], output)
     with host.changing():
         host.check_free_for(_command(asked))
         begun = _continued(host, asked, output) if host.is_member else _restore(host, asked, output)
@@ -92,13 +92,13 @@ def _continued(host: Host, asked: RestoreArguments, output: Output) -> _Begun:
     )
 
 
-def _planned(host: Host, asked: RestoreArguments, output: Output) -> tuple[Keys, Prepared, Plan]:
+def _plan_restore(host: Host, asked: RestoreArguments, output: Output) -> tuple[Keys, Prepared, Plan]:
     keys = of_machine(host) if asked.kit is None else of_kit(kits.read(asked.kit, output))
     name, address = asked.name or host.name(), asked.address or str(Address(host.address(), host.port))
     if not (asked.address or asked.dry_run):  # during a dry run, the former node may still have the ports
         nodes.planned(host, name, host.address())
     node = options_of(host.node, address, name, asked.peer_address, asked.metrics_address, asked.hosts).node
-    prepared, kek = steps.prepared_for(asked, keys, output, system_wall_ms()), keys.opening.keks[0]
+    prepared, kek = steps.read_source(asked, keys, output, system_wall_ms()), keys.opening.keks[0]
     if asked.after_break_in or member_reads.key_status(prepared.recovered.state, kek.id).kek_id != kek.id:
         kek = new_kek(os.urandom)  # the key was stolen, or it was retired, perhaps for that reason
     node, options = replace(node, location=asked.location), steps.options_in(asked)
@@ -109,13 +109,13 @@ def _planned(host: Host, asked: RestoreArguments, output: Output) -> tuple[Keys,
 
 
 def _restore(host: Host, asked: RestoreArguments, output: Output) -> _Begun:
-    keys, prepared, plan = _planned(host, asked, output)
+    keys, prepared, plan = _plan_restore(host, asked, output)
     recovered, checked = prepared.recovered, None
     if not asked.although_running:
         output.note("Checking that the old site has stopped.")
         checked = old_site.check_stopped(keys, recovered, asked.source, host.memory)
     now_ms = system_wall_ms()
-    made, document = steps.restored(prepared, plan, output, now_ms)
+    made, document = steps.build_incarnation(prepared, plan, output, now_ms)
     lines = [*summary_of(document, recovered), *([checked.line()] if checked else []), NOT_FENCED]
     begun = _Begun(_arguments(asked), document | {"old_site": checked and checked.document()}, lines)
     host.begin(_command(asked))

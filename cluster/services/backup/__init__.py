@@ -1,0 +1,1 @@
+"""The service that streams live backups and exports."""
