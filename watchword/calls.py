@@ -103,11 +103,15 @@ class Stubs:
 class Calls:
     """The base of the mixins. `Client` sets the attributes and implements the methods."""
 
-    _metadata: tuple[tuple[str, str | bytes], ...] = ()
+    _acting_for: tuple[tuple[str, str | bytes], ...] = ()  # the metadata of a console session or an API key
     _timeout_s: float
     _first: int
     _policy: FailoverPolicy
     _incarnations: IncarnationMemory
+
+    @property
+    def _metadata(self) -> tuple[tuple[str, str | bytes], ...]:
+        return self._acting_for + self._incarnations.report
 
     async def _call(
         self,

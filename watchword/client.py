@@ -262,7 +262,7 @@ class Client(
         Close it before the client, or use it as a context manager. Requests in progress then still get their answers.
         """
         verifier = CoalescingVerifier(
-            lambda endpoint: self._stubs_of(endpoint).authentication.VerifyStream(),
+            lambda endpoint: self._stubs_of(endpoint).authentication.VerifyStream(metadata=self._incarnations.report),
             self._endpoints,
             first=self._first % len(self._endpoints),
             nearness=self._nearness,
@@ -415,7 +415,9 @@ class Client(
         endpoint = self._endpoints[index % len(self._endpoints)]
         stubs = self._stubs_of(endpoint)
         try:
-            call = stubs.cluster.GetStatus(cluster.GetStatusRequest(), timeout=self._policy.attempt_s_max)
+            call = stubs.cluster.GetStatus(
+                cluster.GetStatusRequest(), timeout=self._policy.attempt_s_max, metadata=self._incarnations.report
+            )
             status: cluster.GetStatusResponse = await call
             self._incarnations.check(await call.trailing_metadata(), endpoint)
         except grpc.aio.AioRpcError as error:

@@ -109,7 +109,7 @@ class ConsoleCalls(ScopeCalls):
         """
         other = copy.copy(self)
         quiet = (("watchword-unattended", "1"),) if unattended else ()
-        other._metadata = (("watchword-session-bin", session), *quiet)  # noqa: SLF001 - its own class
+        other._acting_for = (("watchword-session-bin", session), *quiet)  # noqa: SLF001 - its own class
         return other
 
     async def find_people(self, request: console.FindPeopleRequest) -> console.FindPeopleResponse:

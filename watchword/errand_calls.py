@@ -30,7 +30,7 @@ class ErrandCalls(Calls):
         """
         failed: list[errors.Unavailable] = []
         for endpoint, stubs in self._in_turn():
-            call = stubs.errands.Attend(errands.AttendRequest(lease=lease))
+            call = stubs.errands.Attend(errands.AttendRequest(lease=lease), metadata=self._incarnations.report)
             began = False
             try:
                 async with asyncio.timeout(self._policy.attempt_s_max) as silence:

@@ -104,8 +104,11 @@ class OlderIncarnation(Unavailable):
     reason = "OLDER_INCARNATION"
 
     def __init__(self, endpoint: str, found: int, newest: int, file: str = "") -> None:
-        memory = f"remove {file}" if file else "restart this client"
-        advice = f"stop that node; or, if the latest restore was abandoned, {memory}"
+        forget = f"remove {file} and restart this client" if file else "restart this client"
+        advice = (
+            f"if that node belongs to the live site, as after a repeated restore or a rehearsal, {forget};"
+            " otherwise stop that node"
+        )
         seen = f"the cluster's latest is {newest}" if found != newest else "another restore has the same number"
         super().__init__(f"{endpoint} belongs to incarnation {found}, but {seen}", advice=advice)
 

@@ -2,7 +2,8 @@
 
 The metadata of every answer names the incarnation of the node. A node with data from before a restore would accept
 codes that have been used since, so its answers are not used. The newest incarnation is remembered as long as the client
-exists, and in a file beside the profile.
+exists, and in a file beside the profile. After a refusal, the client names it in its own calls, so that
+`watchword status` can say who refuses the nodes.
 """
 
 import contextlib
@@ -39,6 +40,11 @@ class Incarnation(NamedTuple):
     def __str__(self) -> str:
         return f"{self.counter}-{self.id}"
 
+    def refuses(self, node: "Incarnation") -> bool:
+        """Whether a client that has seen this incarnation must ignore that node."""
+        is_rival = node.counter == self.counter and bool(node.id and self.id) and node.id != self.id
+        return node.counter < self.counter or is_rival
+
 
 # Assumed for a response that names no incarnation.
 UNNAMED = Incarnation(1, "")
@@ -57,11 +63,17 @@ class IncarnationMemory:
         self._file = file
         self._newest = UNNAMED if file is None else _read(file)
         self._log_at = 0.0
+        self._has_refused = False
         self._accepted = ""  # the text that was checked last: most answers need one comparison only
 
     @property
     def counter(self) -> int:
         return self._newest.counter
+
+    @property
+    def report(self) -> tuple[tuple[str, str], ...]:
+        """The metadata for the next call."""
+        return ((KEY, str(self._newest)),) if self._has_refused else ()
 
     def observe(self, metadata: Metadata) -> None:
         """Remember the incarnation that an answer names, if it is newer."""
@@ -75,7 +87,8 @@ class IncarnationMemory:
         found = parse(text) or UNNAMED
         self._note(text)
         newest = self._newest
-        if found.counter < newest.counter or (found.id and newest.id and found.id != newest.id):
+        if newest.refuses(found):
+            self._has_refused = True
             error = errors.OlderIncarnation(endpoint, found.counter, newest.counter, str(self._file or ""))
             if time.monotonic() >= self._log_at:  # a caller with a short timeout sees only that no answer came
                 self._log_at = time.monotonic() + LOG_INTERVAL_S

@@ -142,6 +142,7 @@ def of_cluster(answers: Answers) -> Iterator[SiteProblem]:
             yield warning("endpoint_failed", str(answer), subject=at)
     yield from _of_servers(statuses.values())
     yield from _of_loads(statuses.values())
+    yield from _of_refusals(statuses.values())
     outdated = (each for status in statuses.values() for each in status.outdated_certificates)
     for old in sorted(outdated, key=lambda each: each.valid_until_ms):
         advice = "it was renewed, but the old one is still in use; deploy the new one to every copy of the profile"
@@ -186,6 +187,18 @@ def _of_loads(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
                 " flood of unknown names with `watchword events`"
             )
             yield warning("overloaded", text, subject=each.client, since_ms=each.since_ms, cause=cause)
+
+
+def _of_refusals(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
+    for status in statuses:
+        for each in status.refusing_clients:
+            text = (
+                f"client {each.client} refuses all answers, because it has seen another restore (incarnation"
+                f" {each.incarnation}; these nodes have {status.incarnation.counter}): after a repeated restore, or if"
+                " it was used in a rehearsal, delete client.incarnation beside its profile and restart it; but if a"
+                " restore or a failover has replaced these nodes, stop them, and give it the new ones"
+            )
+            yield warning("client_refuses_nodes", text, subject=each.client)
 
 
 def of_node(node: NodeStatus) -> Iterator[SiteProblem]:

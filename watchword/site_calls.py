@@ -202,7 +202,7 @@ class SiteCalls(Calls):
         request = site.FollowRequest(offsite=offsite, floating_addresses=floating_addresses)
 
         async def ask(endpoint: str, stubs: Stubs) -> site.SiteProgress | errors.WatchwordError:
-            call = stubs.site.Follow(request, timeout=FOLLOW_S)
+            call = stubs.site.Follow(request, timeout=FOLLOW_S, metadata=self._incarnations.report)
             try:
                 answer = await call
                 self._incarnations.check(await call.trailing_metadata(), endpoint)

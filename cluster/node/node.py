@@ -302,6 +302,7 @@ class Node:
             log=self._log,
             on_call=measures.called,
             on_certificate=self._views.presented.note,
+            on_incarnation=self._views.refusing.note,
         )
 
     def _user_servicers(self) -> tuple[AuthenticationService, PhoneServicers, SelfService]:

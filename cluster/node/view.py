@@ -15,6 +15,7 @@ from cluster.node.peer_problems import PeerProblems
 from cluster.node.problems import Problem
 from cluster.raft.status import EngineStatus, PeerStatus
 from cluster.services.clients.leases import lease_message
+from cluster.services.clients.refusing_clients import RefusingClients
 from cluster.services.members.keys import keys_message
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
@@ -31,6 +32,7 @@ from cluster.state.members.versions import common_version
 from cluster.state.settings.declarations import unsafe_settings
 from cluster.state.staff.records import WAITING_CHANGES
 from datastore.keys import key_text
+from watchword.incarnation import Incarnation
 from watchword.v1 import cluster_pb2
 from watchword.v1.site_pb2 import OffsiteCopy
 from watchword.version import __version__
@@ -52,6 +54,10 @@ class ClusterViews:
         self.offsite: Callable[[], OffsiteCopy | None] = lambda: None
         self.peer_problems = PeerProblems(consensus)
         self.presented = PresentedCertificates(consensus.clock.wall_ms)
+        own = consensus.opened.identity
+        self.refusing = RefusingClients(
+            Incarnation(own.incarnation_counter, own.incarnation_id), consensus.clock.monotonic
+        )
         self.serving = False
         self.takes_calls = False  # what the health checks answer: it serves, or did so until an election began
 
@@ -109,6 +115,7 @@ class ClusterViews:
             has_sign_ins=consensus.pace.has_sign_ins,
             waiting_changes=consensus.state.count(WAITING_CHANGES),
             outdated_certificates=self.presented.outdated(consensus.state),
+            refusing_clients=self.refusing.current(),
             unsafe_settings=[
                 cluster_pb2.UnsafeSetting(name=name, text=warning)
                 for name, warning in unsafe_settings(consensus.state.settings, consensus.state.identity.command_version)

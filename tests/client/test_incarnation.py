@@ -1,4 +1,4 @@
-"""A client that has call_once a restored node uses no answer of a node with data from before the restore."""
+"""A client that has called a restored node uses no answer of a node with data from before the restore."""
 
 import asyncio
 from pathlib import Path
@@ -164,7 +164,8 @@ def test_the_newest_incarnation_is_kept_in_the_file(tmp_path: Path) -> None:
         errors.OlderIncarnation, match="incarnation 2, but another restore has the same number"
     ) as raised:
         again.check(metadata(OTHER), "a")
-    assert f"remove {file}" in raised.value.advice
+    assert raised.value.advice.endswith(f"remove {file} and restart this client; otherwise stop that node")
+    assert (memory.report, again.report) == ((), ((KEY, NEW),))
     again.check(metadata(NEWER), "a")
     assert (again.counter, file.read_text()) == (3, f"{NEWER}\n")
     assert [path.name for path in tmp_path.iterdir()] == ["client.incarnation"]

@@ -509,6 +509,7 @@ class GetStatusResponse(_message.Message):
     DRAINED_MACHINE_FIELD_NUMBER: _builtins.int
     TRIAL_FIELD_NUMBER: _builtins.int
     OUTDATED_CERTIFICATES_FIELD_NUMBER: _builtins.int
+    REFUSING_CLIENTS_FIELD_NUMBER: _builtins.int
     cluster_id: _builtins.str
     quorum: _builtins.bool
     """Whether the responding node is, or follows, a leader that a majority supports."""
@@ -579,6 +580,10 @@ class GetStatusResponse(_message.Message):
     def outdated_certificates(self) -> _containers.RepeatedCompositeFieldContainer[Global___OutdatedCertificate]:
         """What clients have lately presented to this node, ordered by client. Front ends and connectors don't get them."""
 
+    @_builtins.property
+    def refusing_clients(self) -> _containers.RepeatedCompositeFieldContainer[Global___RefusingClient]:
+        """Those of the last ten minutes, at most 64, ordered by client. Front ends and connectors don't get them."""
+
     def __init__(
         self,
         *,
@@ -606,10 +611,11 @@ class GetStatusResponse(_message.Message):
         drained_machine: _builtins.str = ...,
         trial: _members_pb2.Trial | None = ...,
         outdated_certificates: _abc.Iterable[Global___OutdatedCertificate] | None = ...,
+        refusing_clients: _abc.Iterable[Global___RefusingClient] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "_pins_required", b"_pins_required", "failure_tolerance", b"failure_tolerance", "incarnation", b"incarnation", "keys", b"keys", "last_backup", b"last_backup", "node", b"node", "pins_required", b"pins_required", "trial", b"trial"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "_pins_required", b"_pins_required", "cluster_id", b"cluster_id", "command_version", b"command_version", "drained_machine", b"drained_machine", "failed_servers", b"failed_servers", "failure_tolerance", b"failure_tolerance", "has_sign_ins", b"has_sign_ins", "incarnation", b"incarnation", "keys", b"keys", "last_backup", b"last_backup", "leader", b"leader", "leader_member_id", b"leader_member_id", "leases", b"leases", "loads", b"loads", "locations", b"locations", "node", b"node", "outdated_certificates", b"outdated_certificates", "peers", b"peers", "pins_required", b"pins_required", "preferred_location", b"preferred_location", "quorum", b"quorum", "trial", b"trial", "unsafe_settings", b"unsafe_settings", "waiting_changes", b"waiting_changes", "wall_ms", b"wall_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "_pins_required", b"_pins_required", "cluster_id", b"cluster_id", "command_version", b"command_version", "drained_machine", b"drained_machine", "failed_servers", b"failed_servers", "failure_tolerance", b"failure_tolerance", "has_sign_ins", b"has_sign_ins", "incarnation", b"incarnation", "keys", b"keys", "last_backup", b"last_backup", "leader", b"leader", "leader_member_id", b"leader_member_id", "leases", b"leases", "loads", b"loads", "locations", b"locations", "node", b"node", "outdated_certificates", b"outdated_certificates", "peers", b"peers", "pins_required", b"pins_required", "preferred_location", b"preferred_location", "quorum", b"quorum", "refusing_clients", b"refusing_clients", "trial", b"trial", "unsafe_settings", b"unsafe_settings", "waiting_changes", b"waiting_changes", "wall_ms", b"wall_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__failure_tolerance: _TypeAlias = _typing.Literal["failure_tolerance"]  # noqa: Y015
     _WhichOneofArgType__failure_tolerance: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance"]  # noqa: Y015
@@ -621,6 +627,32 @@ class GetStatusResponse(_message.Message):
     def WhichOneof(self, oneof_group: _WhichOneofArgType__pins_required) -> _WhichOneofReturnType__pins_required | None: ...
 
 Global___GetStatusResponse: _TypeAlias = GetStatusResponse  # noqa: Y015
+
+@_typing.final
+class RefusingClient(_message.Message):
+    """A client that refuses the responding node's answers, according to the metadata watchword-incarnation of its calls."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CLIENT_FIELD_NUMBER: _builtins.int
+    INCARNATION_FIELD_NUMBER: _builtins.int
+    client: _builtins.str
+    """Its name, or machine/NAME for an agent and its services."""
+    incarnation: _builtins.int
+    """The counter that it has seen: a higher one than the node's, or the same one with another ID."""
+    def __init__(
+        self,
+        *,
+        client: _builtins.str = ...,
+        incarnation: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "incarnation", b"incarnation"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RefusingClient: _TypeAlias = RefusingClient  # noqa: Y015
 
 @_typing.final
 class OutdatedCertificate(_message.Message):

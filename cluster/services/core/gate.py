@@ -96,6 +96,7 @@ class Gate(aio.ServerInterceptor):
     - `incarnation` is sent with every response, so that clients recognize a response from before a restore.
     - `on_call(method, status, seconds)` is called when a call has ended. `seconds` is None for streams.
     - `on_certificate(identity, pem)` is called with the client's certificate of each authorized call.
+    - `on_incarnation(identity, text)` is called if a call names an incarnation, unless its certificate is revoked.
     """
 
     def __init__(
@@ -111,6 +112,7 @@ class Gate(aio.ServerInterceptor):
         incarnation: str = "",
         on_call: Callable[[str, str, float | None], None] = lambda _method, _status, _seconds: None,
         on_certificate: Callable[[str, bytes], None] = lambda _identity, _pem: None,
+        on_incarnation: Callable[[CertificateIdentity, str], None] = lambda _identity, _text: None,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
         self._cluster_id = cluster_id
@@ -123,6 +125,7 @@ class Gate(aio.ServerInterceptor):
         self._metadata = ((INCARNATION_KEY, incarnation),) if incarnation else ()
         self._on_call = on_call
         self._on_certificate = on_certificate
+        self._on_incarnation = on_incarnation
         self._monotonic = monotonic
         self._in_flight = {service: Shares(f"calls of {service}") for service in limits.CALLS_IN_FLIGHT_MAX}
         self._sign_ins = Shares("sign-ins")
@@ -262,7 +265,11 @@ class Gate(aio.ServerInterceptor):
             CallError: UNAUTHENTICATED, PERMISSION_DENIED, INVALID_ARGUMENT or RESOURCE_EXHAUSTED.
         """
         identity = certificate_identity(peer := context.auth_context(), self._cluster_id)
-        entered, authorize, session = self._entered(method, identity, context)
+        metadata = dict(context.invocation_metadata() or ())
+        # This needs no role: the client may have been added after the time to which this node was restored.
+        if INCARNATION_KEY in metadata and identity.kind != "join" and not self._is_revoked(identity.uri):
+            self._on_incarnation(identity, str(metadata[INCARNATION_KEY]))
+        entered, authorize, session = self._entered(method, identity, metadata)
         authorize()
         if identity.kind == "client" and method != _RENEWAL:
             for pem in peer.get("x509_pem_cert", ()):
@@ -276,10 +283,9 @@ class Gate(aio.ServerInterceptor):
             yield
 
     def _entered(
-        self, method: str, identity: CertificateIdentity, context: Context
+        self, method: str, identity: CertificateIdentity, metadata: Mapping[str, object]
     ) -> tuple[str, Callable[[], object], bytes]:
         """Return the console user or API key, if any, a function that authorizes the call, and the console session."""
-        metadata = dict(context.invocation_metadata() or ())
         if KEY_METADATA in metadata:
             by_key = partial(self._authorize_key, method, identity, metadata)
             return by_key(), by_key, b""

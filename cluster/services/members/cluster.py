@@ -64,6 +64,7 @@ def shown_to(roles: frozenset[Role], status: cluster_pb2.GetStatusResponse) -> c
         if status.node.HasField("archive"):
             status.node.archive.ClearField("restorable")
         status.ClearField("outdated_certificates")
+        status.ClearField("refusing_clients")
         for node in (status.node, *status.peers):
             # The digest covers the results of sign-ins: its changes could reveal why a sign-in failed.
             node.ClearField("digest")
