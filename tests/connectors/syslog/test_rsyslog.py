@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import shutil
 import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
@@ -36,7 +37,8 @@ input(type="imtcp" port="{port}" address="127.0.0.1")
 template(name="raw" type="string" string="%rawmsg%\\n")
 action(type="omfile" file="{directory}/messages" template="raw")
 """)
-    daemon = program("rsyslogd", "rsyslog")
+    # A copy is outside of AppArmor's profile, which forbids reading the test's configuration.
+    daemon = shutil.copy(program("rsyslogd", "rsyslog"), directory)
     packages("rsyslog-openssl")
     with (directory / "rsyslog.log").open("ab") as log:
         process = subprocess.Popen(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
 import socket
 import ssl
 import subprocess
@@ -37,7 +38,8 @@ def directory(tmp_path: Path) -> Path:
 @pytest.fixture
 def rsyslog(directory: Path) -> Iterator[int]:
     """The port of an rsyslog with the manual's configuration."""
-    daemon, port = program("rsyslogd", "rsyslog"), free_ports()
+    # A copy is outside of AppArmor's profile, which forbids reading the test's configuration.
+    daemon, port = shutil.copy(program("rsyslogd", "rsyslog"), directory), free_ports()
     packages("rsyslog-openssl")
     text = MANUAL.read_text().partition("## rsyslog")[2].split("```")[1]
     text = text.replace("/etc/rsyslog.d", str(directory)).replace("/var/log", str(directory))
