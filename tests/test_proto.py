@@ -1,10 +1,14 @@
 """The generated code in `watchword/v1` is up to date with `proto/`."""
 
+import sys
 from pathlib import Path
+
+import pytest
 
 from tools.generate_proto import PACKAGE, ROOT, generate
 
 
+@pytest.mark.skipif(sys.version_info >= (3, 14), reason="machine: the pinned generator needs Python 3.13 or earlier")
 def test_generated_code_is_current(tmp_path: Path) -> None:
     fresh = {file: (tmp_path / file).read_text() for file in generate(tmp_path)}
     present = {path.relative_to(ROOT): path.read_text() for path in (ROOT / PACKAGE).glob("*_pb2*")}

@@ -21,6 +21,9 @@ fail() {
     exit 1
 }
 
+[ "$(uname -s)" = Linux ] ||
+    fail "Watchword runs only on Linux, and this is $(uname -s): use a virtual machine or a container with Linux"
+
 # Some steps are silent for minutes on a slow machine, so a line every ten seconds shows that the work goes on.
 (
     seconds=0
@@ -69,10 +72,12 @@ pip() {
 }
 by_uv() {
     sed -n '/^uv==/,/# via/p' requirements-dev.txt >.venv/uv.txt
+    sed -n '/^setuptools==/,/# via/p' requirements-dev.txt >.venv/setuptools.txt
     pip --target .venv/installer --requirement .venv/uv.txt || return 1
     index=$(.venv/bin/python -m pip config list | sed -n "s/.*\.index.url='\(.*\)'$/\1/p" | tail -n 1)
     UV_DEFAULT_INDEX=${UV_DEFAULT_INDEX:-$index} .venv/installer/bin/uv pip install --system-certs \
-        --python .venv/bin/python --require-hashes --no-deps --requirement "$requirements"
+        --python .venv/bin/python --require-hashes --no-deps --requirement "$requirements" \
+        --build-constraints .venv/setuptools.txt
 }
 { by_uv 2>&1 || echo failed; } | while read -r step package _; do
     case $step in
@@ -81,7 +86,7 @@ by_uv() {
     esac
 done || pip --no-compile --requirement "$requirements" ||
     fail "the packages could not be installed (see above): check that this machine reaches a package index, then run this again"
-rm -rf .venv/installer .venv/uv.txt
+rm -rf .venv/installer .venv/uv.txt .venv/setuptools.txt
 
 # Compile the packages on all cores, except large ones that are rarely imported. Errors are ignored, because some
 # packages contain files for other versions of Python.

@@ -45,3 +45,12 @@ def test_up_uses_an_environment_for_development(checkout: Path) -> None:
 
 def test_the_demo_has_its_own_folder_and_ports(checkout: Path) -> None:
     assert "watchword up --web --phones --dir .watchword-demo --port 7500" in commands(checkout, "demo")
+
+
+def test_the_demo_says_at_once_that_it_needs_linux(checkout: Path) -> None:
+    (checkout / "uname").write_text("#!/bin/sh\necho Darwin\n")
+    (checkout / "uname").chmod(0o755)
+    environment = {"PATH": f"{checkout}:{os.environ['PATH']}"}
+    done = subprocess.run(["make", "demo"], cwd=checkout, env=environment, capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout) == (2, "")
+    assert "runs only on Linux, and this is Darwin" in done.stderr
