@@ -22,7 +22,7 @@ ARGS ?=
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help install venv demo up quick quick-tests test test-all test-slow test-long flakes test-install test-site docs pictures deb image wheels checksums audit lint format proto soak power-cuts faults fuzz mutants bench clean
+.PHONY: help install venv demo up quick quick-tests test test-all test-slow test-long flakes test-install test-site docs pictures deb archive image wheels checksums audit lint format proto soak power-cuts faults fuzz mutants bench clean
 
 help:
 	@echo "make demo                    run the demo: a cluster with sample applications, users and a simulated phone"
@@ -39,7 +39,8 @@ help:
 	@echo "make test-site [TESTS=PATH]  run a site with default settings, as its users do (as root)"
 	@echo "make docs                    build the documentation site: build/manual/index.html"
 	@echo "make pictures                take the manual's pictures anew, in the demo"
-	@echo "make deb                     build the packages for Debian and Ubuntu in dist/, or for this system with ARGS=--here (as root)"
+	@echo "make deb                     build the packages for Debian and Ubuntu in dist/; ARGS=\"--arch arm64\" is for ARM"
+	@echo "make archive                 build the archive for other systems in dist/"
 	@echo "make image                   build the container image in dist/ (as root)"
 	@echo "make wheels                  build the server's and the client's wheel in dist/, with the pinned requirements"
 	@echo "make checksums               write dist/SHA256SUMS"
@@ -124,10 +125,13 @@ pictures: install
 	.venv/bin/python -m tests.pictures
 
 deb: install
-	.venv/bin/python -m tests.install.packages $(ARGS)
+	.venv/bin/python packaging/builder deb $(ARGS)
+
+archive: install
+	.venv/bin/python packaging/builder archive $(ARGS)
 
 image: install
-	.venv/bin/python -m tests.install.image $(ARGS)
+	.venv/bin/python packaging/builder image $(ARGS)
 
 wheels: install
 	.venv/bin/python -P -m pip wheel --quiet --no-index --no-deps --no-build-isolation --wheel-dir dist . ./watchword

@@ -1,19 +1,20 @@
 #!/bin/sh
-# Installs or upgrades Watchword where there is no package. It needs a Python package index. As root, in the release:
+# Installs or upgrades Watchword where there is no package. As root:
 #
-#     sh packaging/install.sh [--uid NUMBER]
+#     sh install.sh [--uid NUMBER]              in the unpacked archive, which needs no network
+#     sh packaging/install.sh [--uid NUMBER]    in a checkout, which needs a Python package index
 #
 # --uid is the number of the new user `watchword`. The variable PYTHON names the Python to use.
 # Nodes and other servers are neither started nor stopped.
 set -eu
 umask 022 # the services' users must be able to read the program
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")"
 uid=
 while [ $# -gt 0 ]; do
     case $1 in
         --connectors) ;; # accepted for existing scripts; every installation can run connectors
         --uid) uid=${2:?a number must follow --uid} && shift ;;
-        *) sed -n '2,7s/^# \{0,1\}//p' packaging/install.sh >&2 && exit 2 ;;
+        *) sed -n '2,8s/^# \{0,1\}//p' install.sh >&2 && exit 2 ;;
     esac
     shift
 done
@@ -22,33 +23,72 @@ if [ "$(readlink /usr/bin/watchword)" = /opt/watchword/.venv/bin/watchword ]; th
     echo "install.sh: this machine has the Debian package: upgrade it with apt install" >&2 && exit 1
 fi
 
-pip=/opt/watchword/.venv/bin/pip
-# On some systems, such as RHEL 9, python3 is too old, and a newer one is installed beside it.
-python=
-for candidate in ${PYTHON:-python3 $(seq -f python3.%g 11 20)}; do
-    if "$candidate" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then python=$candidate && break; fi
-done
-if [ -z "$python" ]; then
-    echo "install.sh: Watchword needs Python 3.11 or newer${PYTHON:+, which $PYTHON is not}." >&2
-    echo "Install it (RHEL 9: dnf install python3.12), or name it with PYTHON=PATH." >&2 && exit 1
-fi
-if ! "$python" -c 'import ensurepip, venv' 2>/dev/null; then
-    package=${python##*/}-venv
-    command -v apt-get >/dev/null || { echo "install.sh: first install venv and pip for $python" >&2 && exit 1; }
-    echo "installing $package"
-    apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -qq -y "$package" >/dev/null
-fi
+environment=/opt/watchword/.venv
 
-echo "installing the packages of requirements.txt into /opt/watchword, which takes a minute"
+# find_python VERSIONS CONDITION sets $python to the first one that meets the condition.
+# On some systems, such as RHEL 9, python3 is too old, and a newer one is installed beside it.
+find_python() {
+    for python in ${PYTHON:-python3 $(seq -f python3.%g 11 20)}; do
+        if "$python" -c "import os, sys; sys.exit(not $2)" 2>/dev/null; then return; fi
+    done
+    echo "install.sh: Watchword needs Python $1${PYTHON:+, which $PYTHON is not}." >&2
+    echo "Install it (RHEL 9: dnf install python3.12), or name it with PYTHON=PATH." >&2 && exit 1
+}
+
+# The present installation stays in place until the new one is complete, and has run.
+install_from_archive() {
+    find_python "$(ls environment/lib | sed -n '1s/python//p; $s/python/to /p' | xargs)" \
+        'os.path.isdir("environment/lib/python%d.%d" % sys.version_info[:2])'
+    echo "installing Watchword into /opt/watchword, which takes a minute"
+    rm -rf $environment.new $environment.old
+    trap 'rm -rf $environment.new' EXIT
+    "$python" -m venv --without-pip $environment.new
+    rm $environment.new/bin/[aA]ctivate*
+    cp -R --preserve=links environment/bin environment/lib $environment.new
+    chmod -R go+rX $environment.new
+    if ! $environment.new/bin/python -Ic 'import cryptography.x509, grpc'; then
+        echo "install.sh: the libraries don't run here, so nothing was changed." >&2
+        echo "You need the archive for this processor ($(uname -m)), glibc 2.34 or newer, and libstdc++." >&2 && exit 1
+    fi
+    $environment.new/bin/compile-byte-code
+    [ ! -e $environment ] || mv $environment $environment.old
+    mv $environment.new $environment
+    rm -rf $environment.old
+}
+
+pip_install() {
+    $environment/bin/pip --quiet --disable-pip-version-check install "$@"
+}
+
+install_from_source() (
+    cd ..
+    find_python "3.11 or newer" 'sys.version_info >= (3, 11)'
+    if ! "$python" -c 'import ensurepip, venv' 2>/dev/null; then
+        package=${python##*/}-venv
+        command -v apt-get >/dev/null || { echo "install.sh: first install venv and pip for $python" >&2 && exit 1; }
+        echo "installing $package"
+        apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -qq -y "$package" >/dev/null
+    fi
+    echo "installing the packages of requirements.txt into /opt/watchword, which takes a minute"
+    # After an upgrade of the system's Python, the environment must be made anew, and so must one of a Python that is too old.
+    $environment/bin/pip --version 2>/dev/null | grep -Eq 'python 3\.(1[1-9]|[2-9][0-9])' ||
+        "$python" -m venv $environment --clear
+    # The pinned setuptools builds Watchword, and the two libraries that have no wheels.
+    for names in setuptools 'http-ece|pysyncobj'; do
+        sed -En "/^($names)==/,/# via/p" requirements-dev.txt >$environment/pins.txt
+        pip_install --require-hashes --no-deps --no-build-isolation --use-pep517 -r $environment/pins.txt
+    done
+    rm $environment/pins.txt
+    pip_install --require-hashes -r requirements.txt
+    echo "installing Watchword"
+    pip_install --no-deps --no-build-isolation --force-reinstall .
+    for code in $environment/lib/python3*/site-packages/watchword_server; do
+        [ ! -d "$code" ] || echo watchword_server >"$code.pth" # for units that run `python -m tools.NAME`
+    done
+)
+
+if [ -d environment ]; then install_from_archive; else install_from_source; fi
 install -d -m 0755 /opt/watchword/units /usr/local/bin /etc/systemd/system
-# After an upgrade of the system's Python, the environment must be made anew, and so must one of a Python that is too old.
-"$pip" --version 2>/dev/null | grep -Eq 'python 3\.(1[1-9]|[2-9][0-9])' || "$python" -m venv /opt/watchword/.venv --clear
-"$pip" --quiet --disable-pip-version-check install --require-hashes -r requirements.txt
-echo "installing Watchword"
-"$pip" --quiet --disable-pip-version-check install --no-deps --force-reinstall .
-for code in /opt/watchword/.venv/lib/python3*/site-packages/watchword_server; do
-    [ ! -d "$code" ] || echo watchword_server >"$code.pth" # for units that run `python -m tools.NAME`
-done
 chmod -R go+rX /opt/watchword # an earlier release installed with root's umask
 ln -sfn /opt/watchword/.venv/bin/watchword /usr/local/bin/watchword
 
@@ -57,17 +97,17 @@ id watchword >/dev/null 2>&1 ||
 install -d -m 0700 -o watchword -g watchword /var/lib/watchword
 install -d -m 0711 /etc/watchword
 install -d -m 0755 /etc/needrestart/conf.d
-[ -e /etc/needrestart/conf.d/watchword.conf ] || cp packaging/watchword.needrestart /etc/needrestart/conf.d/watchword.conf
+[ -e /etc/needrestart/conf.d/watchword.conf ] || cp watchword.needrestart /etc/needrestart/conf.d/watchword.conf
 renews=no
 [ -e /etc/systemd/system/watchword-renew.timer ] || renews=yes
-for unit in packaging/*.service packaging/*.timer; do
-    installed=/etc/systemd/system/$(basename "$unit")
+for unit in *.service *.timer; do
+    installed=/etc/systemd/system/$unit
     # As the last release had it. Units that the operator has changed since are kept.
-    original=/opt/watchword/units/$(basename "$unit")
+    original=/opt/watchword/units/$unit
     if [ ! -e "$installed" ] || cmp -s "$original" "$installed"; then
         cp "$unit" "$installed"
     elif ! cmp -s "$unit" "$installed"; then
-        echo "$installed differs from $unit: if you did not change it, copy the new one"
+        echo "$installed differs from $PWD/$unit: if you did not change it, copy the new one"
     fi
     cp "$unit" "$original"
 done

@@ -1,9 +1,10 @@
-# Attaches the packages, the wheels and the image to the release of a tag. The builds need a privileged container.
+# Attaches the downloads to a draft release of a tag. Started by hand, it only builds them.
 name: Release
 
 on:
   push:
     tags: ["*"]
+  workflow_dispatch:
 
 permissions:
   contents: write
@@ -15,18 +16,19 @@ jobs:
     container:
       image: debian:12
       options: --privileged --init
-      # The builds stack overlay mounts, which can't lie on the container's own file system.
-      volumes: [/tmp, /var/tmp, /var/cache, /var/lib/containers]
-    env:
-      # Without this variable of the repository, Debian with Python 3.12 stands in for Ubuntu.
-      WATCHWORD_UBUNTU_MIRROR: ${{ vars.UBUNTU_MIRROR }}
+      # buildah needs privileges, and stacks overlay mounts, which can't lie on the container's own file system.
+      volumes: [/var/tmp, /var/lib/containers]
     steps:
-      - run: apt-get update && apt-get install -y build-essential bzip2 ca-certificates gh git procps python3-venv
+      - run: apt-get update && apt-get install -y buildah ca-certificates gh git make python3-venv
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v3
-      - run: make deb image wheels checksums
-      - run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --notes "See CHANGELOG.md." dist/*
+      - if: github.event_name == 'push'
+        run: grep -Fx "__version__ = \"${GITHUB_REF_NAME#v}\"" watchword/version.py
+      - run: make audit
+      - run: make deb archive ARGS="--arch arm64"
+      - run: make deb archive image wheels checksums
+      - if: github.event_name == 'push'
+        run: gh release create "$GITHUB_REF_NAME" --draft --repo "$GITHUB_REPOSITORY" --notes "See CHANGELOG.md." dist/*
         env:
           GH_TOKEN: ${{ github.token }}

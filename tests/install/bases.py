@@ -3,7 +3,7 @@
 Each is built once, as root, and kept in the folder that WATCHWORD_BASES names (default: /var/cache/watchword-tests).
 A layer's name contains a hash of its script, so a changed script builds a new one. The folder can be deleted whenever
 no machine runs. Building is the only step that uses the host's network. WATCHWORD_MIRROR names a Debian mirror,
-and WATCHWORD_UBUNTU_MIRROR one for Ubuntu. Without the latter, Debian 12 with Python 3.12 stands in for Ubuntu.
+and WATCHWORD_UBUNTU_MIRROR one for Ubuntu. Without the latter, Debian with Ubuntu's version of Python stands in.
 """
 
 import fcntl
@@ -21,15 +21,17 @@ from tests.support.debian_packages import program
 Base = tuple[Path, ...]
 
 ROOT = Path(__file__).resolve().parents[2]
-UBUNTU, UBUNTU_MIRROR = 24, os.environ.get("WATCHWORD_UBUNTU_MIRROR")
-SUITES = {12: "bookworm", 13: "trixie", UBUNTU: "noble"}
+UBUNTU_MIRROR = os.environ.get("WATCHWORD_UBUNTU_MIRROR")
+SUITES = {12: "bookworm", 13: "trixie", 24: "noble", 26: "resolute"}
+# For each release of Ubuntu, the release of Debian and the version of Python that stand in for it.
+UBUNTU = {24: (12, "3.12"), 26: (13, "3.14")}
 MINIMAL = "systemd,systemd-sysv,dbus,iproute2,procps,ca-certificates,openssl,python3"
 # What the package depends on, beyond the minimal system. Machines reach no mirror.
 DEPENDENCIES = {
     12: "haproxy keepalived nftables libtss2-esys-3.0.2-0 libtss2-rc0 libtss2-tcti-device0",
     13: "haproxy keepalived nftables libtss2-esys-3.0.2-0t64 libtss2-rc0t64 libtss2-tcti-device0t64",
 }
-DEPENDENCIES[UBUNTU] = DEPENDENCIES[13]
+DEPENDENCIES |= dict.fromkeys(UBUNTU, DEPENDENCIES[13])
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin"
 BUILD_S = 1800
 
@@ -55,17 +57,12 @@ packages() {
     rm -rf /usr/sbin/policy-rc.d /var/cache/apt/archives/*.deb /var/cache/apt/*.bin /var/lib/apt/lists/*_*
 }
 """
-# Makes Debian 12 stand in for Ubuntu 24.04: the Python in /usr/local/python becomes the system's.
-AS_UBUNTU = """
-dpkg --purge --force-depends python3 python3-minimal libpython3-stdlib
-mkdir -p /run/python3/usr/bin && ln -s /usr/local/python/bin/python3.12 /run/python3/usr/bin/python3
-for name in python3 python3-venv; do
-    mkdir -p /run/$name/DEBIAN
-    printf 'Package: %s\\nVersion: 3.12.3\\nArchitecture: all\\nMaintainer: none\\nDescription: stand-in\\n' $name \\
-        >/run/$name/DEBIAN/control
-    dpkg-deb --build /run/$name && dpkg --install /run/$name.deb
-done
-sed -i 's/^ID=.*/ID=ubuntu/; s/^VERSION_ID=.*/VERSION_ID=24.04/' /usr/lib/os-release
+# Builds python3.deb, which makes version $python in /usr/local/python the system's Python.
+PYTHON_PACKAGE = """
+mkdir -p python3/usr/bin python3/DEBIAN && ln -s /usr/local/python/bin/python$python python3/usr/bin/python3
+printf '%s\\n' 'Package: python3' "Version: $python" 'Architecture: all' 'Replaces: python3-minimal' \\
+    'Maintainer: none' 'Description: stand-in' >python3/DEBIAN/control
+dpkg-deb --build python3
 """
 
 
@@ -112,8 +109,8 @@ def debian(release: int) -> Base:
 
     def build(folder: Path) -> None:
         debootstrap, mirror = program("debootstrap", "debootstrap"), os.environ.get("WATCHWORD_MIRROR", "").split()
-        options = ["--variant=minbase", f"--include={MINIMAL}"]
-        if release == UBUNTU:  # its releases share one script, which an older debootstrap has under no newer name
+        options = ["--force-check-gpg", "--variant=minbase", f"--include={MINIMAL}"]
+        if release in UBUNTU:  # its releases share one script, which an older debootstrap has under no newer name
             options.append("--components=main,universe")
             mirror = [UBUNTU_MIRROR, "/usr/share/debootstrap/scripts/gutsy"]
         call(debootstrap, *options, SUITES[release], folder, *mirror)
@@ -152,17 +149,25 @@ def layer(name: str, base: Base, script: str, files: Mapping[str, bytes] | None 
     return (kept(f"{name}-{digest}", build), *base)
 
 
-def ubuntu_stand_in() -> Base:
-    def build(folder: Path) -> None:
-        assert shutil.which("micromamba"), "install micromamba for Python 3.12, or set WATCHWORD_UBUNTU_MIRROR"
-        place = ("--prefix", folder / "usr/local/python", "--relocate-prefix", "/usr/local/python", "--always-copy")
-        call("micromamba", "create", "--yes", *place, "--channel", "conda-forge", "python=3.12")
+def with_python(version: str, base: Base) -> Base:
+    """A base that also has this version of Python, in /usr/local/python."""
 
-    return layer("as-ubuntu", (kept("python3.12", build), *server(12)), AS_UBUNTU)
+    def build(folder: Path) -> None:
+        assert shutil.which("micromamba"), f"install micromamba for Python {version}"
+        place = ("--prefix", folder / "usr/local/python", "--relocate-prefix", "/usr/local/python", "--always-copy")
+        call("micromamba", "create", "--yes", *place, "--channel", "conda-forge", f"python={version}")
+
+    return (kept(f"python{version}", build), *base)
 
 
 def server(release: int = 12) -> Base:
     """A machine on which the package can be installed."""
-    if release == UBUNTU and not UBUNTU_MIRROR:
-        return ubuntu_stand_in()
+    if release in UBUNTU and not UBUNTU_MIRROR:
+        stand_in, python = UBUNTU[release]
+        script = f"cd /run; python={python}; {PYTHON_PACKAGE} dpkg --install python3.deb"
+        return layer(f"as-ubuntu{release}", with_python(python, server(stand_in)), script)
     return layer(f"server{release}", debian(release), f"packages {DEPENDENCIES[release]}")
+
+
+def with_pip() -> Base:
+    return layer("pip12", server(), "packages python3-venv")

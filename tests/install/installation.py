@@ -72,13 +72,13 @@ class Site:
     def install_new_machines(
         self, release: int, package: Path | None = None, count: int = 3, base: bases.Base | None = None
     ) -> None:
-        base, package = base or bases.server(release), package or packages.built(release)
+        base, package = base or bases.server(release), package or packages.built()
         self.machines = [domain.member(self.lab, f"vpn-{number}", number, base) for number in range(1, count + 1)]
         for machine in self.machines:
             self.install_on(machine, package)
 
     def install_on(self, machine: Machine, package: Path) -> Machine:
-        install = from_manual("install.md", "install").replace("watchword_VERSION_debian12_amd64.deb", package.name)
+        install = from_manual("install.md", "install").replace("watchword_VERSION_amd64.deb", package.name)
         (self.lab.share / "backups").mkdir(exist_ok=True)
         machine.run("mkdir /mnt/backups; echo '/share/backups /mnt/backups none bind' >> /etc/fstab; mount -a")
         shutil.copy(package, machine.path("/root"))

@@ -213,11 +213,13 @@ class Machine:
         """Installs packages with apt, and returns what it printed."""
         for package in packages:
             shutil.copyfile(package, self.path(f"/var/tmp/{package.name}"))
-        return self.run("apt-get install -y " + " ".join(f"/var/tmp/{each.name}" for each in packages) + " 2>&1")
+        files = " ".join(f"/var/tmp/{each.name}" for each in packages)
+        return self.run(f"apt-get install -y --allow-downgrades {files} 2>&1")
 
     def update_source(self, checkout: Path = ROOT) -> None:
         """Replaces the installed code and units with those of a checkout."""
-        (code,) = self.path("/opt/watchword/.venv/lib").glob("python3*/site-packages/watchword_server")
+        find = "/opt/watchword/.venv/bin/python -c 'import watchword_server as code; print(code.__path__[0])'"
+        code = self.path(self.run(find).strip())
         patterns = tomllib.loads((checkout / "pyproject.toml").read_text())["tool"]["setuptools"]["package-data"]
         sources = {file for pattern in patterns["watchword_server"] for file in checkout.glob(pattern)}
         places = {file: code / file.relative_to(checkout) for file in sources if "__pycache__" not in file.parts}

@@ -21,17 +21,17 @@ COMMITS = {
 }
 
 
-def released_package(version: str) -> Path:
+def released_package(version: str, debian: int = 12) -> Path:
     """The package as that release's own `make deb` builds it."""
 
     def build(folder: Path) -> None:
         with tempfile.TemporaryDirectory() as source:
             bases.call("git", "-C", bases.ROOT, "archive", "--output", f"{source}/.tar", COMMITS[version])
             bases.call("tar", "-C", source, "-xf", f"{source}/.tar")
-            command = (sys.executable, "-m", "tests.install.packages", "--release", "12", "--fast", "--out", folder)
+            command = (sys.executable, "-m", "tests.install.packages", f"--release={debian}", "--fast", "--out", folder)
             bases.call("env", "--chdir", source, *command)
 
-    return next(bases.kept(f"package-{version}", build).glob(f"watchword_{version}_*.deb"))
+    return next(bases.kept(f"package-{version}-debian{debian}", build).glob(f"watchword_{version}_*.deb"))
 
 
 def released_site(

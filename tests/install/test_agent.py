@@ -64,7 +64,7 @@ def machine(lab: Lab, request: pytest.FixtureRequest) -> Iterator[Machine]:
     base = bases.layer(f"offsite{request.param}", bases.server(request.param), "packages rclone openssh-server")
     machine = lab.new(f"debian{request.param}", request.param, base)
     machine.start()
-    machine.install(packages.built(request.param))
+    machine.install(packages.built())
     machine.write("/srv/answers.toml", ANSWERS.format(host=machine.host))
     machine.write("/srv/get.py", GET)
     machine.run("watchword setup --answers /srv/answers.toml; echo password | watchword secret set directory")

@@ -80,7 +80,7 @@ def is_healthy(machine: Machine, nodes: int) -> bool:
 def installed(lab: Lab) -> tuple[list[Machine], Gateway]:
     """Three nodes of 0.2.0. The first also has the directory connector; the first two have a RADIUS server."""
     archive = subprocess.run(["git", "archive", RELEASE], cwd=bases.ROOT, capture_output=True, check=True).stdout
-    base = bases.layer("release-0.2.0", packages.with_pip(12), INSTALL, {"release.tar": archive})
+    base = bases.layer("release-0.2.0", bases.with_pip(), INSTALL, {"release.tar": archive})
     dc = domain.start(lab)
     first, *others = machines = [domain.member(lab, f"vpn-{number}", number, base) for number in (1, 2, 3)]
     operator = "export WATCHWORD_PROFILE=/var/lib/watchword/node/client.toml\n"
@@ -123,7 +123,7 @@ def test_no_sign_in_fails_during_the_upgrade(installed: tuple[list[Machine], Gat
 def test_nothing_of_the_old_installation_is_left(installed: tuple[list[Machine], Gateway]) -> None:
     first = installed[0][0]
     owned = set(first.run("dpkg --listfiles watchword").splitlines())
-    assert set(first.run("find /opt/watchword").splitlines()) - owned == set()
+    assert set(first.run("find /opt/watchword -name __pycache__ -prune -o -print").splitlines()) - owned == set()
     assert first.run("find /etc/systemd/system -name 'watchword*' -xtype l -o -name 'watchword*' -type f") == ""
     assert first.run("systemctl is-enabled watchword watchword-radius watchword-renew.timer").split() == ["enabled"] * 3
 

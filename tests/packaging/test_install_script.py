@@ -33,6 +33,7 @@ class Machine:
         text = (ROOT / "packaging" / "install.sh").read_text()
         self._script = release / "install.sh"
         self._script.write_text(re.sub(r"(?<![\w.$}])/(?=(opt|usr|var|etc|run)/)", f"{self.root}/", text))
+        (release.parent / "requirements-dev.txt").symlink_to(ROOT / "requirements-dev.txt")
         self.unit = release / "watchword.service"
         self.unit.write_text("[Service]\n")
         (release / "watchword.needrestart").write_text("# no restarts\n")

@@ -1,0 +1,40 @@
+"""The parts of packaging/builder that need no downloads. tests/install tries what it builds."""
+
+import runpy
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.support.packaging.environments import ROOT
+
+merge = runpy.run_path(str(ROOT / "packaging/builder/tree.py"))["merge"]
+
+
+def make_trees(root: Path, files: dict[str, str]) -> dict[str, Path]:
+    """`{}` in a name or a text stands for the version of Python."""
+    folders = {python: root / python for python in ("3.11", "3.14")}
+    for python, folder in folders.items():
+        for name, text in files.items():
+            (folder / name).parent.mkdir(parents=True, exist_ok=True)
+            (folder / name.format(python)).write_text(text.format(python))
+    return folders
+
+
+def test_equal_files_are_stored_once(tmp_path: Path) -> None:
+    merge(make_trees(tmp_path, {"a/code.py": "pass", "a/fast.{}.so": "{}", "a-1.dist-info/WHEEL": "{}"}))
+    assert (tmp_path / "3.14/a/code.py").samefile(tmp_path / "3.11/a/code.py")
+    assert {(tmp_path / "3.14" / each).read_text() for each in ("a/fast.3.14.so", "a-1.dist-info/WHEEL")} == {"3.14"}
+
+
+def test_a_conflict_fails_the_build(tmp_path: Path) -> None:
+    with pytest.raises(SystemExit, match=r"a/code\.py differs between Python 3\.11 and 3\.14"):
+        merge(make_trees(tmp_path, {"a/code.py": "{}"}))
+
+
+@pytest.mark.parametrize("options", ["--here", "--release 12 --release 24"])
+def test_earlier_options_are_accepted_and_a_missing_program_is_named(options: str) -> None:
+    command = [sys.executable, ROOT / "packaging/builder", "deb", *options.split()]
+    done = subprocess.run(command, env={"PATH": "/nowhere"}, capture_output=True, text=True, check=False)
+    assert done.stderr.endswith("apt install dpkg\n")
