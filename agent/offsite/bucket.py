@@ -11,7 +11,7 @@ from datetime import datetime
 from functools import partial
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, BinaryIO, Final, TypeVar
 from urllib.parse import urlsplit
 
 from botocore.config import Config
@@ -32,7 +32,7 @@ from watchword.pem_files import pem_of
 PAGES_MAX: Final = 50_000  # of 1,000 files; three busy machines fill about 520 in a month
 _ATTEMPTS_MIN: Final = 3  # one timeout alone can use up the patience
 T = TypeVar("T")
-_CHUNK_BYTES: Final = 1 << 20
+_CHUNK_BYTES: Final = 1 << 16  # an interruption loses the incomplete chunk
 
 
 class _NotOffered(StoreFailed):
@@ -104,17 +104,25 @@ class Bucket:
         return Stored(name, listed["Size"], int(listed["LastModified"].timestamp()), version)
 
     def download(self, stored: Stored, path: Path) -> None:
-        """Download a file, and set its modification time to when it was stored."""
-        self._request(partial(self._download, stored, path))
-
-    def _request(self, call: Callable[[], T]) -> T:
-        return self._patience.repeat(_failures()(call), _ATTEMPTS_MIN)
-
-    def _download(self, stored: Stored, path: Path) -> None:
+        """Download a file, resuming after interruptions, and set its modification time to when it was stored."""
         version = {"VersionId": stored.version} if stored.version else {}
-        answer = self._client.get_object(Bucket=self._name, Key=self._folder + stored.name, **version)
         path.unlink(missing_ok=True)
-        with closing(answer["Body"]) as body, path.open("xb") as file:
+        with path.open("xb") as file:
+            self._request(partial(self._download_rest, stored, version, file), file.tell)
+
+    def _request(self, call: Callable[[], T], progress: Callable[[], int] = lambda: 0) -> T:
+        return self._patience.repeat(_failures()(call), _ATTEMPTS_MIN, progress)
+
+    def _download_rest(self, stored: Stored, version: dict[str, str], file: BinaryIO) -> None:
+        """Adds the file's ETag to `version`, so that the next attempt can't continue with other contents."""
+        rest = {"Range": f"bytes={file.tell()}-"} if 0 < file.tell() < stored.size else {}
+        answer = self._client.get_object(Bucket=self._name, Key=self._folder + stored.name, **version, **rest)
+        if answer.get("ETag", "").startswith('"'):  # a proxy's weak ETag never matches
+            version["IfMatch"] = answer["ETag"]
+        if not (rest and answer.get("ContentRange")):  # a server may ignore the range
+            file.seek(0)
+            file.truncate()
+        with closing(answer["Body"]) as body:
             for chunk in body.iter_chunks(_CHUNK_BYTES):
                 file.write(chunk)
                 if file.tell() > stored.size:
@@ -177,6 +185,7 @@ def _failures() -> Iterator[None]:
         is_refusal = status < 500 and status not in {HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS}
         answer = RetryContext(1, parsed_response=error.response)  # S3 sends RequestTimeout with the status 400
         is_brief = TransientRetryableChecker().is_retryable(answer) or ThrottledRetryableChecker().is_retryable(answer)
+        is_brief |= error.response.get("Error", {}).get("Code") == "404"  # from a proxy whose backend is restarting
         raise StoreFailed(str(error), is_lasting=is_refusal and not is_brief) from error
     except (BotoCoreError, HTTPError) as error:
         raise StoreFailed(str(error)) from error

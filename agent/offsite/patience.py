@@ -22,13 +22,16 @@ class Patience:
     on_wait: Callable[[], None] = lambda: None
     ended: Event = field(default_factory=Event)
 
-    def repeat(self, request: Callable[[], T], attempts_min: int = 1) -> T:
-        deadline, pause_s, attempts = None, PAUSE_S_MIN, 0
+    def repeat(self, request: Callable[[], T], attempts_min: int = 1, progress: Callable[[], int] = lambda: 0) -> T:
+        """A failure counts as the first one again if `progress` is higher than at any failure before it."""
+        deadline, pause_s, attempts, furthest = None, PAUSE_S_MIN, 0, 0
         while True:
             attempts += 1
             try:
                 return request()
             except StoreFailed as error:
+                if progress() > furthest:
+                    deadline, pause_s, attempts, furthest = None, PAUSE_S_MIN, 1, progress()
                 deadline = deadline or time.monotonic() + self.seconds
                 if error.is_lasting or (attempts >= attempts_min and time.monotonic() >= deadline):
                     raise

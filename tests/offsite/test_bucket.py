@@ -61,8 +61,25 @@ def test_a_broken_transfer_is_repeated_and_never_skipped(bucket, node, store, tm
     bucket.broken_transfers, store.patience.seconds = 2, 60
     assert fetch(store, tmp_path)[0] == node.contents()
     bucket.broken_transfers, store.patience.seconds = 99, 0.2
+    bucket.obeys_ranges = False
     with pytest.raises(StoreFailed):
         fetch(store, tmp_path)
+
+
+@pytest.mark.parametrize(("obeys_ranges", "interruptions"), [(True, 99), (False, 2)])
+def test_a_download_survives_interruptions(bucket, store, tmp_path, obeys_ranges, interruptions):
+    bucket.contents["large"], stored = os.urandom(600_000), Stored("large", 600_000, 0)
+    bucket.obeys_ranges, bucket.broken_transfers, bucket.breaks_after_bytes = obeys_ranges, interruptions, 100_000
+    store.patience.seconds = 0  # each part takes longer than the patience lasts
+    store.get([stored], tmp_path)
+    assert (tmp_path / stored.local_name).read_bytes() == bucket.contents["large"]
+
+
+def test_a_download_does_not_continue_with_other_contents(bucket, store, tmp_path):
+    bucket.broken_transfers, bucket.refusal = 1, lambda _: bucket.contents.update(large=os.urandom(100_000))
+    with pytest.raises(StoreFailed) as raised:
+        store.get([Stored("large", 100_000, 0)], tmp_path)
+    assert "PreconditionFailed" in raised.value.explained()
 
 
 def test_the_configuration_of_other_tools_is_ignored(bucket, node, store, tmp_path, monkeypatch):
@@ -104,7 +121,7 @@ def test_a_restore_outlasts_an_outage(bucket, node, store, tmp_path, request_par
     assert times[-1] >= times[0] + away_s
 
 
-@pytest.mark.parametrize("answer", [(400, "RequestTimeout"), (400, "Throttling"), (504, "GatewayTimeout")])
+@pytest.mark.parametrize("answer", [(400, "RequestTimeout"), (400, "Throttling"), (504, "GatewayTimeout"), (404, None)])
 def test_a_brief_failure_gets_three_attempts_however_long_they_take(bucket, node, store, tmp_path, answer):
     answers, store.patience.seconds = [answer, answer], 0
     bucket.refusal = lambda _: answers and answers.pop()

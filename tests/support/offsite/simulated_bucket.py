@@ -17,6 +17,8 @@ class SimulatedBucket(ThreadingHTTPServer):
     gives_version_markers = True  # Google Cloud Storage gives none
     obeys_markers = True
     broken_transfers = 0
+    breaks_after_bytes = -1
+    obeys_ranges = True
     has_generations = False  # Google Cloud Storage has these in place of version IDs
     request_queue_size = 64
 
@@ -71,18 +73,29 @@ class _Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         bucket, url = self.server, urlsplit(self.path)
         if refusal := bucket.refusal(self.path):
-            self.answer(refusal[0], f"<Error><Code>{refusal[1]}</Code></Error>".encode())
+            self.answer(
+                refusal[0],
+                f"<Error><Code>{refusal[1]}</Code></Error>".encode() if refusal[1] else b"404 page not found",
+            )
             return
         bucket.signers.add(self.headers["Authorization"].partition("Credential=")[2].partition("/")[0])
         name = url.path[len("/bucket/") :]
         body = bucket.contents[name] if name else bucket.page(dict(parse_qsl(url.query, keep_blank_values=True)))
-        self.send_response(200)
+        tag, start = f'"{hash(body):x}"', int(self.headers.get("Range", "bytes=0-")[6:-1]) * bucket.obeys_ranges
+        if self.headers.get("If-Match", tag) != tag:
+            self.answer(412, b"<Error><Code>PreconditionFailed</Code></Error>")
+            return
+        self.send_response(206 if start else 200)
+        self.send_header("ETag", tag)
+        if start:
+            self.send_header("Content-Range", f"bytes {start}-{len(body) - 1}/{len(body)}")
+            body = body[start:]
         self.send_header("Content-Length", str(len(body)))
         self.send_header("Last-Modified", "Thu, 01 Jan 2026 00:00:00 GMT")
         self.end_headers()
         if name and bucket.broken_transfers:
             bucket.broken_transfers -= 1
-            body = body[:-1]
+            body = body[: bucket.breaks_after_bytes]
         self.wfile.write(body)
 
     def log_message(self, *_):
