@@ -13,6 +13,8 @@ from tools.output import Output
 from tools.progress import INTERVAL_S, Progress
 
 STALLED_S: Final = 900.0  # longer than the restart of a file server
+WORKING_SHARE: Final = 0.001  # of a processor; a thread that waits for an NFS server uses far less, but not nothing
+_progressed: Final = threading.Event()
 
 
 @contextmanager
@@ -35,17 +37,22 @@ def showing_node_progress(directory: Path) -> Iterator[None]:
 
 @contextmanager
 def exiting_if_stalled(output: Output, exit_code: int = 1) -> Iterator[None]:
-    """End the process if this thread uses no processor time for STALLED_S. It must not wait for a person meanwhile.
+    """End the process if this thread makes no progress for STALLED_S. It must not wait for a person meanwhile.
 
+    Progress is any byte that it reads from or writes to a file, a second or so of computing, or `note_progress`.
     A read from a share that hangs can't be interrupted in any other way.
     """
-    clock = time.pthread_getcpuclockid(threading.get_ident())
-    used_s, stalled_s = 0.0, 0.0
+    clock, thread_id = time.pthread_getcpuclockid(threading.get_ident()), threading.get_native_id()
+    last_used_s, last_bytes, stalled_s = time.clock_gettime(clock), _transferred_bytes(thread_id), 0.0
 
     def check() -> None:
-        nonlocal used_s, stalled_s
-        before_s, used_s = used_s, time.clock_gettime(clock)
-        stalled_s = stalled_s + INTERVAL_S if used_s == before_s else 0.0  # a suspended process doesn't count
+        nonlocal last_used_s, last_bytes, stalled_s
+        used_s, transferred = time.clock_gettime(clock), _transferred_bytes(thread_id)
+        idle_s = 0.0 if transferred is None else WORKING_SHARE * STALLED_S  # if in doubt, slow work goes on
+        stalled_s += INTERVAL_S  # a suspended process doesn't count
+        if transferred != last_bytes or used_s - last_used_s > idle_s or _progressed.is_set():
+            _progressed.clear()
+            last_used_s, last_bytes, stalled_s = used_s, transferred, 0.0
         if stalled_s >= STALLED_S:
             message = f"nothing was read or written for {STALLED_S / 60:.0f} minutes"
             advice = "check the disk or the share, and try again"
@@ -55,6 +62,20 @@ def exiting_if_stalled(output: Output, exit_code: int = 1) -> Iterator[None]:
 
     with _repeating(check):
         yield
+
+
+def note_progress() -> None:
+    """Tell `exiting_if_stalled` that a wait for something other than a file is going as expected. Any thread may."""
+    _progressed.set()
+
+
+def _transferred_bytes(thread_id: int) -> int | None:
+    """The bytes that a thread has read and written; None if the kernel doesn't say."""
+    try:
+        counts = dict(line.split(":") for line in Path(f"/proc/self/task/{thread_id}/io").read_text().splitlines())
+        return int(counts["rchar"]) + int(counts["wchar"])
+    except (OSError, KeyError, ValueError):
+        return None
 
 
 @contextmanager

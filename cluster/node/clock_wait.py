@@ -65,7 +65,12 @@ def plan_wait_for_slow_clock(wall_ms: int, valid_from_ms: int, stamp_ms: int) ->
 
 
 def wait_for_clock(
-    opened: OpenedNode, tls: TlsFiles, manager: ServiceManager, log: FilteringBoundLogger, say: Callable[[str], None]
+    opened: OpenedNode,
+    tls: TlsFiles,
+    manager: ServiceManager,
+    log: FilteringBoundLogger,
+    say: Callable[[str], None],
+    on_wait: Callable[[], None],
 ) -> None:
     """Return when the node may start. `say` gets each new reason. SIGTERM and SIGINT end the process meanwhile."""
     others = [each.client_address for key, each in opened.members.items() if key != opened.member_id]
@@ -96,6 +101,7 @@ def wait_for_clock(
             say(wait.text)
         logged = wait.cause
         manager.wait(wait.text)
+        on_wait()
         time.sleep(CHECK_S)
     for number, handler in handlers.items():
         signal.signal(number, handler)

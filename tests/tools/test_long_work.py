@@ -98,16 +98,28 @@ STALLING = """
 import os, time
 from tools import long_work
 from tools.output import Output
-long_work.STALLED_S = 1.0
-with long_work.exiting_if_stalled(Output(as_json=True), 4):
-    for _ in range(150):
-        time.sleep(0.01)
+long_work.STALLED_S, long_work.WORKING_SHARE = 1.0, 0.01
+with long_work.exiting_if_stalled(Output(as_json=True), 4), open("/dev/zero", "rb", buffering=0) as file:
+    for _ in range(6):
+        time.sleep(0.3)
+        {work}
     print("slow work went on", flush=True)
-    os.read(os.pipe()[0], 1)
+    {hang}
 """
+LIKE_NFS = "while True: time.sleep(0.2)"  # Linux repeats the request in the waiting thread
 
 
-def test_a_read_that_hangs_ends_the_command_but_slow_work_does_not():
-    done = subprocess.run([sys.executable, "-c", STALLING], capture_output=True, text=True, timeout=60, check=False)
+@pytest.mark.parametrize(
+    ("work", "hang"),
+    [
+        ("file.read(1)", LIKE_NFS),
+        ("long_work.note_progress()", LIKE_NFS),
+        ("sum(range(3_000_000))", "os.read(os.pipe()[0], 1)"),
+    ],
+    ids=["reading", "waiting", "computing"],
+)
+def test_a_read_that_hangs_ends_the_command_but_slow_work_does_not(work, hang):
+    program = STALLING.format(work=work, hang=hang)
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=60, check=False)
     assert (done.returncode, done.stdout) == (4, "slow work went on\n")
     assert json.loads(done.stderr)["error"] == "STORAGE_FAILED"

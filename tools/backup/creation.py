@@ -16,7 +16,7 @@ from datastore.recipients import OpeningKeys, load_recipient, recipient_text
 from datastore.wrapping import Opens
 from tools.backup.receiving import NotStored, Receiving, Target
 from tools.backup.verification import note_verification
-from tools.long_work import exiting_if_stalled
+from tools.long_work import exiting_if_stalled, note_progress
 from tools.output import ExitCode, Output
 from tools.progress import Progress
 from watchword.client import Client
@@ -163,6 +163,7 @@ async def _receive(
 ) -> dict[str, Any]:
     with Progress("backup") as progress:
         async for part in client.create_backup(recipients, needs_confirmation=True):
+            note_progress()
             receiving.take(part)
             if part.HasField("description"):
                 check_size(part.description.size_bytes)

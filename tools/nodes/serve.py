@@ -32,7 +32,7 @@ from cluster.node.signals import ignore_sighup, reopen_on_reload
 from cluster.node.startup import prepare
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
-from tools.long_work import exiting_if_stalled, showing_node_progress
+from tools.long_work import exiting_if_stalled, note_progress, showing_node_progress
 from tools.nodes.errors import print_node_error
 from tools.output import Output, shown_path
 from watchword.errors import one_line
@@ -66,7 +66,8 @@ def serve_command(
             log = make_logger(log_file or sys.stderr, threshold, node=configuration.options.name)
             take_standard_logs(log)
             manager = ServiceManager.of(os.environ, os.getpid())
-            wait = partial(wait_for_clock, manager=manager, log=log, say=_say if log_file else lambda _: None)
+            say = _say if log_file else lambda _: None
+            wait = partial(wait_for_clock, manager=manager, log=log, say=say, on_wait=note_progress)
             with exiting_if_stalled(output, EXIT_UNEXPECTED):  # with this code, systemd starts the node again
                 prepared = prepare(configuration, accept_clock=accept_clock, repair=repair, wait=wait)
             if is_alone:
