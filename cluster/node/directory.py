@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
+from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -50,8 +51,8 @@ class DirectoryLock:
     descriptor: int
 
     @classmethod
-    def take(cls, directory: Path) -> DirectoryLock:
-        """Lock the directory and write this process's id into its `pid` file.
+    def take(cls, directory: Path, before_writing: Callable[[], None] = lambda: None) -> DirectoryLock:
+        """Lock the directory, call `before_writing`, and write this process's id into its `pid` file.
 
         Raises:
             DirectoryError: another process holds the lock, or the directory is missing or not writable.
@@ -75,6 +76,7 @@ class DirectoryLock:
             if error.errno not in {errno.EAGAIN, errno.EACCES}:
                 raise DirectoryError(f"{path}: can't be locked ({error.strerror}); use a local file system") from error
             raise DirectoryError(f"{directory}: is in use by process {holder}; stop that one first") from error
+        before_writing()
         try:
             os.ftruncate(descriptor, 0)
             os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)

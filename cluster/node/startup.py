@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -12,8 +13,9 @@ from cluster.node.certificates.tls_files import TlsFiles, check_tls_files, load_
 from cluster.node.certificates.x509 import validity
 from cluster.node.clock import AHEAD_MAX_MS, NodeClock, check_lone_start
 from cluster.node.configuration.options import LoadedConfiguration
-from cluster.node.directory import DirectoryLock, check_writable
+from cluster.node.directory import EVENTS, DirectoryLock, check_writable
 from cluster.node.errors import CertificateError, ConfigurationError, DataRefusedError, NewerDataError
+from cluster.node.events.trail import remove_beyond_limit
 from cluster.node.key_ring import load_keks
 from cluster.node.progress import ProgressFile
 from cluster.node.recovery_advice import expired_certificate, older_copy
@@ -25,7 +27,7 @@ from cluster.raft.membership import Configuration
 from cluster.state.apply import State
 from cluster.state.core.names import is_loopback
 from cluster.state.members.trials import trial_of
-from datastore.errors import Damaged, ForeignFile, NotFound
+from datastore.errors import Damaged, DatastoreError, ForeignFile, NotFound
 from datastore.files import RealFiles
 from datastore.keys import KeyRing, new_data_key
 from watchword.lookups import lookups
@@ -56,11 +58,11 @@ def prepare(
     `wait` is called before the checks that depend on the clock.
 
     Raises:
-        NodeError, DatastoreError: says in one line what is wrong and what to do. Nothing else was changed.
+        NodeError, DatastoreError: says in one line what is wrong and what to do. The node's data is unchanged.
     """
     files, clock = RealFiles(), NodeClock()
     files.check_directory(str(configuration.directory))
-    lock = DirectoryLock.take(configuration.directory)
+    lock = DirectoryLock.take(configuration.directory, partial(_limit_trail, files, configuration))
     check_writable(configuration.directory)
     lookups.load(configuration.directory)
     if (advice := older_copy(configuration)) is not None:
@@ -96,6 +98,12 @@ def prepare(
         is_confirmed = clock.wall_ms() - validity(tls.chain_pem).from_ms <= AHEAD_MAX_MS
         check_lone_start(last_stamp_ms(opened), clock.wall_ms(), accepted=accept_clock or is_confirmed)
     return Prepared(configuration, lock, opened, tls, clock, repaired_from)
+
+
+def _limit_trail(files: RealFiles, configuration: LoadedConfiguration) -> None:
+    """Apply `keep_files` before anything is written, since the disk may be full."""
+    with suppress(DatastoreError):  # the trail is new, or opening it reports the error
+        remove_beyond_limit(files, str(configuration.directory / EVENTS), configuration.options.events.keep_files)
 
 
 def _is_alone(opened: OpenedNode) -> bool:

@@ -22,6 +22,7 @@ from tests.support.node.trails import (
     locked,
     open_trail,
     sign_in,
+    writer,
 )
 
 FILES = RealFiles()
@@ -172,6 +173,40 @@ def test_only_the_configured_number_of_files_is_kept(events: str) -> None:
     assert verify(paths).intact
     assert verify(paths, whole=True).intact, "the node itself has removed the older files"
     assert verify(paths).first_file == 4
+
+
+@pytest.mark.parametrize("has_unfinished_file", [False, True])
+def test_a_lower_limit_applies_at_the_start_and_the_trail_verifies(events: str, has_unfinished_file: bool) -> None:
+    paths = rotated(events, 5)
+    if has_unfinished_file:
+        FILES.create(f"{events}/{file_name(6)}").close()
+    for keep_files in (1, 0):
+        open_trail(FILES, events, limits=TrailLimits(keep_files=keep_files)).close()
+        assert files_of([Path(events)]) == paths[-1:]
+        assert verify(paths[-1:], whole=True).intact
+
+
+def test_a_lower_limit_applies_while_the_node_runs_and_hides_no_other_removal(events: str) -> None:
+    paths, limits = rotated(events, 5), TrailLimits()
+    running = writer(FILES, events, limits=limits)
+    limits.keep_files = 2
+    running.start()
+    assert running.close()
+    assert files_of([Path(events)]) == paths[-2:]
+    assert verify(paths[-2:], whole=True).intact
+    assert not verify(paths[-1:], whole=True).intact
+
+
+def test_a_lower_limit_is_not_noted_within_a_log_entry(events: str) -> None:
+    paths, trail = rotated(events, 3), open_trail(FILES, events)
+    trail.append(lines_of(9, NOW_MS, [sign_in(), locked()], PSEUDONYMS.of, PREFIX)[:1])
+    trail.close()
+    running = writer(FILES, events, limits=TrailLimits(keep_files=1))
+    running.applied(9, NOW_MS, [sign_in(), locked()])
+    running.start()
+    assert running.close()
+    assert events_in(FILES, events)[-2:] == [(9, 1), (9, 2)]
+    assert verify(paths[-1:], whole=True).intact
 
 
 def test_an_interrupted_removal_of_files_is_completed(events: str) -> None:

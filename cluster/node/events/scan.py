@@ -42,6 +42,7 @@ class Scan:
     lines: int = 0
     good_bytes: int = 0
     problem: str = ""
+    oldest: int = 1  # the number of the first file that the node has kept
 
     @property
     def torn(self) -> bool:
@@ -85,6 +86,7 @@ def scan(read_at: ReadAt, on_chain: Callable[[bytes], None] = lambda _chain: Non
             return found
         found.begin = found.begin or read.line
         found.last, found.chain = read.line, read.chain
+        found.oldest = max(found.oldest, read.line.oldest)
         on_chain(read.chain)
         found.lines += 1
         found.good_bytes = raw.end

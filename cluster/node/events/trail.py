@@ -11,11 +11,22 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final, Self
 
-from cluster.node.events.lines import CHAIN_START, FORMAT, WHOLE, Line, Note, Place, chained, place_of, timestamp
+from cluster.node.events.lines import (
+    CHAIN_START,
+    FORMAT,
+    LINE_BYTES_MAX,
+    WHOLE,
+    Line,
+    Note,
+    Place,
+    chained,
+    place_of,
+    timestamp,
+)
 from cluster.node.events.scan import Scan, scan
 from cluster.state.genesis import GENESIS_INDEX
 from datastore.errors import NotFound
-from datastore.files import File, Files
+from datastore.files import File, Files, read_file
 
 DIRECTORY: Final = "events"
 _NAME: Final = re.compile(r"events-([0-9]{8})\.jsonl")
@@ -47,6 +58,28 @@ class TrailLimits:
     file_bytes: int = 16 << 20
     file_age_ms: int = 24 * 3_600_000
     keep_files: int = 0
+
+
+def remove_beyond_limit(files: Files, directory: str, keep_files: int) -> list[int]:
+    """Remove the files that the limit doesn't keep, and return the numbers of the others. Works on a full disk.
+
+    A file without a complete first line doesn't count, because the trail continues in the one before it.
+    """
+    numbers = sorted(number for number in map(number_of, files.list(directory)) if number is not None)
+    if not keep_files:
+        return numbers
+    paths = {number: f"{directory}/{file_name(number)}" for number in numbers}
+    last = next((each for each in reversed(numbers) if b"\n" in read_file(files, paths[each], LINE_BYTES_MAX)), 0)
+    return _remove_below(files, directory, numbers, last - keep_files + 1)
+
+
+def _remove_below(files: Files, directory: str, numbers: Sequence[int], oldest: int) -> list[int]:
+    removed = [number for number in numbers if number < oldest]
+    for number in removed:
+        files.remove(f"{directory}/{file_name(number)}")
+    if removed:
+        files.sync_directory(directory)
+    return [number for number in numbers if number >= oldest]
 
 
 class Trail:
@@ -90,12 +123,12 @@ class Trail:
         """
         trail = cls(files, directory, owner, wall_ms, limits)
         files.make_directory(directory)
-        found = (number_of(name) for name in files.list(directory))
-        trail._numbers = sorted(number for number in found if number is not None)
+        trail._numbers = remove_beyond_limit(files, directory, limits.keep_files)
         try:
             trail._open_last(data_file_index)
             if trail.place.entry < data_file_index:
                 trail._append_gap(data_file_index)
+            trail.apply_limit()
         except BaseException:
             trail.close()
             raise
@@ -112,7 +145,7 @@ class Trail:
             self._replace_unfinished(data_file_index)
             return
         if found.begin is not None:
-            self._oldest = found.begin.oldest
+            self._oldest = found.oldest
             self._remove_below_oldest()
         if found.problem and not found.torn:
             self._after_damage(found, data_file_index)
@@ -185,6 +218,15 @@ class Trail:
         self.sync()
         self._begin("")
 
+    def apply_limit(self) -> None:
+        """Apply a lowered `keep_files`, and note it for `events verify`. Never between two events of one log entry."""
+        keep_files = self._limits.keep_files
+        if keep_files and self.number - keep_files >= self._oldest and self.place.number == WHOLE:
+            self._oldest = self.number - keep_files + 1
+            self._remove_below_oldest()
+            self.append([Line(self.place.entry, timestamp(self._wall_ms()), Note.POSITION, oldest=self._oldest)])
+            self.sync()
+
     def note_position(self, index: int) -> None:
         """Note that the trail includes all events up to `index`, even if the last entries had none."""
         if self.place < (index, WHOLE):
@@ -240,12 +282,7 @@ class Trail:
         self._remove_below_oldest()
 
     def _remove_below_oldest(self) -> None:
-        removed = [number for number in self._numbers if number < self._oldest]
-        for number in removed:
-            self._files.remove(self._path(number))
-        if removed:
-            self._files.sync_directory(self._directory)
-            self._numbers = [number for number in self._numbers if number >= self._oldest]
+        self._numbers = _remove_below(self._files, self._directory, self._numbers, self._oldest)
 
     def _path(self, number: int) -> str:
         return f"{self._directory}/{file_name(number)}"

@@ -75,8 +75,9 @@ def verify(paths: Sequence[Path], *, whole: bool = False, chains: Sequence[bytes
     begins = [found.begin for _, found in scans if found.begin is not None]
     first = min((begin.file for begin in begins), default=0)
     last = max((found.last.index for _, found in scans if found.last is not None), default=0)
-    if whole and begins and begins[-1].oldest < first:
-        missing = _numbers(begins[-1].oldest, first - 1)
+    oldest = next((found.oldest for _, found in reversed(scans) if found.begin is not None), first)
+    if whole and oldest < first:
+        missing = _numbers(oldest, first - 1)
         findings.insert(0, Finding(str(scans[0][0]), 0, f"{missing}, which the node kept"))
     for chain in sorted(unseen) if scans else ():
         what = f"no line up to its end has the chain value {chain.hex()}"

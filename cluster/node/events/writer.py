@@ -285,9 +285,11 @@ class EventWriter:
             self._durable_changed.notify_all()
 
     def _rotate(self) -> None:
-        """Begin a new file if the present one is old enough, even without new events."""
-        if self._trail is not None and self._cursor == 0 and self._trail.is_full():
-            self._trail.rotate()
+        """Apply the trail's limits, even without new events."""
+        if self._trail is not None and self._cursor == 0:
+            self._trail.apply_limit()
+            if self._trail.is_full():
+                self._trail.rotate()
 
     def _failed(self, error: DatastoreError) -> None:
         if self._trail is not None:
