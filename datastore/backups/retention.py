@@ -2,20 +2,21 @@
 
 `Reason` lists the rules in the order of docs/backup-reference.md. The first one that applies to a file decides.
 
-A file is deleted only because later backups are present, and never because another file is missing. No clock is read:
-ages are sums of limited gaps between backups, so that no single date can make a file old.
+A file is deleted only in favor of files that were checked. No clock is read: ages are sums of limited gaps between
+backups, so that no single date can make a file old. `cluster/node/backup/pruning.py` gathers the evidence.
 """
 
 from bisect import bisect_left
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import Enum
 from itertools import accumulate, pairwise, takewhile
+from math import inf
 from os.path import basename
 from typing import Final, NamedTuple
 
-from datastore.backups.listing import BackupFile, IncarnationFiles, reach
+from datastore.backups.listing import ArchiveFile, BackupFile, IncarnationFiles, reach
 from datastore.backups.names import parse_backup_name
 from datastore.backups.verification_record import Takeover
 
@@ -55,7 +56,8 @@ class Reason(Enum):
     NEWEST_OF_PERIOD = "it is the newest of its hour, day, week or month"
     BEGINNING = "the restorable period begins with it"
     IRREPLACEABLE = "it is the first after a gap or under new keys"
-    DOUBTFUL = "it is damaged or dated in the future, and has not expired"
+    AFTER_UNCHECKED = "the archive files before it could not be checked"
+    DOUBTFUL = "it is damaged, unchecked or dated in the future, and has not expired"
     CONTINUES = "it continues a backup that is kept"
     WITHOUT_BACKUP = "its backup may be brought back"
     SUPERSEDED = "other backups cover its period"
@@ -66,17 +68,21 @@ class Reason(Enum):
         return self in {Reason.SUPERSEDED, Reason.EXPIRED}
 
 
+_Rules = dict[Reason, set[str]]  # the paths of the files to which each rule applies
+
+
 @dataclass(frozen=True, slots=True)
 class Evidence:
     """What is known about one cluster's files, apart from their names and headers."""
 
     verified: str | None  # the path of the newest backup that has just been found intact
+    intact: Collection[str]  # the paths of the files that were authenticated, or match their recorded checksum
+    damaged: Collection[str] = ()  # any other file is unchecked
     takeovers: Collection[Takeover] = ()
+    running: Collection[str] = ()  # the names of other incarnations that may still write
     has_unreadable: bool = False  # a backup can't be read now, but may be intact
     # Only a node knows the following.
     manual: Collection[str] = ()  # the paths of the manual and the requested backups
-    damaged: Collection[str] = ()
-    running: Collection[str] = ()  # the names of other incarnations that still write
     loss_ms: int | None = None  # when files were found missing, unless an operator has accepted that
 
 
@@ -85,39 +91,58 @@ def plan_pruning(holdings: Sequence[IncarnationFiles], keep: KeepNumbers, eviden
 
     Backups come before archive files, so that deleting in this order leaves no gap if it is interrupted.
     """
-    own = next((each for each in holdings if evidence.verified in {it.path for it in _list_dated_backups(each)}), None)
+    own = next(
+        (
+            each
+            for each in holdings
+            for it in list_checked_backups(each, evidence.intact)
+            if it.path == evidence.verified
+        ),
+        None,
+    )
     if own is None:
         backups = [it.path for each in holdings for it in each.backups]
         archives = [it.path for each in holdings for it in each.archives]
         return dict.fromkeys(backups + archives, Reason.UNVERIFIED)
-    dated = [it for each in holdings for it in _list_dated_backups(each)]
-    ages = _Ages(dated, _list_dated_backups(own)[-1].created_ms, keep)
-    protected = _protect_backups(holdings, dated, ages, evidence)
-    plan: dict[str, Reason] = {}
-    expired_through: dict[str, int] = {}  # the last expired entry, by incarnation
+    counted = (each for each in holdings if each is own or each.name not in evidence.running)
+    checked = list_checked_backups(own, evidence.intact)
+    ages = _Ages(
+        (it for each in counted for it in list_checked_backups(each, evidence.intact)), checked[-1].created_ms, keep
+    )
+    protected = _protect_backups(holdings, ages, evidence)
+    for_backups: dict[str, Reason] = {}
+    for_archives: dict[str, Reason] = {}
     for holding in holdings:
+        paths = {each.path for each in holding.backups}
         if holding is own:
-            expired_through[own.name] = max(
-                (each.index for each in ages.expired_among(_list_dated_backups(own))), default=0
-            )
-            plan |= _thin_out(own, keep, ages, protected, evidence.damaged)
+            rules = _thin_out(own, keep, ages, protected, evidence)
+            expired_index = max((each.index for each in ages.expired_among(checked)), default=0)
         elif holding.name not in evidence.running and ages.has_expired(_end_ms(holding, holdings, evidence.takeovers)):
-            expired_through[holding.name] = max((each.last_index for each in holding.archives), default=0)
-            plan |= {each.path: protected.get(each.path, Reason.EXPIRED) for each in holding.backups}
+            rules = protected | {Reason.EXPIRED: paths}
+            expired_index = max((each.last_index for each in holding.archives), default=0)
         else:
-            plan |= {each.path: protected.get(each.path, Reason.OTHER_INCARNATION) for each in holding.backups}
-    for holding in holdings:
-        kept_from = min((each.index for each in holding.backups if not plan[each.path].deletes), default=None)
-        for archive in holding.archives:
-            if kept_from is not None and archive.last_index > kept_from:
-                plan[archive.path] = Reason.CONTINUES
-            elif evidence.loss_ms is not None:
-                plan[archive.path] = Reason.LOSS
-            elif evidence.has_unreadable or archive.last_index > expired_through.get(holding.name, 0):
-                plan[archive.path] = Reason.WITHOUT_BACKUP
-            else:
-                plan[archive.path] = Reason.EXPIRED
-    return plan
+            rules, expired_index = protected | {Reason.OTHER_INCARNATION: paths}, 0
+        for_backups |= _decide(holding.backups, rules)
+        kept_from = min((each.index for each in holding.backups if not for_backups[each.path].deletes), default=inf)
+        for_archives |= _decide(holding.archives, _archive_rules(holding.archives, kept_from, expired_index, evidence))
+    return for_backups | for_archives
+
+
+def _decide(files: Iterable[BackupFile | ArchiveFile], rules: _Rules) -> dict[str, Reason]:
+    """Give each file the first reason that applies to it."""
+    ordered = [reason for reason in Reason if reason in rules]
+    return {each.path: next(reason for reason in ordered if each.path in rules[reason]) for each in files}
+
+
+def find_possibly_live(holdings: Sequence[IncarnationFiles], intact: Collection[str]) -> list[IncarnationFiles]:
+    """The incarnations that may be in use. One has ended if a higher one's backups begin after its own last one."""
+    firsts = [(each.incarnation_counter, it) for each in holdings for it in list_checked_backups(each, intact)[:1]]
+    return [
+        each
+        for each in holdings
+        for last in _list_dated_backups(each)[-1:]
+        if not any(counter > each.incarnation_counter and it.created_ms >= last.created_ms for counter, it in firsts)
+    ]
 
 
 def horizon_ms(keep: KeepNumbers) -> int:
@@ -156,7 +181,17 @@ def _longest_period(keep: KeepNumbers) -> _Period:
 class _Ages:
     """A time's age is the sum of the gaps between the later backups, each of at most one unit of the longest period.
 
-    `present_ms` is the date of the last backup in the log. A later date has no age, and adds none.
+    `present_ms` is the date of the last checked backup in the log. A later date has no age, and adds none.
+
+    For example, a site keeps three daily backups, so the unit is a day. It was switched off for most of March:
+
+        backup       March 1   March 2   March 3   March 30, 0:00   March 30, 12:00   March 31
+        gap to next  1 day     1 day     27 days   12 hours         12 hours
+        counts as    1         1         1         0.5              0.5
+        age in days  4         3         2         1                0.5               0
+
+    The first two have expired. That of March 2 stays, because the restorable period begins with it. By the calendar,
+    all three from before the pause would have expired at once, as they would after a jump of the clock.
     """
 
     def __init__(self, backups: Iterable[DatedBackup], present_ms: int, keep: KeepNumbers) -> None:
@@ -183,24 +218,22 @@ def _list_dated_backups(holding: IncarnationFiles) -> list[DatedBackup]:
     return [DatedBackup(name.created_ms, each.index, each.path) for each, name in named if name is not None]
 
 
-def _protect_backups(
-    holdings: Sequence[IncarnationFiles], dated: Sequence[DatedBackup], ages: _Ages, evidence: Evidence
-) -> dict[str, Reason]:
-    """The backups that stay whatever the retention is."""
-    dates_ms = {each.path: each.created_ms for each in dated}
-    of_today = (each for each in sorted(dated) if 0 <= ages.present_ms - each.created_ms <= DAY_MS)
-    manual = [each.path for each in of_today if each.path in evidence.manual][-MANUAL_KEPT:]
-    protected = {}
-    for path in (it.path for each in holdings for it in each.backups):
-        if path not in dates_ms:
-            protected[path] = Reason.NAMED
-        elif path == evidence.verified:
-            protected[path] = Reason.VERIFIED
-        elif evidence.loss_ms is not None and dates_ms[path] <= evidence.loss_ms:
-            protected[path] = Reason.LOSS
-        elif path in manual:
-            protected[path] = Reason.MANUAL
-    return protected
+def list_checked_backups(holding: IncarnationFiles, intact: Collection[str]) -> list[DatedBackup]:
+    """The backups that may replace others, in the order of the log."""
+    return [each for each in _list_dated_backups(holding) if each.path in intact]
+
+
+def _protect_backups(holdings: Sequence[IncarnationFiles], ages: _Ages, evidence: Evidence) -> _Rules:
+    """The rules that keep a backup whatever the retention is."""
+    dated, loss_ms = sorted(it for each in holdings for it in _list_dated_backups(each)), evidence.loss_ms
+    of_today = (each.path for each in dated if 0 <= ages.present_ms - each.created_ms <= DAY_MS)
+    manual = [path for path in of_today if path in evidence.manual and path in evidence.intact]
+    return {
+        Reason.NAMED: {it.path for each in holdings for it in each.backups} - {each.path for each in dated},
+        Reason.VERIFIED: {each.path for each in dated if each.path == evidence.verified},
+        Reason.LOSS: {each.path for each in dated if loss_ms is not None and each.created_ms <= loss_ms},
+        Reason.MANUAL: {*manual[-MANUAL_KEPT:]},
+    }
 
 
 def _end_ms(
@@ -219,41 +252,51 @@ def _end_ms(
     return max(times_ms, default=None)
 
 
-def _thin_out(
-    own: IncarnationFiles, keep: KeepNumbers, ages: _Ages, protected: Mapping[str, Reason], damaged: Collection[str]
-) -> dict[str, Reason]:
-    """The reason for keeping or deleting each backup of the current incarnation, by path."""
-    usable = [
-        each for each in _list_dated_backups(own) if each.path not in damaged and each.created_ms <= ages.present_ms
-    ]
+def _thin_out(own: IncarnationFiles, keep: KeepNumbers, ages: _Ages, protected: _Rules, evidence: Evidence) -> _Rules:
+    """The rules for the backups of the live incarnation."""
+    usable = [each for each in list_checked_backups(own, evidence.intact) if each.created_ms <= ages.present_ms]
     expired = ages.expired_among(usable)
     within = usable[len(expired) :]
     newest = [each for period in _periods(keep) for each in period.newest_of_each(usable)[: period.number]]
     # Without these, the gap after the oldest backup would grow beyond what counts, and it would never expire.
     newest += _longest_period(keep).newest_of_each(within)
     beginning = [*expired[-1:], *within[:1]] if within else []
-    reasons = {each.path: Reason.EXPIRED for each in expired} | {each.path: Reason.SUPERSEDED for each in within}
-    reasons |= {each.path: Reason.BEGINNING for each in beginning}
-    reasons |= {each.path: Reason.NEWEST_OF_PERIOD for each in newest}
-    reasons = {path: protected.get(path, reason) for path, reason in reasons.items()}
-    reasons |= dict.fromkeys(_find_irreplaceable(own, reasons, damaged), Reason.IRREPLACEABLE)
-    for each in own.backups:
-        has_expired = bool(expired) and each.index < expired[-1].index
-        reasons.setdefault(each.path, protected.get(each.path, Reason.EXPIRED if has_expired else Reason.DOUBTFUL))
-    return {each.path: reasons[each.path] for each in own.backups}
+    usable_paths, expired_index = {each.path for each in usable}, expired[-1].index if expired else 0
+    rules = protected | {
+        Reason.NEWEST_OF_PERIOD: {each.path for each in newest},
+        Reason.BEGINNING: {each.path for each in beginning},
+        Reason.DOUBTFUL: {each.path for each in own.backups if each.index >= expired_index} - usable_paths,
+        Reason.SUPERSEDED: {each.path for each in within},
+        Reason.EXPIRED: {each.path for each in own.backups},
+    }
+    so_far = _decide((each for each in own.backups if each.path in usable_paths), rules)
+    return rules | _find_irreplaceable(own, so_far, evidence)
 
 
-def _find_irreplaceable(
-    own: IncarnationFiles, reasons: Mapping[str, Reason], damaged: Collection[str]
-) -> Iterator[str]:
-    """The backups that must stay after all, because no earlier one leads to the archive files after them."""
-    intact = [each for each in own.archives if each.path not in damaged]
+def _find_irreplaceable(own: IncarnationFiles, reasons: Mapping[str, Reason], evidence: Evidence) -> _Rules:
+    """The backups that must stay after all, because no earlier one is known to lead to the archive files after them."""
+    undamaged = [each for each in own.archives if each.path not in evidence.damaged]
+    intact = [each for each in undamaged if each.path in evidence.intact]
+    rules: _Rules = {Reason.IRREPLACEABLE: set(), Reason.AFTER_UNCHECKED: set()}
     kept: BackupFile | None = None
     for backup in (each for each in own.backups if each.path in reasons):
         if not reasons[backup.path].deletes:
             kept = backup
         elif kept is not None and own.reach(backup.index) > backup.index:
             is_reached = reach(intact, kept.index) >= backup.index
-            if not is_reached or {*kept.key_ids}.isdisjoint(backup.key_ids):
-                yield backup.path
+            has_new_keys = {*kept.key_ids}.isdisjoint(backup.key_ids)
+            if not is_reached or has_new_keys:
+                is_certain = has_new_keys or reach(undamaged, kept.index) < backup.index
+                rules[Reason.IRREPLACEABLE if is_certain else Reason.AFTER_UNCHECKED].add(backup.path)
                 kept = backup
+    return rules
+
+
+def _archive_rules(archives: Sequence[ArchiveFile], kept_from: float, expired_index: int, evidence: Evidence) -> _Rules:
+    """The rules for archive files. The indexes are those of the first kept backup and of the last expired entry."""
+    return {
+        Reason.LOSS: {each.path for each in archives if evidence.loss_ms is not None},
+        Reason.CONTINUES: {each.path for each in archives if each.last_index > kept_from},
+        Reason.WITHOUT_BACKUP: {it.path for it in archives if evidence.has_unreadable or it.last_index > expired_index},
+        Reason.EXPIRED: {each.path for each in archives},
+    }

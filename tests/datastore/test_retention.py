@@ -31,9 +31,16 @@ def incarnation(ages_days, counter=1):
     return IncarnationFiles(counter, "abababab", tuple(archives), tuple(backups))
 
 
+def planned(holdings, keep, unchecked=(), **evidence):
+    paths = {it.path for each in holdings for it in (*each.backups, *each.archives)}
+    known = {"verified": holdings[-1].backups[-1].path, "intact": paths - {*unchecked, *evidence.get("damaged", ())}}
+    plan = plan_pruning(holdings, keep, Evidence(**known | evidence))
+    assert plan.keys() == paths
+    return plan
+
+
 def deleted(holdings, keep, **evidence):
-    plan = plan_pruning(holdings, keep, Evidence(**{"verified": holdings[-1].backups[-1].path} | evidence))
-    assert plan.keys() == {it.path for each in holdings for it in (*each.backups, *each.archives)}
+    plan = planned(holdings, keep, **evidence)
     return {path for path, reason in plan.items() if reason.deletes}
 
 
@@ -148,3 +155,30 @@ def test_the_manual_has_every_rule_in_the_same_order():
     manual = (Path(__file__).parents[2] / "docs/backup-reference.md").read_text().lower()
     places = [manual.index(f"| {each.value}") for each in Reason]
     assert places == sorted(places)
+
+
+def test_the_first_rule_that_applies_decides():
+    own = incarnation(range(5, -1, -1))
+    plan = planned([own], THREE_DAYS, loss_ms=ago_ms(0), manual={each.path for each in own.backups})
+    assert (plan.pop(own.backups[-1].path), {*plan.values()}) == (Reason.VERIFIED, {Reason.LOSS})
+
+
+def test_the_worked_example_of_ages():
+    own = incarnation(each + 0.52 for each in (30, 29, 28, 1, 0.5, 0))
+    plan = planned([own], THREE_DAYS)
+    assert [plan[each.path] for each in own.backups[:2]] == [Reason.EXPIRED, Reason.BEGINNING]
+
+
+def test_only_checked_archive_files_replace_a_backup():
+    own = incarnation([0.2, 0.1, 0])
+    assert planned([own], THREE_DAYS)[middle := own.backups[1].path] is Reason.SUPERSEDED
+    assert planned([own], THREE_DAYS, damaged=["1-after-1"])[middle] is Reason.IRREPLACEABLE
+    assert planned([own], THREE_DAYS, unchecked=["1-after-1"])[middle] is Reason.AFTER_UNCHECKED
+
+
+@given(ages=st.lists(st.floats(0, 9), min_size=2, max_size=20), chance=st.randoms())
+def test_an_unchecked_backup_costs_no_other_file(ages, chance):
+    own = incarnation(sorted(ages, reverse=True))
+    unchecked = {each.path for each in own.backups[:-1] if chance.random() < 0.5}
+    without = replace(own, backups=tuple(each for each in own.backups if each.path not in unchecked))
+    assert deleted([own], THREE_DAYS, unchecked=unchecked) - unchecked <= deleted([without], THREE_DAYS)

@@ -36,7 +36,7 @@ _ROWS = (
         "after_a_revert_the_problem_stays_and_the_folder_is_left_alone",
         "contents",
     ),
-    ("history_prunes_a_copy", OWN, BackupDirectory.prune, "running=self._others_wrote_ms,", "", _SECOND, "theirs"),
+    ("history_prunes_a_copy", OWN, BackupDirectory.prune, "self._others_wrote_ms", "()", _SECOND, "theirs"),
     (
         "history_takes_a_remount_for_a_copy",
         OWN,

@@ -9,6 +9,7 @@ import pytest
 from cluster.node.backup import folder as folder_module
 from cluster.node.backup.folder import BackupDirectory, Merged
 from cluster.node.backup.problems import describe
+from cluster.node.backup.pruning import NodeFacts
 from cluster.node.backup.schedule import AFTER_THE_LEADER_S, DAMAGED, FAILING, HANGING, NOT_PRUNED, OVERDUE
 from datastore.archive import archive_name, verify_archive
 from datastore.backups.listing import list_archives, list_directory
@@ -239,7 +240,7 @@ async def test_archive_files_of_another_cluster_are_kept(stage: Stage) -> None:
         directory(each).write_entries(stage.entries, bytes(32))
     own = directory(identity)
     newest = own.write_backup(Node(stage, 1).freeze())
-    pruned = own.prune(KeepNumbers(0, 0, 0, 0), newest)
+    pruned = own.prune(KeepNumbers(0, 0, 0, 0), NodeFacts(newest, {identity.name}), lambda: True)
     assert (pruned.backups, pruned.archives) == (0, 1)
     assert stage.files.exists(f"{PATH}/{archive_name(old, 1, 5)}")
     assert not stage.files.exists(f"{PATH}/{archive_name(own_old, 1, 5)}")

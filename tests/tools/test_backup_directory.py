@@ -101,12 +101,12 @@ def test_a_backup_that_the_operator_has_named_is_never_removed(tmp_path: Path) -
 
 
 def test_the_newest_good_backup_is_kept_even_if_the_numbers_are_zero(tmp_path: Path) -> None:
-    newest, middle, oldest = (unverified(tmp_path, hours=at, index=9 - at) for at in range(3))
+    _, middle, oldest = (unverified(tmp_path, hours=at, index=9 - at) for at in range(3))
     assert removed_of(tmp_path) == set(), "no backup was verified"
     note(oldest)
-    assert removed_of(tmp_path) == names([newest, middle])
+    assert removed_of(tmp_path) == set(), "no checked backup replaces the later ones"
     note(middle)
-    assert removed_of(tmp_path) == names([newest, oldest])
+    assert removed_of(tmp_path) == names([oldest])
 
 
 def test_the_record_of_another_file_does_not_make_a_backup_good(tmp_path: Path) -> None:
@@ -115,13 +115,11 @@ def test_the_record_of_another_file_does_not_make_a_backup_good(tmp_path: Path) 
     note(newest)
     assert removed_of(tmp_path) == names([oldest])
     damage(newest)
-    assert removed_of(tmp_path) == names([newest]), (
-        "it was damaged later, so that the one before it is the newest good one"
-    )
+    assert removed_of(tmp_path) == set(), "it was damaged later, so that the one before it is the newest good one"
     note(newest, "00" * 32)
-    assert removed_of(tmp_path) == names([newest])
-    (tmp_path / "0.backup.verified").write_bytes(b"{")
-    assert removed_of(tmp_path) == names([newest])
+    assert removed_of(tmp_path) == set()
+    Path(f"{newest}.verified").write_bytes(b"{")
+    assert removed_of(tmp_path) == set()
 
 
 def test_a_truncated_backup_is_not_good_because_of_its_name(tmp_path: Path) -> None:
@@ -129,17 +127,17 @@ def test_a_truncated_backup_is_not_good_because_of_its_name(tmp_path: Path) -> N
     note(oldest)
     note(newest)
     newest.write_bytes(newest.read_bytes()[:-100])
-    assert removed_of(tmp_path) == names([newest])
+    assert removed_of(tmp_path) == set()
     assert [each.how for each in list_backups(BackupFiles(), tmp_path)] == [None, "opened"]
 
 
 def test_with_a_key_the_newest_backup_is_opened(tmp_path: Path) -> None:
-    newest, _ = (put(tmp_path, hours=at, index=9 - at) for at in range(2))
+    newest, _, oldest = (put(tmp_path, hours=at, index=9 - at) for at in range(3))
     for note_of_one in tmp_path.glob("*.verified"):
         note_of_one.unlink()
     damage(newest)
     assert removed_of(tmp_path) == set(), "a copy may be incomplete although it has the right name"
-    assert removed_of(tmp_path, keys=True) == names([newest])
+    assert removed_of(tmp_path, keys=True) == names([oldest])
 
 
 def test_the_backups_of_each_cluster_are_counted_separately(tmp_path: Path) -> None:
@@ -177,6 +175,30 @@ def test_a_killed_prune_has_removed_none_of_the_backups_to_keep(tmp_path: Path) 
         for path in place.glob("*.backup"):
             assert sha256_of(BackupFiles(), str(path)), "each backup is complete or removed"
         assert removed_of(place) == names(path for path in backups[1:] if path.exists())
+
+
+@pytest.mark.parametrize("keys", [False, True])
+def test_a_damaged_backup_does_not_stand_for_its_day(tmp_path: Path, keys: bool) -> None:
+    _, last, middle, first, _ = (put(tmp_path, hours=at, index=50 - at) for at in (0, 20, 21, 22, 48))
+    assert removed_of(tmp_path, KeepNumbers(0, 7, 0, 0), keys=keys) == names([first, middle])
+    damage(last)
+    assert removed_of(tmp_path, KeepNumbers(0, 7, 0, 0), keys=keys) == names([first])
+
+
+@pytest.mark.parametrize(("counter", "ended_hours"), [(2, 90), (2, 0), (1, 90)], ids=["abandoned", "beside", "twin"])
+def test_each_history_that_may_be_live_keeps_its_own_retention(tmp_path: Path, counter: int, ended_hours: int) -> None:
+    own = [put(tmp_path, hours=1 + at, index=9 - at) for at in range(6)]
+    identity = Identity(OWN.cluster_id, counter, "ee" * 16)
+    other = [put(tmp_path, hours=ended_hours + at, index=9 - at, own=identity) for at in range(6)]
+    assert removed_of(tmp_path, KeepNumbers(2, 0, 0, 0)) == names([*own[3:], *other[3:]])
+
+
+def test_a_history_that_has_ended_expires_as_a_whole(tmp_path: Path) -> None:
+    former = [put(tmp_path, hours=9 + at, index=9 - at) for at in range(6)]
+    for at in range(3):
+        put(tmp_path, hours=at, index=9 - at, own=Identity(OWN.cluster_id, 2, "ee" * 16))
+    assert removed_of(tmp_path, KeepNumbers(3, 0, 0, 0)) == set()
+    assert removed_of(tmp_path, KeepNumbers(2, 0, 0, 0)) == names(former)
 
 
 # The commands

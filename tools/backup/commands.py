@@ -230,7 +230,7 @@ PruneKekOption = Annotated[
     list[Path] | None,
     typer.Option(
         "--kek",
-        help="Decrypt the newest backups with this key to check all their records. May be repeated.",
+        help="Check the backups and archive files by decrypting them with this key. May be repeated.",
         metavar="FILE",
         show_default=False,
     ),
@@ -252,8 +252,8 @@ def prune(
 
     By default, 24 hourly, 7 daily, 4 weekly and 12 monthly backups are kept; with any --keep option, the others are 0.
     Periods without a backup do not count. A few more are kept, so that a restore reaches back over the longest
-    period. The newest intact backup is always kept. It is verified first, by its checksum or with --kek by all its
-    records. If no backup is known to be intact, none is deleted.
+    period. All files are checked first, and only an intact one replaces another. Without --kek, a backup is checked
+    by its recorded checksum, and archive files can't be checked. The newest intact backup is always kept.
 
     Unneeded archive files and partial files more than a day old are also deleted. Other files are left alone, and
     so are backups that you have named yourself. The nodes prune the site's folder themselves, and report a loss if
@@ -268,27 +268,30 @@ def prune(
     from tools.backup import listing
     from tools.backup.receiving import NotStored
     from tools.kek_source import required_keys
+    from tools.long_work import exiting_if_stalled
     from tools.times import now_ms
 
     given = (keep_hourly, keep_daily, keep_weekly, keep_monthly)
     keep = KeepNumbers() if given == (None,) * 4 else KeepNumbers(*(number or 0 for number in given))
     keys = required_keys(session, kek) if kek else None
-    files = _files_of(directory)
-    listed = listing.list_backups(files, directory)
-    plan = listing.plan_directory(files, directory, listed, keep, keys)
-    if not dry_run:
-        try:
-            delete_planned(files, str(directory), plan.reasons)
-            for path in listing.left_overs(files, directory, now_ms()):
-                files.remove(path)
-        except DatastoreError as error:
-            raise NotStored(str(error)) from error
+    try:
+        with exiting_if_stalled(session.output, ExitCode.UNEXPECTED):
+            files = _files_of(directory)
+            listed = listing.list_backups(files, directory)
+            plan = listing.plan_directory(files, directory, listed, keep, keys)
+            if not dry_run:
+                delete_planned(files, str(directory), plan.reasons)
+                for path in listing.left_overs(files, directory, now_ms()):
+                    files.remove(path)
+    except DatastoreError as error:
+        raise NotStored(str(error)) from error
     _print_pruning(session, directory, listed, plan, dry_run=dry_run)
     return ExitCode.OK
 
 
 def _print_pruning(session: Session, directory: Path, listed: "list[Listed]", plan: "Plan", *, dry_run: bool) -> None:
     from datastore.backups.listing import BACKUP_SUFFIX
+    from datastore.backups.retention import Reason
 
     deleted = [path for path, reason in plan.reasons.items() if reason.deletes]
     removed = [each for each in deleted if each.endswith(BACKUP_SUFFIX)]
@@ -309,6 +312,15 @@ def _print_pruning(session: Session, directory: Path, listed: "list[Listed]", pl
     if archives:
         lines.append(f"{would} {len(archives)} archive files that no backup needs any more")
     session.output.answer(document, *lines, f"kept {len(kept)}, {would} {len(removed)}")
+    if {Reason.AFTER_UNCHECKED, Reason.DOUBTFUL} & {*plan.reasons.values()}:
+        session.output.note(
+            "some backups were kept because files are damaged, misdated or unchecked: --json gives the reasons, and"
+            " --kek checks the files of that key"
+        )
+    for cluster_id in plan.in_doubt:
+        session.output.note(
+            f"several incarnations of cluster {cluster_id} may be in use, so each keeps its own backups"
+        )
     for cluster_id in plan.unverified:
         session.output.note(
             f"no backup of cluster {cluster_id} was removed, since none is known to be good: verify one with"

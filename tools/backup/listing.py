@@ -1,27 +1,29 @@
 """Lists the backups in a directory, and removes old ones so that a good one always remains.
 
-Listing reads only the headers, and needs no key. Before backups are removed, the newest good one is verified again: its
-bytes are compared with those that were verified, or it is opened if there is a key.
+Listing reads only the headers, and needs no key. Pruning reads every file: see `cluster/node/backup/pruning.py`.
 """
 
 import os
 import stat
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from cluster.node.backup.file_check import check_backup
-from cluster.node.backup.pruning import list_cluster
+from cluster.node.backup.inventory import Inventory
+from cluster.node.backup.pruning import plan_folder
 from cluster.node.errors import NodeError
 from datastore.backups.names import parse_backup_name
-from datastore.backups.retention import Evidence, KeepNumbers, Reason, plan_pruning
-from datastore.backups.verification_record import SUFFIX, VerificationRecord, read_record, record_path, sha256_of
+from datastore.backups.retention import KeepNumbers, Reason
+from datastore.backups.verification_record import SUFFIX, VerificationRecord, read_record, record_path
 from datastore.errors import DatastoreError
 from datastore.files import Files
 from datastore.folder_owner import at
 from datastore.generations import data_file_place
 from datastore.header import Identity
+from datastore.recipients import OpeningKeys
 from datastore.wrapping import Opens
 from tools.backup.receiving import TEMPORARY_PREFIX, TEMPORARY_SUFFIX
 
@@ -101,46 +103,45 @@ def _listed(files: Files, path: Path) -> Listed | None:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What `plan_pruning` has decided for all clusters in a directory."""
+    """What `plan_folder` has decided for all clusters in a directory."""
 
     reasons: dict[str, Reason]
     newest_verified: list[str]  # one for each cluster
     unverified: list[str]  # clusters with no backup known to be intact; all their backups are kept
+    in_doubt: list[str]  # clusters of which several incarnations may be in use
 
 
 def plan_directory(
     files: Files, directory: Path, listed: Sequence[Listed], keep: KeepNumbers, keys: Opens | None
 ) -> Plan:
-    """Verify the newest intact backup of each cluster, and plan the pruning of that cluster's files."""
-    plan = Plan({}, [], [])
+    """Plan the pruning of each cluster's files."""
+    plan, is_valid = Plan({}, [], [], []), partial(_has_valid_records, files, keys)
     for cluster_id in dict.fromkeys(each.identity.cluster_id for each in listed):
+        inventory = Inventory(files, str(directory), cluster_id, lambda: keys or OpeningKeys(()))
+        planned = plan_folder(inventory, keep, None, is_valid)
         own = [each for each in listed if each.identity.cluster_id == cluster_id]
-        automatic = [each for each in own if each.has_automatic_name]
-        good = next((each.path for each in automatic or own if is_good(files, each, keys)), None)
+        good = str(Path(max(planned.verified).path)) if planned.verified else None
+        if not any(each.has_automatic_name for each in own):
+            good = next((each.path for each in own if inventory.check(each.path)[1] and is_valid(each.path)), None)
         if good is None:
             plan.unverified.append(cluster_id)
         else:
             plan.newest_verified.append(good)
-        holdings, unreadable = list_cluster(files, str(directory), cluster_id)
-        takeovers = {it for each in own if each.record for it in each.record.takeovers}
-        verified = good and os.path.join(directory, os.path.basename(good))  # the listing doesn't leave out "./"
-        reasons = plan_pruning(holdings, keep, Evidence(verified, takeovers, has_unreadable=unreadable is not None))
-        plan.reasons.update((str(Path(path)), reason) for path, reason in reasons.items())
+        if len(planned.verified) > 1:
+            plan.in_doubt.append(cluster_id)
+        plan.reasons.update((str(Path(path)), reason) for path, reason in planned.reasons.items())
     plan.reasons.update((each.path, Reason.NAMED) for each in listed if not each.has_automatic_name)
     return plan
 
 
-def is_good(files: Files, backup: Listed, keys: Opens | None) -> bool:
-    """Check a backup now, by decrypting it or by comparing it with its recorded checksum."""
+def _has_valid_records(files: Files, keys: Opens | None, path: str) -> bool:
+    """With keys, a backup must open, and its state must be valid."""
     try:
         if keys is not None:
-            check_backup(files, backup.path, keys)
-            return True
-        if backup.record is not None:
-            return sha256_of(files, backup.path) == backup.record.sha256
+            check_backup(files, path, keys)
     except (DatastoreError, NodeError):
         return False
-    return False
+    return True
 
 
 def left_overs(files: Files, directory: Path, now_ms: int) -> list[str]:

@@ -33,6 +33,7 @@ OF_NODES: Final = {
     "backup_made": "A backup for `watchword backup create` is complete.",
     "backup_overdue": "The newest verified backup is more than twice as old as `schedule_s`.",
     "backup_written": "A scheduled backup is complete and verified.",
+    "backups_pruned": "The backup folder was full, and the files beyond the retention were removed.",
     "call_failed": "A call failed because of a bug; report it with this line.",
     "call_refused": "A call was refused because of its certificate or its roles.",
     "certificate_ends_soon": "The node has started with a certificate that expires in less than 30 days.",

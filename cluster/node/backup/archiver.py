@@ -22,7 +22,7 @@ from cluster.node.backup.folder import BackupDirectory
 from cluster.node.backup.folder_contents import DirectoryContents, seconds_behind, start_after
 from cluster.node.backup.idle_entries import IdleEntries
 from cluster.node.backup.log_positions import Point
-from cluster.node.backup.problems import WorkProblems, defect, describe, not_responding
+from cluster.node.backup.problems import WorkProblems, defect, describe, is_disk_full, not_responding
 from cluster.node.offload import SingleTaskWorker
 from cluster.services.problems.comparisons import AHEAD, explained
 from cluster.state.apply import State
@@ -101,7 +101,7 @@ class Archiver:
         self._parted_ms: int | None = None
         self._logged_gap = (0, 0)
         self._idle = IdleEntries(lambda: applied.state, applied.stamp_after)
-        self.wants_backup = False
+        self.wants_backup = self.lacks_space = False
 
     @property
     def needed_index(self) -> int | None:
@@ -306,12 +306,13 @@ class Archiver:
         self._log.debug("archived", first_index=summary.first_index, last_index=summary.last_index)
 
     def _succeeded(self) -> None:
-        self._writes_fail = False
+        self._writes_fail = self.lacks_space = False
         self._problems.clear(FAILING)
         self._problems.clear(HANGING)
 
     def _write_failed(self, error: Exception) -> None:
         self._writes_fail = True  # a listing that succeeds does not end this problem
+        self.lacks_space = is_disk_full(error)
         self._failed(error)
 
     def _failed(self, error: Exception) -> None:

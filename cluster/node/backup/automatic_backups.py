@@ -14,7 +14,6 @@ from structlog.typing import FilteringBoundLogger
 from cluster.node.backup.archiver import SECOND_COPY, Archiver
 from cluster.node.backup.folder import BackupDirectory
 from cluster.node.backup.folder_contents import seconds_behind
-from cluster.node.backup.inventory import Inventory
 from cluster.node.backup.log_positions import Point, points_of
 from cluster.node.backup.period_watch import PeriodWatch, Restorable
 from cluster.node.backup.problems import WorkProblems
@@ -225,7 +224,7 @@ class AutomaticBackups:
 
         return PeriodWatch(
             directory,
-            Inventory(BackupFiles(), directory.path, opened.identity.cluster_id, keys, pause),
+            directory.inventory(pause),
             self._node_log,
             work,
             member_id=opened.member_id,
@@ -255,7 +254,9 @@ class AutomaticBackups:
             IGNORED, describe_ignored(self._node_log.state, self.options.recipients)
         )
         self._archiver.tick()
-        self._schedule.tick(self._archiver.seen, wanted=self._archiver.wants_backup)
+        # The retention may have been lowered since the last backup. An attempt applies it, even if it fails.
+        may_free_space = self._archiver.lacks_space and not self._schedule.written_count
+        self._schedule.tick(self._archiver.seen, wanted=self._archiver.wants_backup or may_free_space)
         if (seen := self._archiver.seen) is not None and not self._archiver.is_stopped and self._node_log.trusts_clock:
             self._period.tick(self._sharing.folder, seen.newest)
         lag_s = self._archiver.lag_s(self._wall_ms())

@@ -10,21 +10,21 @@ T = TypeVar("T")
 
 
 class Readings(Generic[T]):
-    """One result for each path. Errors are not remembered. Only one thread may use it."""
+    """One result for each path. Errors are not remembered. Threads that share it may read a file twice."""
 
     def __init__(self, files: Files) -> None:
         self._files = files
         self._known: dict[str, tuple[tuple[int, int, int], T]] = {}
 
-    def of(self, path: str, read: Callable[[], T]) -> T:
-        """Call `read` if the file is new or has changed. Raises DatastoreError."""
+    def of(self, path: str, read: Callable[[], T], *, again: bool = False) -> T:
+        """Call `read` if the file is new or has changed, or with `again`. Raises DatastoreError."""
         if (stamp := self._files.stamp(path)) is None:
             raise NotFound(path)
         version = stamp.mode, stamp.size_bytes, stamp.modified_ns  # some shares make up new inode numbers
-        if (known := self._known.get(path)) is None or known[0] != version:
+        if (known := self._known.get(path)) is None or known[0] != version or again:
             known = self._known[path] = version, read()
         return known[1]
 
     def keep(self, paths: Iterable[str]) -> None:
         """Forget all other files."""
-        self._known = {path: self._known[path] for path in paths if path in self._known}
+        self._known = {path: known for path in paths if (known := self._known.get(path))}

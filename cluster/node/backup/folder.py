@@ -18,12 +18,13 @@ from typing import Final
 from cluster.node.backup.file_cache import Readings
 from cluster.node.backup.folder_contents import DirectoryContents
 from cluster.node.backup.idle_entries import WAIT_MS
+from cluster.node.backup.inventory import Inventory
 from cluster.node.backup.log_positions import UNREADABLE, Point, archive_piece, backup_piece
-from cluster.node.backup.pruning import delete_planned, list_cluster, read_records
+from cluster.node.backup.periods import Intact
+from cluster.node.backup.pruning import NodeFacts, delete_planned, plan_folder
 from cluster.node.storage.state_file import size_of, write_snapshot
 from cluster.raft.entries import NO_OP, stamp_of
 from cluster.state.apply import Snapshot
-from cluster.state.members.records import Span
 from datastore.archive import SUFFIX as ARCHIVE_SUFFIX
 from datastore.archive import (
     ArchiveReader,
@@ -33,9 +34,9 @@ from datastore.archive import (
     read_archive,
     write_archive,
 )
-from datastore.backups.listing import ArchiveFile, IncarnationFiles, list_archives, reach, read_entries
+from datastore.backups.listing import BACKUP_SUFFIX, ArchiveFile, list_archives, reach, read_entries
 from datastore.backups.names import backup_name, parse_backup_name
-from datastore.backups.retention import DatedBackup, Evidence, KeepNumbers, plan_pruning
+from datastore.backups.retention import DatedBackup, KeepNumbers
 from datastore.backups.verification_record import (
     TAKEOVERS_MAX,
     Takeover,
@@ -115,6 +116,7 @@ class BackupDirectory:
         self._removed_temporary = False
         self._places = Readings[tuple[Identity, int]](files)  # the cluster and the log index of backups
         self._ends = Readings[Point](files)
+        self._verdicts = Readings[Intact | None](files)
         self.damaged: frozenset[str] = frozenset()  # the paths of the files that `inventory` has found damaged
         self._names: frozenset[str] | None = None  # at the last listing
         self._expected: set[str] = set()  # this incarnation's archive files among them, and those written since
@@ -339,30 +341,21 @@ class BackupDirectory:
 
     # Pruning and merging
 
-    def prune(
-        self, keep: KeepNumbers, verified: DatedBackup, loss_ms: int | None = None, recorded: Sequence[Span] = ()
-    ) -> Pruned:
-        """Delete the files that `plan_pruning` doesn't keep. `loss_ms` is the time of a reported loss.
+    def inventory(self, pause: Pause) -> Inventory:
+        """An inventory for one thread. It doesn't read the files again that another one has checked."""
+        return Inventory(self._files, self.path, self._identity.cluster_id, self._keys, pause, self._verdicts)
 
-        A new loss is reported only after half a minute. So the folder is also compared with the `recorded` spans here.
-        """
-        holdings, unreadable = list_cluster(self._files, self.path, self._identity.cluster_id)
-        if not all(_has_span(holdings, each) for each in recorded):
-            loss_ms = max(loss_ms or 0, *(each.backup_ms for each in recorded))
-        records = read_records(self._files, holdings)
-        evidence = Evidence(
-            verified.path,
-            takeovers={it for each in records.values() if each for it in each.takeovers},
-            has_unreadable=unreadable is not None,
-            manual={path for path, each in records.items() if each is None or each.requested or not each.scheduled},
-            damaged=self.damaged,
-            running=self._others_wrote_ms,
-            loss_ms=loss_ms,
-        )
-        plan = plan_pruning(holdings, keep, evidence)
-        delete_planned(self._files, self.path, plan)
-        deleted = {path for path, reason in plan.items() if reason.deletes}
-        return Pruned(len(deleted & records.keys()), len(deleted - records.keys()), unreadable)
+    def prune(self, keep: KeepNumbers, facts: NodeFacts, is_allowed: Callable[[], bool]) -> Pruned:
+        """Delete the files that the retention doesn't keep. `is_allowed` is asked twice, since planning takes time."""
+        if not is_allowed():
+            return Pruned(0, 0)
+        plan = plan_folder(self.inventory(self._pause), keep, replace(facts, running=self._others_wrote_ms))
+        if not is_allowed():
+            return Pruned(0, 0)
+        delete_planned(self._files, self.path, plan.reasons)
+        deleted = [path for path, reason in plan.reasons.items() if reason.deletes]
+        backups = sum(path.endswith(BACKUP_SUFFIX) for path in deleted)
+        return Pruned(backups, len(deleted) - backups, plan.unreadable)
 
     def merge(self) -> Merged:
         """Merges runs of small archive files into larger ones. A crash leaves files that overlap, which is allowed.
@@ -428,11 +421,3 @@ class BackupDirectory:
     def _remove(self, path: str) -> None:
         with suppress(NotFound):  # another node has removed it
             self._files.remove(path)
-
-
-def _has_span(holdings: Iterable[IncarnationFiles], span: Span) -> bool:
-    """Whether the names of the files still cover the span. A backup that no archive follows may be thinned out."""
-    own = (each for each in holdings if each.incarnation_counter == span.incarnation)
-    return span.first_index == span.last_index or any(
-        it.index <= span.first_index and each.reach(it.index) >= span.last_index for each in own for it in each.backups
-    )

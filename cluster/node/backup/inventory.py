@@ -15,15 +15,17 @@ import msgpack
 from cluster.node.backup.file_cache import Readings
 from cluster.node.backup.log_positions import UNREADABLE, archive_piece, backup_piece
 from cluster.node.backup.periods import Intact, spans_of
+from cluster.state.apply import State
+from cluster.state.members.origins import origins_of
 from cluster.state.members.records import Span
 from datastore.archive import KIND_ARCHIVE
 from datastore.backups.listing import ArchiveFile, BackupFile, IncarnationFiles, list_directory
 from datastore.backups.names import parse_backup_name
 from datastore.backups.verification_record import read_record, sha256_of
-from datastore.datafile import Pause, paced
+from datastore.datafile import Pause, no_pause, paced
 from datastore.errors import Damaged, NewerFormat, StorageFailed, WrongKey
 from datastore.files import Files
-from datastore.header import Header, header_of
+from datastore.header import Header, header_of, incarnation_name
 from datastore.sealed import SealedReader
 from datastore.wrapping import Opens
 
@@ -38,22 +40,41 @@ class CheckedFiles:
     tips: dict[int, int]  # the last entry that an archive file is named for, by incarnation
 
 
-class Inventory:
-    def __init__(self, files: Files, path: str, cluster_id: str, keys: Callable[[], Opens], pause: Pause) -> None:
-        self._files, self._path, self._cluster_id, self._keys, self._pause = files, path, cluster_id, keys, pause
-        self._verdicts, self._ends = Readings[Intact | None](files), Readings[int | None](files)
+def list_lineage(state: State) -> set[str]:
+    """The names of the state's incarnation, and of those that have led to it."""
+    names = {incarnation_name(each.from_counter, each.from_incarnation) for each in origins_of(state).values()}
+    return names | {incarnation_name(state.identity.incarnation_counter, state.identity.incarnation_id)}
 
-    def take(self, incarnations: Collection[str]) -> CheckedFiles:
-        """The files of these incarnations. Raises DatastoreError, also if one is merged or pruned meanwhile."""
+
+class Inventory:
+    """Checks one cluster's files in a folder. Each thread needs its own, but they can share their `verdicts`."""
+
+    def __init__(
+        self,
+        files: Files,
+        path: str,
+        cluster_id: str,
+        keys: Callable[[], Opens],
+        pause: Pause = no_pause,
+        verdicts: Readings[Intact | None] | None = None,
+    ) -> None:
+        self.files, self.path, self.cluster_id, self._keys, self._pause = files, path, cluster_id, keys, pause
+        self._verdicts, self._ends = verdicts or Readings[Intact | None](files), Readings[int | None](files)
+
+    def take(self, incarnations: Collection[str] | None, again: str = "") -> CheckedFiles:
+        """The files of these incarnations, or of all. The file at `again` is read even if it seems unchanged.
+
+        Raises DatastoreError, also if a file is merged or pruned meanwhile.
+        """
         found: dict[str, Intact | None] = {}
-        listed = list_directory(self._files, self._path, self._cluster_id).holdings
-        holdings = [each for each in listed if each.name in incarnations]
+        listed = list_directory(self.files, self.path, self.cluster_id).holdings
+        holdings = [each for each in listed if incarnations is None or each.name in incarnations]
         for holding in holdings:
             for path, check in paced(self._checks(holding), self._pause):
                 found[path] = None
                 with suppress(StorageFailed):  # that is not remembered, since it may pass
-                    found[path] = self._verdicts.of(path, check)
-        self._files.list(self._path)  # a share that has failed meanwhile says nothing about its files
+                    found[path] = self._verdicts.of(path, check, again=path == again)
+        self.files.list(self.path)  # a share that has failed meanwhile says nothing about its files
         self._verdicts.keep(found)
         self._ends.keep(found)
         intact = tuple(filter(None, found.values()))
@@ -70,39 +91,45 @@ class Inventory:
                 yield backup.path, partial(self._backup, holding, backup, name.created_ms + NAME_PRECISION_MS)
 
     def _archive(self, holding: IncarnationFiles, archive: ArchiveFile) -> Intact | None:
-        header, place = self._header_if_intact(archive.path), (archive.first_index, archive.last_index)
+        (header, is_checked), place = self.check(archive.path), (archive.first_index, archive.last_index)
         if (
             header
             and holding.is_of(header.identity)
             and (header.kind, header.attributes) == (KIND_ARCHIVE, msgpack.packb(place))
         ):
-            return Intact(holding.incarnation_counter, *place, archive.path, header.kek_ids)
+            return Intact(holding.incarnation_counter, *place, archive.path, header.kek_ids, is_checked=is_checked)
         return None
 
     def _backup(self, holding: IncarnationFiles, backup: BackupFile, at_ms: int) -> Intact | None:
-        if self._header_if_intact(backup.path) is None:
+        header, is_checked = self.check(backup.path)
+        if header is None:
             return None
         with suppress(*UNREADABLE):  # its writer's clock may have been behind the leader's
-            at_ms = max(at_ms, backup_piece(self._files, backup.path, self._keys(), None).end.stamp_ms or 0)
-        return Intact(holding.incarnation_counter, backup.index, backup.index, backup.path, backup.key_ids, at_ms)
+            at_ms = max(at_ms, backup_piece(self.files, backup.path, self._keys(), None).end.stamp_ms or 0)
+        return Intact(
+            holding.incarnation_counter, backup.index, backup.index, backup.path, backup.key_ids, at_ms, is_checked
+        )
 
-    def _header_if_intact(self, path: str) -> Header | None:
-        self._files.forget_cached(path)
+    def check(self, path: str) -> tuple[Header | None, bool]:
+        """Read a file. Returns its header unless it is damaged, and whether all of it is known to be intact."""
+        self.files.forget_cached(path)
         try:
-            header = header_of(self._files, path)
-            with SealedReader(self._files, path, self._keys(), None, header.kind, header.schema) as reader:
+            header = header_of(self.files, path)
+            with SealedReader(self.files, path, self._keys(), None, header.kind, header.schema) as reader:
                 for _ in reader.chunks():
                     self._pause()
         except WrongKey:
-            record = read_record(self._files, path)
-            return header if record is None or record.sha256 == sha256_of(self._files, path, self._pause) else None
+            if (record := read_record(self.files, path)) is None:
+                return header, False
+            if record.sha256 != sha256_of(self.files, path, self._pause):
+                return None, False
         except (Damaged, NewerFormat):
-            return None
-        return header
+            return None, False
+        return header, True
 
     def _end_ms(self, file: Intact) -> int | None:
         archive = ArchiveFile(file.first_index, file.last_index, file.path)
         with suppress(*UNREADABLE):
-            points = archive_piece(self._files, archive, self._keys(), None, self._pause).points
+            points = archive_piece(self.files, archive, self._keys(), None, self._pause).points
             return max((each.stamp_ms for each in points if each.stamp_ms), default=None)
         return None

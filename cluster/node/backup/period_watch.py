@@ -18,7 +18,7 @@ from structlog.typing import FilteringBoundLogger
 from cluster.node.backup import periods
 from cluster.node.backup.archiver import AppliedLog
 from cluster.node.backup.folder import CLOCK_DIFFERENCE_MS_MAX, BackupDirectory
-from cluster.node.backup.inventory import NAME_PRECISION_MS, CheckedFiles, Inventory
+from cluster.node.backup.inventory import NAME_PRECISION_MS, CheckedFiles, Inventory, list_lineage
 from cluster.node.backup.problems import defect, describe
 from cluster.node.backup.sharing import Folder
 from cluster.node.offload import SingleTaskWorker
@@ -27,12 +27,10 @@ from cluster.state.clients.records import Step
 from cluster.state.core.store import SINGLE
 from cluster.state.members.backup_folders import PATH_CHARACTERS_MAX, SPANS_MAX, accepted_ms, folders_of
 from cluster.state.members.commands import ReportBackupFolder
-from cluster.state.members.origins import origins_of
 from cluster.state.members.records import BackupFolder, Span
 from cluster.state.site.records import KIT
 from datastore.backups.retention import DatedBackup, KeepNumbers, horizon_ms
 from datastore.errors import NotFound, UnusableKey
-from datastore.header import incarnation_name
 from datastore.recipients import parse_recipient
 from datastore.wrapping import KeyRing
 
@@ -91,9 +89,7 @@ class PeriodWatch:
         elif not self._work.busy and (
             self._monotonic() >= self._next_at or (newest != self._newest and not self._is_suspicious)
         ):
-            self._newest, state = newest, self._applied.state
-            names = {incarnation_name(each.from_counter, each.from_incarnation) for each in origins_of(state).values()}
-            names.add(incarnation_name(state.identity.incarnation_counter, state.identity.incarnation_id))
+            self._newest, names = newest, list_lineage(self._applied.state)
             key_ids = self._present_keys()
 
             def look() -> tuple[CheckedFiles, int | None]:

@@ -24,6 +24,7 @@ class Intact:
     path: str
     key_ids: tuple[str, ...]
     backup_ms: int | None = None
+    is_checked: bool = True  # False if only its header could be read, for lack of a key and a checksum
 
 
 def spans_of(files: Iterable[Intact], end_ms: Callable[[Intact], int | None]) -> list[Span]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import math
 import os
 from collections.abc import Callable
@@ -60,6 +61,10 @@ def not_responding(folder: str) -> str:
         f"the backup folder {folder} is not responding: bring back its file server, or the network to it; sign-ins"
         " continue, and backups resume by themselves"
     )
+
+
+def is_disk_full(error: Exception) -> bool:
+    return isinstance(error, StorageFailed) and error.errno in {errno.ENOSPC, errno.EDQUOT}
 
 
 def describe(error: Exception) -> str:

@@ -1,17 +1,113 @@
-"""Reads what `retention.plan_pruning` needs from a backup folder, and deletes what it has planned."""
+"""The one entrance to pruning, for the nodes and for `watchword backup prune`. It blocks on the disk.
 
-from collections.abc import Iterable, Mapping
+`plan_folder` finishes an inventory itself, so that no caller can mistake an unread file for an intact one. It writes
+nothing, so it works on a full share. The rules are in `datastore/backups/retention.py`.
+"""
+
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import dataclass, replace
 
+from cluster.node.backup import periods
+from cluster.node.backup.inventory import NAME_PRECISION_MS, Inventory
+from cluster.state.members.records import Span
+from datastore.backups.files import retry_if_removed
 from datastore.backups.listing import BACKUP_SUFFIX, IncarnationFiles, list_directory
-from datastore.backups.retention import Reason
-from datastore.backups.verification_record import VerificationRecord, read_record, remove_record
+from datastore.backups.retention import (
+    DatedBackup,
+    Evidence,
+    KeepNumbers,
+    Reason,
+    find_possibly_live,
+    horizon_ms,
+    list_checked_backups,
+    plan_pruning,
+)
+from datastore.backups.verification_record import read_record, remove_record
 from datastore.errors import Damaged, DatastoreError, NotFound
 from datastore.files import Files
 from datastore.header import header_of
 
 
-def list_cluster(files: Files, directory: str, cluster_id: str) -> tuple[list[IncarnationFiles], DatastoreError | None]:
+@dataclass(frozen=True, slots=True)
+class NodeFacts:
+    """What a running node knows, and the folder doesn't show."""
+
+    newest: DatedBackup  # of the live incarnation
+    lineage: Collection[str]
+    loss_ms: int | None = None  # the time of a reported loss
+    recorded: Sequence[Span] = ()  # what the folder could restore, according to the cluster
+    running: Collection[str] = ()  # the other incarnations that write to the folder
+
+
+@dataclass(frozen=True, slots=True)
+class FolderPlan:
+    """What happens to each of one cluster's files."""
+
+    reasons: dict[str, Reason]
+    verified: list[DatedBackup]  # the newest intact backup of each incarnation that may be live
+    unreadable: DatastoreError | None  # the error of a backup that keeps archive files from being deleted
+
+
+def plan_folder(
+    inventory: Inventory, keep: KeepNumbers, node: NodeFacts | None, is_valid: Callable[[str], bool] = lambda _: True
+) -> FolderPlan:
+    """Check one cluster's files, and decide which of them stay. Raises DatastoreError.
+
+    Without a `node`, the files must show which incarnation is live, and its newest backup must also pass `is_valid`.
+    """
+    checked = retry_if_removed(lambda: inventory.take(node.lineage, node.newest.path) if node else inventory.take(None))
+    holdings, unreadable = _list_cluster(inventory.files, inventory.path, inventory.cluster_id)
+    records = {it.path: read_record(inventory.files, it.path) for each in holdings for it in each.backups}
+    evidence = Evidence(
+        verified=None,
+        intact={each.path for each in checked.intact if each.is_checked},
+        damaged=checked.damaged,
+        takeovers={it for each in records.values() if each for it in each.takeovers},
+        has_unreadable=unreadable is not None,
+    )
+    if node is None:
+        return FolderPlan(*_plan_each_live(holdings, keep, evidence, is_valid), unreadable)
+    evidence = replace(
+        evidence,
+        verified=node.newest.path,
+        running=node.running,
+        manual={path for path, each in records.items() if each is None or each.requested or not each.scheduled},
+        loss_ms=_loss_ms(node, checked.spans, keep),
+    )
+    verified = [node.newest] if node.newest.path in evidence.intact else []
+    return FolderPlan(plan_pruning(holdings, keep, evidence), verified, unreadable)
+
+
+def _loss_ms(node: NodeFacts, present: Sequence[Span], keep: KeepNumbers) -> int | None:
+    """The time of the last loss. A new one is reported only after half a minute, and not while the share is full."""
+    if periods.lost(node.recorded, present, node.newest.created_ms + NAME_PRECISION_MS - horizon_ms(keep)):
+        return max(node.loss_ms or 0, *(each.backup_ms for each in node.recorded))
+    return node.loss_ms
+
+
+def _plan_each_live(
+    holdings: Sequence[IncarnationFiles], keep: KeepNumbers, evidence: Evidence, is_valid: Callable[[str], bool]
+) -> tuple[dict[str, Reason], list[DatedBackup]]:
+    """Each incarnation that may be live keeps its own retention. The others' files stay if any of them needs that."""
+    live, intact = find_possibly_live(holdings, evidence.intact), {*evidence.intact}
+    plans, own, verified = [], dict[str, Reason](), list[DatedBackup]()
+    for holding in live:
+        backups = list_checked_backups(holding, intact)
+        while backups and not is_valid(backups[-1].path):
+            intact.remove(backups.pop().path)
+        verified += backups[-1:]
+        newest, running = backups[-1].path if backups else None, {each.name for each in live}
+        plans.append(plan_pruning(holdings, keep, replace(evidence, verified=newest, intact=intact, running=running)))
+        own |= {each.path: plans[-1][each.path] for each in holding.backups + holding.archives}
+    plans = plans or [plan_pruning(holdings, keep, evidence)]
+    cautious = {path: min((each[path] for each in plans), key=lambda reason: reason.deletes) for path in plans[0]}
+    return cautious | own, verified
+
+
+def _list_cluster(
+    files: Files, directory: str, cluster_id: str
+) -> tuple[list[IncarnationFiles], DatastoreError | None]:
     """One cluster's files, and the error of a backup that may be intact although it can't be read now."""
     listing = list_directory(files, directory, cluster_id)
     holdings = [each for each in listing.holdings if each.backups or _cluster_of_archive(files, each) == cluster_id]
@@ -24,11 +120,6 @@ def _cluster_of_archive(files: Files, holding: IncarnationFiles) -> str | None:
         with suppress(DatastoreError):
             return header_of(files, archive.path).identity.cluster_id
     return None
-
-
-def read_records(files: Files, holdings: Iterable[IncarnationFiles]) -> dict[str, VerificationRecord | None]:
-    """The record of each backup, by the backup's path."""
-    return {it.path: read_record(files, it.path) for each in holdings for it in each.backups}
 
 
 def delete_planned(files: Files, directory: str, plan: Mapping[str, Reason]) -> None:

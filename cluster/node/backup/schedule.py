@@ -21,7 +21,9 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node.backup.folder import BackupDirectory, Merged, Pruned
 from cluster.node.backup.folder_contents import DirectoryContents
-from cluster.node.backup.problems import WorkProblems, defect, describe, not_responding
+from cluster.node.backup.inventory import list_lineage
+from cluster.node.backup.problems import WorkProblems, defect, describe, is_disk_full, not_responding
+from cluster.node.backup.pruning import NodeFacts
 from cluster.node.offload import SingleTaskWorker
 from cluster.state.apply import Snapshot, State
 from cluster.state.core.store import SINGLE
@@ -181,7 +183,8 @@ class BackupSchedule:
 
         def answered(leased_ms: int | None) -> None:
             self._asking, self._leased_ms = False, leased_ms or 0
-            self._prunes_until = now + LEASE_MS / 1000 if leased_ms and self._source.trusts_clock else -math.inf
+            may_prune = leased_ms and self._source.trusts_clock and (not is_renewal or self._is_own_since(-math.inf))
+            self._prunes_until = now + LEASE_MS / 1000 if may_prune else -math.inf
             if is_needed:
                 self._due_at = self._monotonic()
             elif leased_ms and self._seen and not is_renewal:
@@ -199,23 +202,43 @@ class BackupSchedule:
         is_requested, recorded = self._open_request() is not None, folders_of(state).get(directory.member_id)
         losses = (each for key, each in open_losses(state).items() if each.is_shared or key == directory.member_id)
         loss_ms = max((each.lost_ms for each in losses), default=None)
+        lineage, newest = list_lineage(state), self._seen.newest if self._seen else None
+
+        def prune(backup: DatedBackup) -> Pruned:
+            facts = NodeFacts(backup, lineage, loss_ms, recorded.spans if recorded else ())
+            return directory.prune(self._keep, facts, lambda: self._monotonic() < self._prunes_until)
 
         def write() -> Finished:
-            """Runs in the worker thread. Older files are removed only after the new backup was read back."""
+            """Runs in the worker thread."""
             backup = directory.write_backup(snapshot, leased_ms, takeovers, is_requested=is_requested)
             pruned = Pruned(0, 0)
             try:
-                if self._monotonic() < self._prunes_until:
-                    pruned = directory.prune(self._keep, backup, loss_ms, recorded.spans if recorded else ())
+                pruned = prune(backup)
                 return Finished(backup, pruned, directory.merge(), pruned.held_up)
             except DatastoreError as error:
                 return Finished(backup, pruned, Merged(0), error)
 
-        self._work.begin(write, self._finished, self._failed)
+        def failed(error: Exception) -> None:
+            self._failed(error)
+            if newest is not None and is_disk_full(error):
+                self._work.begin(lambda: prune(newest), self._pruned_when_full, self._report_pruning)
+
+        self._work.begin(write, self._finished, failed)
+
+    def _pruned_when_full(self, pruned: Pruned) -> None:
+        if pruned.backups or pruned.archives:
+            self._log.info("backups_pruned", backups_removed=pruned.backups, archives_removed=pruned.archives)
+        self._report_pruning(pruned.held_up)
+
+    def _report_pruning(self, error: Exception | None) -> None:
+        self._problems.clear(HANGING)
+        if error is not None:
+            self._problems.set(NOT_PRUNED, f"old backups can't be removed: {describe(error)}", defect(error))
+        else:
+            self._problems.clear(NOT_PRUNED)
 
     def _finished(self, finished: Finished) -> None:
         self._problems.clear(FAILING)
-        self._problems.clear(HANGING)
         self._seen_at_failure = None
         self.written_count += 1
         self._log.info(
@@ -231,10 +254,7 @@ class BackupSchedule:
             self._problems.set(DAMAGED, text)
         else:
             self._problems.clear(DAMAGED)
-        if finished.not_pruned is not None:
-            self._problems.set(NOT_PRUNED, f"old backups can't be removed: {describe(finished.not_pruned)}")
-        else:
-            self._problems.clear(NOT_PRUNED)
+        self._report_pruning(finished.not_pruned)
         self._done(finished.backup)
 
     def _failed(self, error: Exception) -> None:
