@@ -106,9 +106,10 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
     assert stored.verify("bjørn", code(1)) == "ACCEPT"
 
     if COMMAND_VERSIONS[version] >= 12:
-        assert stored.verify("guessed", code(1)) == "REJECT"
+        locked = "jan" if has_wiki else "guessed"
+        assert stored.verify(locked, code(1)) == "REJECT"
         stored.answer("settings", "set", "long_locks", "off")
-        assert stored.verify("guessed", code(2)) == "ACCEPT"
+        assert stored.verify(locked, code(2)) == "ACCEPT"
 
     if COMMAND_VERSIONS[version] >= 9:
         deleted = "ines" if has_wiki else "former"
@@ -174,7 +175,13 @@ def test_a_folder_that_an_early_release_writes_is_restored(stored: StoredCluster
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    ("version", "archive"), [("0.5.0", "cluster-oidc"), ("0.6.0", "cluster-program"), ("0.7.0", "cluster-break-in")]
+    ("version", "archive"),
+    [
+        ("0.5.0", "cluster-oidc"),
+        ("0.6.0", "cluster-program"),
+        ("0.7.0", "cluster-break-in"),
+        ("0.8.0", "cluster-long-lock"),
+    ],
 )
 def test_a_released_backup_folder_is_restored_with_its_archive(stored: StoredCluster, tmp_path: Path) -> None:
     cluster, node = stored.directory / "cluster", tmp_path / "restored"
