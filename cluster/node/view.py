@@ -50,6 +50,7 @@ class ClusterViews:
 
     def __init__(self, consensus: Consensus, archiving: AutomaticBackups | None = None) -> None:
         self._consensus = consensus
+        self._started_s = consensus.clock.monotonic()
         self.archiving = archiving
         self.offsite: Callable[[], OffsiteCopy | None] = lambda: None
         self.peer_problems = PeerProblems(consensus)
@@ -160,7 +161,7 @@ class ClusterViews:
             events_failing=bool(consensus.observation.events.trouble),
             heard_ms_ago=0,
             command_version=consensus.state.vocabulary.version,
-            archive=_archive(self.archiving, self.offsite(), consensus.state),
+            archive=_archive(self.archiving, self.offsite(), state, consensus.clock.monotonic() - self._started_s),
             problems=map(_problem, consensus.observation.problems.all()),
         )
 
@@ -179,7 +180,7 @@ def last_backup(state: State) -> cluster_pb2.LastBackup | None:
 
 
 def _archive(
-    archiving: AutomaticBackups | None, offsite: OffsiteCopy | None, state: State
+    archiving: AutomaticBackups | None, offsite: OffsiteCopy | None, state: State, running_s: float | None = None
 ) -> cluster_pb2.ArchiveStatus | None:
     if archiving is None:
         return None
@@ -197,6 +198,8 @@ def _archive(
         surviving_recovery_point_ms=surviving_point_ms(kept_in, _milliseconds(now.recovery_point_s), offsite),
         folder=now.folder,
         idle=now.is_idle,
+        schedule_ms=1000 * archiving.options.schedule_s,
+        running_ms=_milliseconds(running_s),
         requested_ms=request.at_ms,
         requested_index=request.index,
         restorable=None if now.restorable is None else _restorable(now.restorable),

@@ -304,6 +304,8 @@ class ArchiveStatus(_message.Message):
     RESTORABLE_FIELD_NUMBER: _builtins.int
     REQUESTED_MS_FIELD_NUMBER: _builtins.int
     REQUESTED_INDEX_FIELD_NUMBER: _builtins.int
+    SCHEDULE_MS_FIELD_NUMBER: _builtins.int
+    RUNNING_MS_FIELD_NUMBER: _builtins.int
     archived_index: _builtins.int
     """The last entry in the archive."""
     lag_ms: _builtins.int
@@ -327,6 +329,9 @@ class ArchiveStatus(_message.Message):
     requested_ms: _builtins.int
     """The time of the last RequestBackup, as Unix time in milliseconds, and the backup_index that fulfills it."""
     requested_index: _builtins.int
+    schedule_ms: _builtins.int
+    """The time between scheduled backups, and how long this node's process has been running."""
+    running_ms: _builtins.int
     @_builtins.property
     def restorable(self) -> Global___RestorablePeriod:
         """Absent until the node has checked the folder's files, and while it can't. Front ends and connectors don't get it."""
@@ -345,10 +350,12 @@ class ArchiveStatus(_message.Message):
         restorable: Global___RestorablePeriod | None = ...,
         requested_ms: _builtins.int = ...,
         requested_index: _builtins.int = ...,
+        schedule_ms: _builtins.int | None = ...,
+        running_ms: _builtins.int | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_idle", b"_idle", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "_surviving_recovery_point_ms", b"_surviving_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "idle", b"idle", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms", "restorable", b"restorable", "surviving_recovery_point_ms", b"surviving_recovery_point_ms"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_idle", b"_idle", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "_running_ms", b"_running_ms", "_schedule_ms", b"_schedule_ms", "_surviving_recovery_point_ms", b"_surviving_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "idle", b"idle", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms", "restorable", b"restorable", "running_ms", b"running_ms", "schedule_ms", b"schedule_ms", "surviving_recovery_point_ms", b"surviving_recovery_point_ms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_idle", b"_idle", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "_surviving_recovery_point_ms", b"_surviving_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "folder", b"folder", "idle", b"idle", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms", "requested_index", b"requested_index", "requested_ms", b"requested_ms", "restorable", b"restorable", "surviving_recovery_point_ms", b"surviving_recovery_point_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_idle", b"_idle", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "_running_ms", b"_running_ms", "_schedule_ms", b"_schedule_ms", "_surviving_recovery_point_ms", b"_surviving_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "folder", b"folder", "idle", b"idle", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms", "requested_index", b"requested_index", "requested_ms", b"requested_ms", "restorable", b"restorable", "running_ms", b"running_ms", "schedule_ms", b"schedule_ms", "surviving_recovery_point_ms", b"surviving_recovery_point_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__archived_index: _TypeAlias = _typing.Literal["archived_index"]  # noqa: Y015
     _WhichOneofArgType__archived_index: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index"]  # noqa: Y015
@@ -362,6 +369,10 @@ class ArchiveStatus(_message.Message):
     _WhichOneofArgType__lag_ms: _TypeAlias = _typing.Literal["_lag_ms", b"_lag_ms"]  # noqa: Y015
     _WhichOneofReturnType__recovery_point_ms: _TypeAlias = _typing.Literal["recovery_point_ms"]  # noqa: Y015
     _WhichOneofArgType__recovery_point_ms: _TypeAlias = _typing.Literal["_recovery_point_ms", b"_recovery_point_ms"]  # noqa: Y015
+    _WhichOneofReturnType__running_ms: _TypeAlias = _typing.Literal["running_ms"]  # noqa: Y015
+    _WhichOneofArgType__running_ms: _TypeAlias = _typing.Literal["_running_ms", b"_running_ms"]  # noqa: Y015
+    _WhichOneofReturnType__schedule_ms: _TypeAlias = _typing.Literal["schedule_ms"]  # noqa: Y015
+    _WhichOneofArgType__schedule_ms: _TypeAlias = _typing.Literal["_schedule_ms", b"_schedule_ms"]  # noqa: Y015
     _WhichOneofReturnType__surviving_recovery_point_ms: _TypeAlias = _typing.Literal["surviving_recovery_point_ms"]  # noqa: Y015
     _WhichOneofArgType__surviving_recovery_point_ms: _TypeAlias = _typing.Literal["_surviving_recovery_point_ms", b"_surviving_recovery_point_ms"]  # noqa: Y015
     @_typing.overload
@@ -376,6 +387,10 @@ class ArchiveStatus(_message.Message):
     def WhichOneof(self, oneof_group: _WhichOneofArgType__lag_ms) -> _WhichOneofReturnType__lag_ms | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__recovery_point_ms) -> _WhichOneofReturnType__recovery_point_ms | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__running_ms) -> _WhichOneofReturnType__running_ms | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__schedule_ms) -> _WhichOneofReturnType__schedule_ms | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__surviving_recovery_point_ms) -> _WhichOneofReturnType__surviving_recovery_point_ms | None: ...
 
