@@ -7,7 +7,10 @@ because the restored state may still have them.
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from functools import reduce
 
 from msgspec.structs import replace
 
@@ -17,7 +20,7 @@ from cluster.state.core.context import Context
 from cluster.state.core.results import Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import Handler
-from cluster.state.tokens.records import TOKENS, Token
+from cluster.state.tokens.records import TOKENS, Token, TokenType
 from cluster.state.users.records import DELETED_USERS
 
 
@@ -25,32 +28,37 @@ from cluster.state.users.records import DELETED_USERS
 class LaterUse:
     """The latest known use of each token, by its key. `stamp_ms` is the latest known stamp.
 
-    `state` is the latest known state, from which a restore lists what it undoes.
+    - `highest` is the number of the last incarnation that this accounts for, and `unread` counts those that could not
+      be read. Each of these has skipped counters, and may have used the codes that follow them.
+    - `unproven` is the same for data that may be forged.
+    - `exposed` has the tables and keys that mark the later secrets after a break-in.
     """
 
     stamp_ms: int = 0
     tokens: dict[bytes, Token] = field(default_factory=dict)
-    state: State | None = None
+    highest: int = 0
+    unread: int = 0
+    unproven: LaterUse | None = None
+    exposed: set[tuple[str, bytes]] = field(default_factory=set)
 
     def watch(self, state: State) -> None:
-        """Collect every token that the entries applied from now on write. Call `reached` after the last entry."""
+        """Collect every token that the entries applied from now on write."""
         state.vocabulary = state.vocabulary.watched(self._watched)
 
-    def reached(self, state: State) -> None:
-        self.stamp_ms = max(self.stamp_ms, state.position.stamp_ms)
-        self.state = max(state, self.state or state, key=progress_of)
-
-    def take(self, state: State) -> None:
-        """Collect the tokens of a later state."""
+    def take(self, state: State, known: State | None = None) -> None:
+        """Collect the tokens of a later state, except those that are the same in `known`."""
         for key in state.keys(TOKENS):
-            token = state.read(TOKENS, key)
-            assert token is not None, "every key has a record"
-            self._note(key, token)
+            if (packed := state.packed(TOKENS, key)) and (known is None or packed != known.packed(TOKENS, key)):
+                self._note(key, TOKENS.decode(packed))
         for deleted in (state.read(DELETED_USERS, key) for key in state.keys(DELETED_USERS)):
             for device in deleted.devices if deleted else ():
                 if device.token is not None:
                     self._note(device.token_id.encode(), device.token)
-        self.reached(state)
+        self.stamp_ms = max(self.stamp_ms, state.position.stamp_ms)
+
+    def count_jumps(self, restored: int, new: int) -> int:
+        """How often a counter jumps when the incarnation with the number `restored` is continued as `new`."""
+        return self.unread + new - max(restored, self.highest)
 
     def _watched(self, handler: Handler) -> Handler:
         def handle(transaction: Transaction, command: Command, context: Context) -> Result:
@@ -67,16 +75,34 @@ class LaterUse:
         self.tokens[key] = token if before is None else furthest(before, token)
 
 
-def progress_of(state: State) -> tuple[int, int]:
-    return state.identity.incarnation_counter, state.position.index
+def advancing(restored: State, later: Mapping[bytes, Token]) -> Callable[[bytes, Token], Token]:
+    """Return a function that uses up a restored token's later codes, also if it was added again under another ID."""
+    added: defaultdict[tuple[object, ...], list[Token]] = defaultdict(list)
+    for key, token in later.items():
+        if token.last_used_ms and restored.packed(TOKENS, key) is None:
+            added[_device(token)].append(token)
+
+    def advance(key: bytes, token: Token) -> Token:
+        token = furthest(token, later[key]) if key in later else token
+        return reduce(furthest, added.get(_device(token), ()), token) if added else token
+
+    return advance
+
+
+def _device(token: Token) -> tuple[object, ...]:
+    return token.secret, token.type, token.period_s, token.serial or token.user_id
 
 
 def furthest(token: Token, later: Token) -> Token:
-    """Return `token` with every code used up that either version has used, and with the drift of `later`."""
-    return replace(
-        token,
-        counter=max(token.counter, later.counter),
-        last_step=max(token.last_step, later.last_step),
-        drift_steps=later.drift_steps,
-        last_used_ms=max(token.last_used_ms, later.last_used_ms),
-    )
+    """Return `token` with every code used up that either version has used, and with the drift of its last use.
+
+    Counters that a restore has skipped stay skipped. Time steps don't, since that restore's clock may have been wrong.
+    """
+    if token.type is TokenType.HOTP:
+        counter = max(token.counter, later.counter)
+        closed = counter - max(each.counter - max(each.closed, 0) for each in (token, later))
+        token = replace(token, counter=counter, closed=closed)
+    elif (used := later.last_step - later.closed) > token.last_step - token.closed:
+        last_step = max(token.last_step, used)
+        token = replace(token, last_step=last_step, closed=last_step - used, drift_steps=later.drift_steps)
+    return replace(token, last_used_ms=max(token.last_used_ms, later.last_used_ms))

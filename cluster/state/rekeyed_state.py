@@ -109,17 +109,18 @@ def _record_break_in(state: State, draft: Transaction, now_ms: int) -> None:
             working_factors.mark_enrolled(draft, key)
 
 
+def mark_secrets(later: State) -> set[tuple[str, bytes]]:
+    """The tables and keys of the records that mark a later state's secrets as exposed."""
+    site_secrets.note_exposed(later, draft := later.draft())
+    digests: tuple[Table[Any], ...] = (DELETED_TOKENS, EXPOSED_VALUES)
+    return {*draft.writes, *((table.name, key) for table in digests for key in later.keys(table))}
+
+
 def _note_later_secrets(later: LaterUse, draft: Transaction) -> None:
     """Mark the secrets from after the recovery point as exposed, in case the operator stores them again."""
-    tokens = dict(later.tokens)
-    if (last := later.state) is not None:
-        site_secrets.note_exposed(last, draft)
-        tokens |= {key: each for key in last.keys(TOKENS) if (each := last.read(TOKENS, key))}
-        digests: tuple[Table[Any], ...] = (DELETED_TOKENS, EXPOSED_VALUES)
-        for table in digests:
-            for key in last.keys(table):
-                draft.write(table, key, True)
-    for key, token in tokens.items():
+    for table, key in sorted(later.exposed):
+        draft.write(TABLES[table], key, True)
+    for key, token in chain(later.tokens.items(), later.unproven.tokens.items() if later.unproven else ()):
         if token.type.has_codes and draft.packed(TOKENS, key) is None:
             draft.write(DELETED_TOKENS, deleted_tokens.key_of(token.secret), True)
 

@@ -19,7 +19,7 @@ from cluster.state.break_in.cleaning import LINKS_AND_SESSIONS
 from cluster.state.challenges.records import CHALLENGES, REACHED, USER_CHALLENGES
 from cluster.state.clients.leases import epoch_floor
 from cluster.state.clients.records import CERTIFICATES_KEPT, LEASES, REPLACEMENT, ROLES, IssuedCertificate, Step
-from cluster.state.codes_used_later import LaterUse, furthest
+from cluster.state.codes_used_later import LaterUse, advancing
 from cluster.state.core import digest, features
 from cluster.state.core.commands import VERSION
 from cluster.state.core.requests import CLIENTS, GENERATION_MS, REQUESTS
@@ -77,6 +77,9 @@ from factors.otp import step_at
 
 COUNTER_JUMP: Final = 20
 COUNTER_JUMP_MAX: Final = 100_000
+# How far data that may be forged can move a counter, and a time-based token beyond the steps that every restore skips.
+UNPROVEN_CODES_MAX: Final = 200
+UNPROVEN_STEPS_MAX: Final = 10
 CLOSED_CODES_KEPT: Final = 4  # lists of recovery codes, and bypasses, of a user
 # How far this machine's clock may be behind that of the leader that stamped the last entry.
 CLOCK_BEHIND_MAX_MS: Final = 2_000
@@ -113,7 +116,7 @@ class Successor:
 class Options:
     """The options of a restore.
 
-    `counter_jump` is the number of HOTP counters to skip for each incarnation. `keep_one_time_codes` is unsafe, because
+    `counter_jump` is the number of HOTP counters that one jump skips. `keep_one_time_codes` is unsafe, because
     used recovery codes and bypasses would work again. With `failover`, the new cluster fences the former members, and
     the nodes at `further_peers`. With `trial`, it is only a rehearsal, and forgets the former machines.
     """
@@ -130,9 +133,10 @@ class Options:
 class Closed:
     """A report for the operator of what the restore has invalidated. Lists are in the order of the tables' keys."""
 
-    counter_jump: int = 0  # of each HOTP token, over all incarnations
+    counter_jump: int = 0  # of each HOTP token, beyond its last proven counter
     jumped: list[tuple[str, str]] = field(default_factory=list)  # HOTP: user id, token id
     shut: list[tuple[str, str]] = field(default_factory=list)  # TOTP, disabled until enrolled again: user id, token id
+    held_back: list[str] = field(default_factory=list)  # tokens that unproven data would have moved too far
     recovery_codes: list[tuple[str, int]] = field(default_factory=list)  # user id, number of codes
     bypasses: list[tuple[str, int]] = field(default_factory=list)  # user id, when it would have expired
     former_members: list[str] = field(default_factory=list)  # names
@@ -174,10 +178,10 @@ class _Work:
         if behind_ms > CLOCK_BEHIND_MAX_MS and not options.accept_earlier_clock:
             raise ClockIsEarlier(behind_ms)
         self._earlier = state.position.stamp_ms - successor.now_ms > CLOCK_BEHIND_MAX_MS
-        self._later = later
-        # Each incarnation since the source's also skipped counters, and may have used the codes that follow them.
-        incarnations = successor.incarnation_counter - state.identity.incarnation_counter
-        self.closed = Closed(counter_jump=incarnations * options.counter_jump)
+        unproven, numbers = later.unproven or later, (state.identity.incarnation_counter, successor.incarnation_counter)
+        self._advance, self._advance_unproven = (advancing(state, each.tokens) for each in (later, unproven))
+        self._unproven_jump = unproven.count_jumps(*numbers) * options.counter_jump
+        self.closed = Closed(counter_jump=later.count_jumps(*numbers) * options.counter_jump)
         self.now_ms = successor.now_ms if self._earlier else max(successor.now_ms, state.position.stamp_ms)
         self._shift_ms = self.now_ms - state.position.stamp_ms if self._earlier else 0
         self._last_stamp_ms = state.position.stamp_ms
@@ -325,9 +329,7 @@ class _Work:
         yield TOKENS.name, key, TOKENS.encode(self._moved(key, TOKENS.decode(packed)))
 
     def _moved(self, key: bytes, token: Token) -> Token:
-        later = self._later.tokens.get(key)
-        if later is not None:
-            token = furthest(token, later)
+        token = self._advance(key, token)
         if not token.type.has_codes:
             return token
         return self._event_based(key, token) if token.type is TokenType.HOTP else self._time_based(key, token)
@@ -354,8 +356,16 @@ class _Work:
 
     def _event_based(self, key: bytes, token: Token) -> Token:
         self.closed.jumped.append((token.user_id, key.decode()))
-        counter = min(token.counter + self.closed.counter_jump, COUNTER_MAX + 1)
-        return replace(token, counter=counter, closed=token.closed + counter - token.counter)
+        claimed = self._advance_unproven(key, token)
+        reached = self._limit(key, claimed.counter, token.counter + UNPROVEN_CODES_MAX)
+        counter = min(max(token.counter + self.closed.counter_jump, reached + self._unproven_jump), COUNTER_MAX + 1)
+        used = claimed if reached == claimed.counter else token
+        return replace(token, counter=counter, closed=used.closed + counter - used.counter)
+
+    def _limit(self, key: bytes, claimed: int, limit: int) -> int:
+        if claimed > limit:
+            self.closed.held_back.append(key.decode())
+        return min(claimed, limit)
 
     def _time_based(self, key: bytes, token: Token) -> Token:
         """Move the token past every step that may have been used, by a clock with the known drift or without any."""
@@ -364,7 +374,8 @@ class _Work:
         if self._earlier and (token.last_used_ms > self.now_ms or token.last_step > used):
             self.closed.shut.append((token.user_id, key.decode()))
             return replace(token, status=TokenStatus.DISABLED, last_step=COUNTER_MAX, closed=0)
-        last_step = max(token.last_step, used)
+        last_step, claimed = max(token.last_step, used), self._advance_unproven(key, token).last_step
+        last_step = max(last_step, self._limit(key, claimed, last_step + UNPROVEN_STEPS_MAX))
         if token.status is not TokenStatus.DISABLED and last_step < COUNTER_MAX:
             from_ms = (last_step + 1 - min(token.drift_steps, 0)) * token.period_s * 1000
             self.closed.totp_from_ms = max(self.closed.totp_from_ms, from_ms)

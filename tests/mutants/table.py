@@ -35,6 +35,7 @@ from tests.mutants import (
     hazards,
     histories,
     joining,
+    later_data,
     ldap_proxy,
     locations,
     logons,
@@ -129,6 +130,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *node_names.MUTANTS,
     *dependencies.MUTANTS,
     *backup_histories.MUTANTS,
+    *later_data.MUTANTS,
     *backup_periods.MUTANTS,
     *console_truth.MUTANTS,
 )

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.node.restore.source import Recovered, recover_source
+from cluster.node.restore.source import Recovered
 from cluster.node.storage.replay import Until
 from cluster.raft import entries
 from cluster.raft.messages import Group
@@ -21,12 +21,16 @@ from cluster.state.sign_in.commands import Verify
 from cluster.state.tokens.commands import AddToken, DeleteToken, ResyncToken
 from cluster.state.tokens.records import TOKENS, Token, TokenType
 from cluster.state.users.commands import AddUser
-from datastore.backups.files import BackupFiles
 from datastore.header import Identity
 from datastore.journal import JournalEntry
 from factors.otp import Algorithm, Otp, code_at, step_at
 from tests.support.node.new_member import MEMBER
 from tests.support.node.stopped import KEYS, NOW, SECOND, Stopped, flip, stopped_node, write_copy
+from tools.output import Output
+from tools.restore.fetching import Wanted
+from tools.restore.keys import Keys
+from tools.restore.preparation import Purpose, prepare
+from tools.restore.request import Request
 
 SECRET = b"12345678901234567890"
 OTHER_SECRET = SECRET[::-1]
@@ -77,7 +81,7 @@ def node(tmp_path: Path) -> Used:
 
 
 def recover(source: Path, until: Until) -> Recovered:
-    return recover_source(BackupFiles(), source, KEYS, until)
+    return prepare(Request(source, Keys(KEYS), Wanted(until)), Purpose.RESTORE, Output(), NOW + 100 * SECOND).recovered
 
 
 def tokens_of(state: State) -> tuple[Token, Token]:
@@ -134,7 +138,7 @@ def test_a_moment_in_an_incarnation_before_a_restore(node: Used, tmp_path: Path)
     write_copy(shelf / "2.backup", Identity(node.identity.cluster_id, 2, "02" * 16), later)
     recovered = recover(shelf, Until(stamp_ms=NOW + 7 * SECOND))
     began = USES + 20  # the later incarnation began with a jump
-    assert tokens_of(restored(recovered))[0].counter == began + 2 * 20  # and each incarnation since adds one
+    assert tokens_of(restored(recovered))[0].counter == began + 20
 
 
 def test_later_entries_that_cannot_be_read_are_reported(node: Used, tmp_path: Path) -> None:

@@ -243,7 +243,6 @@ def test_a_copy_that_wrote_beside_the_live_site_needs_a_choice(live):
     assert (live.has(chosen.state), chosen.highest_incarnation) == (True, 2)
     earlier = restored(live.stage, until=Until(stamp_ms=before_ms))
     assert earlier.identity == live.stage.identity, "at that time there was only one"
-    assert earlier.later.state.identity.incarnation_counter == 1, "the copy is not what the restore undoes"
     running = from_archive(live.stage.files, PATH, KEYS, choice=Choice(live.stage.identity.name, is_running=True))
     assert live.has(running.state), "the drill"
 

@@ -183,7 +183,8 @@ def test_a_trial_restore_does_not_replace_the_cluster_that_went_on(tmp_path, sto
     with pytest.raises(DataRefusedError, match=r"1-a1a1a1a1 .*2-b2b2b2b2 .*--from-incarnation"):
         fetch(store, tmp_path)
     files, result = fetch(store, tmp_path, incarnation="1-a1a1a1a1")
-    assert ([each.split("-")[2:4] for each in files], result.highest) == ([["1", "40"]], 2)
+    assert ([each.split("-")[2:4] for each in files], result.highest) == ([["2", "16"], ["1", "40"]], 2)
+    assert result.incarnation == "1-a1a1a1a1", "the other one only shows used codes"
 
 
 @pytest.mark.parametrize("has_backup", [False, True])

@@ -6,6 +6,7 @@ Raft is left out: the nodes share one state and one journal. Keys and kits chang
 import io
 import os
 from dataclasses import replace
+from hashlib import sha256
 from random import Random
 from types import SimpleNamespace
 
@@ -34,7 +35,7 @@ from cluster.state.core.results import Code
 from cluster.state.members.backup_folders import LOST
 from cluster.state.members.membership import members_of
 from cluster.state.restored_state import Options
-from cluster.state.site.commands import AcknowledgeProblem
+from cluster.state.site.commands import AcknowledgeProblem, PutPart
 from cluster.state.users.commands import AddUser
 from datastore.archive import parse_archive_name
 from datastore.backups.files import BackupFiles
@@ -54,7 +55,7 @@ from watchword.v1.backup_pb2 import BackupEnd, CreateBackupResponse
 from watchword.v1.cluster_pb2 import GetStatusResponse, NodeStatus
 from watchword.v1.site_pb2 import ListMachinesResponse
 
-HOUR, DAY = 3600, 86_400
+HOUR, DAY, INVENTORY_S = 3600, 86_400, 20
 NODES = [bootstrap.NewNode(f"node-{n}", Address("127.0.0.1", 7400 + n), Address("127.0.0.1", 7500 + n)) for n in (1, 2)]
 
 
@@ -62,7 +63,7 @@ class AgingSite:
     """`history` has the time, the incarnation and the index of every entry, and `kits` each kit with its time."""
 
     def __init__(self, folder, monkeypatch, seed=0):
-        monkeypatch.setattr(automatic_backups, "WorkerThread", lambda _: Worker())
+        monkeypatch.setattr(automatic_backups, "WorkerThread", self._worker)
         for name in ("fsync", "fdatasync", "posix_fadvise"):
             monkeypatch.setattr(os, name, lambda *_: None)
         self.chance, self.clock, self.folder, self.share = Random(seed), Clock(), folder, folder / "share"
@@ -111,9 +112,20 @@ class AgingSite:
         self.events += (each.kind for each in result.events)
         return result
 
+    def upload(self, content):
+        self.commit(PutPart(content))
+        return (sha256(content).digest(),)
+
     # The nodes
 
+    def _worker(self, name):
+        """A node's first inventory reads every file, so it ends after that node's first backup."""
+        worker = Worker(hangs=name == "inventory")
+        self._first_work.append((worker, self.clock.seconds + INVENTORY_S))
+        return worker
+
     def restart(self):
+        self._first_work = []
         self.problems = Problems(self.clock.wall_ms)
         self.nodes = [self._node(each, leads=not place) for place, each in enumerate(members_of(self.state))]
 
@@ -147,6 +159,10 @@ class AgingSite:
     def run(self, seconds, step_s=1):
         for _ in range(seconds // step_s):
             self.clock.seconds += step_s
+            for worker, ends_s in self._first_work:
+                if worker.waiting and self.clock.seconds >= ends_s:
+                    worker.hangs = False
+                    worker.go_on()
             for each in self.nodes:
                 each._sharing.folder = self.mounted_as
                 for _ in range(3):

@@ -5,7 +5,6 @@ CA opens the nodes until they have retired it, and a node's configuration keeps 
 """
 
 from dataclasses import replace
-from hashlib import sha256
 
 import tomli_w
 from msgspec import structs
@@ -40,7 +39,7 @@ from cluster.state.sessions.commands import AddOwnApp, OpenByCode, OpenByLink, S
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in.commands import IssueBypass, Verify
 from cluster.state.site import contents, revisions
-from cluster.state.site.commands import ActivateSite, PutPart, SetSecret
+from cluster.state.site.commands import ActivateSite, SetSecret
 from cluster.state.site.records import REVISIONS, SECRETS
 from cluster.state.staff.commands import OpenConsoleByCode, SetUserRole
 from cluster.state.tokens.commands import AddToken, DeleteToken
@@ -62,7 +61,8 @@ from tools.restore.addresses import site_file_of
 from tools.restore.break_in import new_keys
 from tools.restore.fetching import Wanted
 from tools.restore.keys import Keys
-from tools.restore.preparation import Purpose, Request, prepare
+from tools.restore.preparation import Purpose, prepare
+from tools.restore.request import Request
 
 OPERATOR, SERVICES, SALT = "client/op", "client/services", b"salt of 16 bytes"
 ENROLLED, NEWCOMERS = ("admin", "anna", "ben", "leaver", "suspect"), ("new-1", "new-2")
@@ -116,10 +116,6 @@ class BrokenSite(AgingSite):
     def by_nodes(self, command):
         for each in members_of(self.state):
             self.commit(command, f"node/{each}")
-
-    def upload(self, content):
-        self.commit(PutPart(content))
-        return (sha256(content).digest(),)
 
     def set_secret(self, value):
         before = self.state.read(SECRETS, b"vpn")

@@ -88,3 +88,18 @@ def test_a_restore_warns_if_it_revives_a_retired_kit(new_host, tmp_path):
     assert [warns("--own-key", old), warns("--kit", kit, share)] == [True, False]
     share.rename(tmp_path / "away")
     assert warns("--kit", kit, old)
+
+
+def test_a_kit_whose_key_a_later_history_has_replaced_gives_a_new_key(new_host, tmp_path):
+    host = new_host()
+    _, kit, passphrase = set_up(host, tmp_path)
+    old = tmp_path / "old.backup"
+    assert host.run("backup", "create", old).code == 0
+    keys = [(host.etc / "kek.key").read_text()]
+    for number, more in enumerate(((), ("--after-break-in",), ()), 2):
+        assert host.run("leave", "--force", "--yes").code == 0
+        host.write_agent_options()
+        report = host.run("restore", "--kit", kit, old, *more, "--json", stdin=passphrase).document
+        assert (report["incarnation"], "gets a new key" in str(report["warnings"])) == (number, number == 4)
+        keys.append((host.etc / "kek.key").read_text())
+    assert [*map(keys.index, keys)] == [0, 0, 2, 3]

@@ -17,10 +17,12 @@ from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys
 from tests.recovery.aging_site import DAY, HOUR, NODES, AgingSite
+from tests.recovery.restored_site import RestoredSite
 from tools.output import Output
 from tools.restore.drill_stored import read_for_drill
 from tools.restore.fetching import Wanted
-from tools.restore.preparation import Purpose, Request, prepare
+from tools.restore.preparation import Purpose, prepare
+from tools.restore.request import Request
 from watchword.errors import WatchwordError
 
 QUIET, REFUSALS = Output(as_json=True), (NodeError, DatastoreError, WatchwordError)
@@ -159,6 +161,14 @@ def test_a_few_weeks(tmp_path, monkeypatch, has_damage):
 @pytest.mark.parametrize("seed", range(SEEDS))
 def test_months(tmp_path, monkeypatch, seed):
     live(AgingSite(tmp_path, monkeypatch, seed), 30, has_damage=seed % 3 > 0)
+
+
+@pytest.mark.parametrize("seed", [0, 1, *(pytest.param(each, marks=pytest.mark.long) for each in range(2, 6 * SEEDS))])
+def test_restores_in_a_row(tmp_path, monkeypatch, capsys, seed):
+    site = RestoredSite(tmp_path, monkeypatch, capsys, seed)
+    for _ in range(site.chance.randint(2, 4)):
+        site.live_a_while()
+        site.restore_at_random()
 
 
 # Pruning while something else has gone wrong

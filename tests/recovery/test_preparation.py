@@ -19,7 +19,8 @@ from tools.main import run
 from tools.output import Output
 from tools.restore import memory, restore_run, site_folder
 from tools.restore.fetching import Wanted
-from tools.restore.preparation import Purpose, Request, prepare
+from tools.restore.preparation import Purpose, prepare
+from tools.restore.request import Request
 
 
 @pytest.fixture
@@ -70,6 +71,7 @@ def test_an_old_recovery_point_fails_a_rehearsal_unless_it_was_asked_for(site):
     assert not prepared(site, Purpose.REHEARSAL).failures
     site.clock.seconds += 10
     assert "2 h old" in "".join(prepared(site, Purpose.REHEARSAL).failures)
+    assert "2 h old" in "".join(prepared(site, Purpose.DRILL).warnings)
     assert not prepared(site, Purpose.REHEARSAL, stamp_ms=site.now_ms - 10_000).failures
     assert not prepared(site, Purpose.REHEARSAL, site.files(".backup")[0]).failures
     assert is_verified(site)
@@ -117,7 +119,7 @@ def test_a_single_file_is_compared_with_the_sites_folder(site, monkeypatch):
     site.look()
     found = prepared(site, Purpose.RESTORE, file)
     assert f"{site.share} has later data" in found.warnings[0]
-    assert (found.recovered.highest_incarnation, found.recovered.later.state.identity.incarnation_counter) == (2, 2)
+    assert (found.recovered.highest_incarnation, found.later.ends[-1].incarnation) == (2, 2)
     site.share.rename(site.folder / "away")
     assert "can't be read" in prepared(site, Purpose.RESTORE, file).warnings[0]
 
@@ -130,7 +132,7 @@ def test_a_former_folder_is_compared_with_the_sites_folder(site, monkeypatch):
     for purpose in (Purpose.DRY_RUN, Purpose.REHEARSAL, Purpose.RESTORE):
         assert f"{site.share} has later data" in prepared(site, purpose, former).warnings[0]
     site.share.rename(site.folder / "away")
-    assert not prepared(site, Purpose.DRY_RUN, former).warnings
+    assert "can't be read" in prepared(site, Purpose.DRY_RUN, former).warnings[0]
 
 
 def test_only_a_named_link_is_followed(site):

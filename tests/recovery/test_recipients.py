@@ -21,7 +21,8 @@ from tools.audit import from_backups
 from tools.output import Output
 from tools.restore.drill_stored import read_for_drill
 from tools.restore.fetching import Wanted
-from tools.restore.preparation import Purpose, Request, prepare
+from tools.restore.preparation import Purpose, prepare
+from tools.restore.request import Request
 from watchword.v1.events_pb2 import ReadEventsRequest
 
 

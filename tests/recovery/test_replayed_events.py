@@ -48,7 +48,7 @@ from tools.output import Output
 from tools.restore.break_in import new_keys
 from tools.restore.fetching import Fetching, Wanted
 from tools.restore.keys import Keys
-from tools.restore.preparation import Request
+from tools.restore.request import Request
 from watchword.errors import InvalidArgument, NotFound
 from watchword.v1.events_pb2 import ReadEventsRequest
 

@@ -1,5 +1,6 @@
 """The drill of stored copies passes only if they are intact, complete, and in the folder that would survive."""
 
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 
@@ -7,15 +8,18 @@ import pytest
 
 from cluster.node.backup.sharing import check_folder
 from cluster.node.restore.state_copy import Recovered
+from cluster.state.apply import Position
 from tests.support.node.stopped import KEYS, stopped_node
 from tools.output import Output
 from tools.restore.drill_steps import RestoreDiffers
-from tools.restore.drill_stored import Stored, read_for_drill, running, stored_in
+from tools.restore.drill_stored import Stored, check_not_stopped, read_for_drill, running, stored_in
 from tools.restore.fetching import Wanted
 from tools.restore.keys import Keys
-from tools.restore.preparation import Request
+from tools.restore.request import Request
 from watchword.errors import FailedPrecondition
 from watchword.v1.cluster_pb2 import ArchiveStatus, GetStatusResponse, Incarnation, NodeStatus
+
+HOUR_MS = 3_600_000
 
 
 def recovered_from(stored: Stored) -> Recovered:
@@ -51,3 +55,22 @@ def test_a_local_folder_does_not_stand_in_for_the_share(tmp_path: Path) -> None:
     assert not stored_in(tmp_path / "local", statuses[:1]).is_shared
     with pytest.raises(FailedPrecondition):
         stored_in(tmp_path / "local", statuses)
+
+
+@pytest.mark.parametrize(
+    ("applied", "age_h", "running_h", "idle", "fails"),
+    [
+        (10, 3, 3, False, True),
+        (9, 3, 3, False, False),
+        (10, 1, 3, False, False),
+        (10, 3, 1, False, False),
+        (10, 3, 3, True, False),
+    ],
+)
+def test_backups_have_stopped_if_they_are_behind_and_old_although_a_node_has_run(
+    applied, age_h, running_h, idle, fails
+):
+    archive = ArchiveStatus(archived_index=9, idle=idle, schedule_ms=HOUR_MS, running_ms=running_h * HOUR_MS)
+    status = GetStatusResponse(node=NodeStatus(applied_index=applied, archive=archive), wall_ms=age_h * HOUR_MS)
+    with pytest.raises(RestoreDiffers, match="have stopped") if fails else nullcontext():
+        check_not_stopped(Stored(Path(), Incarnation(), statuses=[status]), Position(9, 1, 0, b""))

@@ -238,7 +238,7 @@ def _in_backups(session: Session, request: "events_pb2.ReadEventsRequest", copie
     from tools.audit import from_backups
     from tools.nodes.errors import print_node_error
     from tools.restore.fetching import Wanted
-    from tools.restore.preparation import Request
+    from tools.restore.request import Request
 
     wanted = Wanted(
         stored_before_ms=moment_ms("stored-before", copies.stored_before, zone=True) or None,

@@ -19,6 +19,7 @@ from tools.cluster.history import Found, joined
 from tools.output import Output
 from tools.progress import Progress
 from tools.restore import preparation
+from tools.restore.request import Request
 from tools.times import moment
 from watchword.errors import NotFound
 from watchword.names import normalised_name
@@ -29,7 +30,7 @@ from watchword.v1.events_pb2 import ReadEventsRequest
 _ENDING_A_NAME: Final = frozenset({"user_deleted", "user_renamed", "user_forgotten"})
 
 
-def search(backups: preparation.Request, request: ReadEventsRequest, output: Output, *, trace: bool = False) -> Found:
+def search(backups: Request, request: ReadEventsRequest, output: Output, *, trace: bool = False) -> Found:
     """Raises NodeError, DatastoreError and WatchwordError."""
     backups = backups.for_period(request.since_ms, request.until_ms)
     with preparation.open_source(backups, output) as source:

@@ -35,4 +35,4 @@ def with_used_codes(own: Recovered, folder: Recovered) -> Recovered:
     later = LaterUse()
     later.take(folder.state)
     highest = max(own.highest_incarnation, folder.highest_incarnation)
-    return replace(own, later=replace(later, state=None), highest_incarnation=highest)
+    return replace(own, later=later, highest_incarnation=highest)

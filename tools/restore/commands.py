@@ -175,7 +175,7 @@ OperatorOption = Annotated[
 IncarnationOption = Annotated[
     int | None,
     typer.Option(
-        help="The number of the new incarnation. Needed only if the next number was used by an abandoned restore.",
+        help="The number of the new incarnation. Needed only if an earlier restore has left no trace here.",
         metavar="N",
         min=2,
         max=2**31 - 1,

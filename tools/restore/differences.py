@@ -164,6 +164,26 @@ def differences(old: State, new: State, now_ms: int, parted: int | None = None) 
     return found
 
 
+class Change(NamedTuple):
+    kind: str
+    subject: str
+    text: str
+
+
+def list_undone(end: State, restored: State, began: State | None, now_ms: int, parted: int) -> list[Change]:
+    """What a restore undoes of a later history. If that `began` in another state, only what has changed since."""
+
+    def compare(old: State, new: State, parted: int) -> list[Change]:
+        return [Change(each.kind, each.subject, each.text) for each in differences(old, new, now_ms, parted)]
+
+    found = compare(end, restored, parted)
+    if began is None or not found:
+        return found
+    inherited = {*compare(began, restored, parted)}
+    changed = {each[:2] for each in compare(end, began, began.position.stamp_ms)}
+    return [each for each in found if each not in inherited or each[:2] in changed]
+
+
 def _unequal(old: State, new: State) -> Iterator[_Pair]:
     for table in (TABLES[name] for name in sorted(TABLES.keys() - IRRELEVANT_TABLES)):
         for key in sorted({*old.keys(table), *new.keys(table)}):

@@ -48,8 +48,8 @@ def drill(
 
     With --stored or --kit, it restores the newest stored backup and the archive after it, as you would after a
     disaster, and `watchword status` reports a failure of the site's own copies. If the site file has no [backups],
-    --stored works like --live. It fails if a restore would refuse the data or skip a damaged copy, or if renamed files
-    hide later changes.
+    --stored works like --live. It fails if a restore would refuse the data or skip a damaged copy, if renamed files
+    hide later changes, or if the site's copies have stayed behind the running nodes for over two backup intervals.
 
     On an installed machine, root needs no --kek.
 

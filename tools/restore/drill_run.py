@@ -14,7 +14,7 @@ import contextlib
 import os
 import shutil
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import chain, repeat
 from pathlib import Path
 from typing import Any
@@ -53,7 +53,7 @@ from tools.restore.drill_site import check_site, has_site
 from tools.restore.drill_steps import RestoreDiffers, StepFailed, Steps
 from tools.restore.fetching import Wanted
 from tools.restore.keys import Keys
-from tools.restore.preparation import Request
+from tools.restore.request import Request
 from tools.session import Session
 from watchword.errors import WatchwordError
 from watchword.v1.cluster_pb2 import GetStatusResponse
@@ -220,18 +220,19 @@ class Drill:
             async with self._session.client(endpoint=asked.endpoint) as client:
                 await drill_stored.check_own_history(client)
                 folder = asked.source or await folder_in_site_file(client)
-                is_copy = asked.keys.kit is not None and await drill_stored.is_elsewhere(client, asked.source)
+                is_copy = await drill_stored.is_elsewhere(client, asked.source)
                 return folder, is_copy, await drill_stored.statuses_of(client)
 
         folder, is_copy, statuses = awaited(ask())
-        if is_copy or asked.offsite_kit is not None:  # such copies need not have the latest entries
-            return drill_stored.Stored(asked.source, statuses[0].incarnation)
+        responsible = () if is_copy else statuses
+        if (is_copy and asked.keys.kit) or asked.offsite_kit:  # such copies need not have the latest entries
+            return drill_stored.Stored(asked.source, statuses[0].incarnation, statuses=responsible)
         if folder is None:
             return None
         stored = drill_stored.stored_in(folder, statuses)
         if not stored.is_shared:
             output.note(f"warning: {folder} would not survive its machine; --kit tests the off-site copies")
-        return stored
+        return replace(stored, statuses=responsible)
 
     async def _take_backup(self) -> dict[str, Any]:
         keys = self._asked.keys.opening
@@ -252,6 +253,8 @@ class Drill:
             request, self._session.output, began_ms, stored.index if stored else 0
         )
         state, summary = self._recovered.state, self._recovered.summary
+        if stored is not None:
+            drill_stored.check_not_stopped(stored, state.position)
         if summary is None:
             return state.position.stamp_ms
         if self._reported not in {None, (summary.identity.cluster_id, summary.position.index, summary.digest.hex())}:

@@ -7,6 +7,7 @@ import os
 from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Final
 
 from cluster.node.backup.mounts import mounts_for
 from cluster.node.backup.sharing import Folder, has_mark
@@ -14,25 +15,34 @@ from cluster.node.errors import DirectoryError
 from cluster.node.restore.histories import Choice
 from cluster.node.restore.state_copy import Recovered
 from cluster.services.problems.comparisons import AHEAD
+from cluster.state.apply import Position
 from datastore.header import incarnation_name
 from tools.backup.default_folder import folder_in_site_file
 from tools.output import Output
 from tools.restore.drill_steps import RestoreDiffers
-from tools.restore.preparation import Purpose, Request, prepare
+from tools.restore.preparation import SCHEDULES_MAX, Purpose, prepare
+from tools.restore.request import Request
+from tools.times import duration
 from watchword.client import Client
 from watchword.errors import FailedPrecondition
 from watchword.problems import current_statuses
 from watchword.v1.cluster_pb2 import GetStatusResponse, Incarnation
 
+UPLOAD_MS_MAX: Final = 120_000  # off-site copies lag behind the folder, however short the backup interval is
+
 
 @dataclass(frozen=True, slots=True)
 class Stored:
-    """A folder, or None for the off-site copies. A restore must give this incarnation, and reach this entry."""
+    """A folder, or None for the off-site copies. A restore must give this incarnation, and reach this entry.
+
+    `statuses` are those of the nodes that should keep these copies current. Any other folder has none.
+    """
 
     folder: Path | None
     incarnation: Incarnation
     index: int = 0
     is_shared: bool = True
+    statuses: Collection[GetStatusResponse] = ()
 
 
 def running(incarnation: Incarnation) -> Choice:
@@ -75,6 +85,20 @@ def stored_in(given: Path, statuses: Collection[GetStatusResponse]) -> Stored:
     archives = writers or [each.node.archive for each in statuses]
     index = max(max(each.archived_index, each.backup_index) for each in archives)
     return Stored(folder, next(iter(statuses)).incarnation, index, is_shared)
+
+
+def check_not_stopped(stored: Stored, at: Position) -> None:
+    """Raises RestoreDiffers if a node is ahead of the copies, and has had two backup intervals to store that."""
+    for status in stored.statuses:
+        archive, age_ms = status.node.archive, status.wall_ms - at.stamp_ms
+        limit_ms = max(SCHEDULES_MAX * archive.schedule_ms, 0 if stored.folder else UPLOAD_MS_MAX)
+        is_current = at.index >= (archive.archived_index if archive.idle else status.node.applied_index)
+        if not is_current and min(age_ms, archive.running_ms) > limit_ms:
+            raise RestoreDiffers(
+                f"the backups have stopped: the recovery point is {duration(age_ms)} old, and {status.node.id} has"
+                " later changes",
+                advice="`watchword status` shows the cause",
+            )
 
 
 def read_for_drill(request: Request, output: Output, now_ms: int, stored_index: int = 0) -> Recovered:

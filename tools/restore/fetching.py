@@ -30,6 +30,7 @@ from cluster.node.restore.histories import (
     find_last_by_name,
     histories_of,
     in_order,
+    until_origin,
 )
 from cluster.node.restore.survey import origins_in
 from cluster.node.storage.replay import EVERYTHING, Until
@@ -68,12 +69,15 @@ class Wanted:
 class Fetched:
     """`skipped` names the files that were not authentic. `highest` is the number of the latest incarnation.
 
-    `incarnation` names the one whose history was chosen.
+    `incarnation` names the one whose history was chosen, and `histories` are all that were examined.
+    `with_other_keys` has the incarnation, the last entry and the keys' IDs of each file that the kit doesn't open.
     """
 
     skipped: list[str] = field(default_factory=list)
     highest: int = 0
     incarnation: str = ""
+    histories: Sequence[History] = ()
+    with_other_keys: list[tuple[int, int, tuple[str, ...]]] = field(default_factory=list)
 
 
 class _Backup(NamedTuple):
@@ -153,13 +157,13 @@ class Fetching:
         histories, wanted = self._histories(copies), self._wanted
         self._result.highest = max((each.counter for each in histories if each.pieces), default=0)
         try:
-            for chosen in in_order(histories, wanted.choice, wanted.until) if self._result.highest else ():
-                if self._take(chosen, copies[chosen.incarnation], wanted.until):
-                    for each in histories if wanted.until != EVERYTHING else ():  # they show the codes used later
-                        if each.counter > chosen.counter:
-                            self._take(each, copies[each.incarnation], EVERYTHING)
+            for chosen, origin in in_order(histories, wanted.choice, wanted.until) if self._result.highest else ():
+                if chosen.pieces and not self._result.incarnation:
+                    self._result.incarnation = chosen.incarnation
+                if self._take(chosen, copies[chosen.incarnation], until_origin(wanted.until, origin)):
+                    self._take_later(() if wanted.choice.is_running else histories, chosen, copies)
                     shutil.rmtree(self._unpacked)
-                    return replace(self._result, incarnation=chosen.incarnation)
+                    return replace(self._result, histories=histories)
         except Undecided as error:
             raise DataRefusedError(str(error)) from error
         target, others = ("" if wanted.until == EVERYTHING else " for this target"), ""
@@ -222,6 +226,18 @@ class Fetching:
             self._keep_backup(each)
         self._take_archives(history, own.bundles(start.said.last), start)
         return True
+
+    def _take_later(self, histories: Iterable[History], chosen: History, copies: dict[str, Copies]) -> None:
+        """Take the later incarnations, and the states with which they began. Their files never stop a restore."""
+        since_ms = self._wanted.until.stamp_ms or chosen.written_ms or 0
+        for each in histories:
+            is_later = each.counter >= chosen.counter or (each.written_ms or 0) > since_ms
+            if is_later and each.incarnation != chosen.incarnation:
+                with suppress(DataRefusedError):
+                    self._take(each, copies[each.incarnation], EVERYTHING)
+                    self._take_period(each, copies[each.incarnation], since_ms)
+                    if origin := each.origin_after(chosen):
+                        self._take(chosen, copies[chosen.incarnation], Until(origin.index))
 
     def _keep_backup(self, backup: _Backup) -> None:
         self._keep(backup.piece, backup_name(backup.identity, backup.said.last, backup.said.created_s * 1000))
@@ -300,7 +316,9 @@ class Fetching:
             raise DataRefusedError(f"{stored.name} has a newer format; install that release, or {IF_ADDED}") from error
         except (Damaged, ForeignFile):
             return None
-        except WrongKey:
+        except WrongKey as error:
+            if said := names.described_by(stored.name):
+                self._result.with_other_keys.append((said.counter, said.last, error.needed))
             self._with_other_key.add(stored)
             if self._wanted.recovery_key_files:
                 return None

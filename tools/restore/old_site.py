@@ -19,7 +19,6 @@ from typing import Any, Final
 
 from cluster.node.certificates.tls_files import node_of_certificate
 from cluster.node.restore.archive_source import ARCHIVE
-from cluster.node.restore.state_copy import Recovered
 from cluster.state.core.names import parse_address
 from cluster.state.members import reads as member_reads
 from datastore.backups.files import BackupFiles
@@ -27,6 +26,7 @@ from datastore.errors import DatastoreError
 from datastore.header import header_of
 from tools.install import kits
 from tools.restore.keys import Keys
+from tools.restore.preparation import Prepared
 from tools.restore.site_folder import folder_of
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, WatchwordError
@@ -59,17 +59,19 @@ class Checked:
         )
 
 
-def check_stopped(keys: Keys, recovered: Recovered, source: Path | None, memory: Path) -> Checked:
+def check_stopped(keys: Keys, prepared: Prepared, source: Path | None, memory: Path) -> Checked:
     """Raises FailedPrecondition if the old site runs. `memory` is a private folder for the kit's certificate."""
-    states = [each for each in (recovered.state, recovered.later.state) if each is not None]
-    folder = source if source is not None and recovered.kind == ARCHIVE else folder_of(states[-1])
+    recovered, ends = prepared.recovered, [each for each in prepared.later.ends if each.is_proven]
+    folder = ends[-1].folder if ends else folder_of(recovered.state)
+    folder = source if source is not None and recovered.kind == ARCHIVE else folder
     cluster_id = recovered.identity.cluster_id
     with tempfile.TemporaryDirectory(dir=memory) as temporary:
         profile = None
         if keys.kit is not None:
             kits.unpack(keys.kit, Path(temporary, "kit"))
             profile = replace(load_profile(Path(temporary, "kit", "client.toml")), incarnation_file=None)
-        members = (each.client_address for state in states for each in member_reads.members(state).values())
+        members = [each.client_address for each in member_reads.members(recovered.state).values()]
+        members += (address for each in ends for address in each.addresses)
         addresses = tuple(sorted({*(profile.endpoints if profile else ()), *members}))
         answered, watch = list[str](), _Watch(folder, cluster_id)
         tries = (partial(_try_node, each, _tls_of(keys, profile), cluster_id, answered.append) for each in addresses)

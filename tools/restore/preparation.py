@@ -13,9 +13,7 @@ from agent.machine import host as hosts
 from cluster.node.certificates.checks import check_authority
 from cluster.node.configuration.options import BackupOptions
 from cluster.node.errors import CertificateError, DataRefusedError, DirectoryError
-from cluster.node.restore.archive_source import ARCHIVE
 from cluster.node.restore.damage import count_rest, describe_damage
-from cluster.node.restore.histories import Choice
 from cluster.node.restore.period_replay import END_MS, ObserverT, PeriodReplay, Replayed
 from cluster.node.restore.source import BACKUP, NODE, recover_source
 from cluster.node.restore.state_copy import Recovered, StateCopy
@@ -26,15 +24,17 @@ from cluster.state.clients.records import ROLES
 from cluster.state.core.names import client_name
 from datastore.backups.files import BackupFiles
 from datastore.folder_owner import is_folder
-from datastore.recipients import OpeningKeys
 from tools.install.kits import CLIENT_PREFIX
 from tools.long_work import exiting_if_stalled
 from tools.output import Output
 from tools.progress import Progress
 from tools.restore import from_offsite, memory, recovery_key_files, site_folder
+from tools.restore.addresses import site_file_of
 from tools.restore.fetching import Fetched, Wanted, trusted_keys
 from tools.restore.keys import Keys
+from tools.restore.later import Later, gather
 from tools.restore.report import LISTED_MAX
+from tools.restore.request import Request, Source
 from tools.times import duration
 
 SCHEDULES_MAX: Final = 2  # a recovery point that is older than so many backup intervals is outdated
@@ -48,43 +48,13 @@ class Purpose(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
-    """All that selects the data: the source, the keys and the target.
-
-    A test vouches for a restore only if both read the same data in the same way. So no command reads a source by
-    itself. It makes a request, such as `Request(Path("/mnt/backups"), keys.of_kit(kit))`, and calls `prepare`.
-    Without a source, the request is for the kit's off-site copies.
-    """
-
-    source: Path | None
-    keys: Keys
-    wanted: Wanted = field(default_factory=Wanted)
-    is_after_break_in: bool = False
-
-    def for_period(self, since_ms: int, until_ms: int) -> "Request":
-        """The request for all entries of a period, for `read_period`. `until_ms` is exclusive; 0 is an open end."""
-        until = Until(stamp_ms=until_ms - 1) if until_ms else EVERYTHING
-        return replace(self, wanted=replace(self.wanted, since_ms=since_ms, until=until))
-
-
-@dataclass(frozen=True, slots=True)
 class Prepared:
     """Data that a real restore accepts. `failures` fail a drill or a rehearsal; a restore gets them as `warnings`."""
 
     recovered: Recovered
     warnings: tuple[str, ...]
     failures: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True, slots=True)
-class Source:
-    """A source on this machine, with the keys that may be trusted for it, and the history to take."""
-
-    path: Path
-    keys: OpeningKeys
-    choice: Choice
-    files: BackupFiles
-    fetched: Fetched | None = None  # for the off-site copies
+    later: Later = field(default_factory=Later)
 
 
 def prepare(request: Request, purpose: Purpose, output: Output, now_ms: int) -> Prepared:
@@ -93,36 +63,29 @@ def prepare(request: Request, purpose: Purpose, output: Output, now_ms: int) -> 
     dated = replace(request, wanted=replace(request.wanted, choice=choice))
     with open_source(dated, output) as source, exiting_if_stalled(output):
         if purpose in {Purpose.DRY_RUN, Purpose.DRILL}:  # these run beside a node
-            has_later_state = purpose is Purpose.DRY_RUN and (until != EVERYTHING or not is_folder(source.path))
+            has_later_state = purpose is Purpose.DRY_RUN and until != EVERYTHING
             size = memory.backup_bytes(source.path, source.choice, until) * (2 if has_later_state else 1)
             memory.check(size, output, writes_node=purpose is Purpose.DRILL)
         output.note(f"Reading and verifying {request.source or 'the copies'}.")
-        recovered = read(source, request)
+        recovered, later = read(source, request), Later()
+        if purpose is not Purpose.DRILL:
+            recovered, later = gather(request, source, recovered, output)
     used = str(source.path / recovered.file) if source.fetched else recovered.file, *recovered.archives
     warnings = recovery_key_files.warnings_about(used, source.keys, source.files)
     if warnings and purpose is Purpose.RESTORE and not request.wanted.recovery_key_files:
         recovery_key_files.ask_at_terminal(warnings[0], output)
-    is_test = purpose in {Purpose.DRILL, Purpose.REHEARSAL}
-    folder = site_folder.folder_of(recovered.state)
-    if folder and recovered.kind == ARCHIVE:
-        wants_latest = purpose is not Purpose.DRILL and until == EVERYTHING
-        if wants_latest and request.source and site_folder.is_ahead_of(folder, request.source, recovered.identity):
-            warnings.append(f"the site's backup folder {folder} has later data; to keep it, restore from that folder")
-    elif folder and not is_test:
-        output.note(f"Looking for later data in {folder}.")
-        recovered, of_folder = site_folder.compared_with(folder, recovered, request.keys.opening)
-        warnings += of_folder
+    warnings += later.warnings
     if until.stamp_ms is not None and until.stamp_ms > now_ms:
         warnings.append("--at is in the future, so nothing is taken back; is its time zone right? Z means UTC")
     faults = [*describe_damage(recovered)]
-    if purpose is not Purpose.DRILL:  # a drill compares the copies with the running cluster instead
-        was_off = recovered.has_next_entry or (recovered.kind == NODE and bool(recovered.entries_left_out))
-        (warnings if was_off else faults).extend(_check_age(recovered, request.wanted, now_ms, was_off=was_off))
-    if is_test:
-        return Prepared(recovered, tuple(warnings), tuple(faults))
+    was_off = recovered.has_next_entry or (recovered.kind == NODE and bool(recovered.entries_left_out))
+    is_excused = was_off or purpose is Purpose.DRILL  # a drill asks the nodes whether the backups have stopped
+    (warnings if is_excused else faults).extend(_check_age(recovered, request.wanted, now_ms, was_off=was_off))
+    if purpose in {Purpose.DRILL, Purpose.REHEARSAL}:
+        return Prepared(recovered, tuple(warnings), tuple(faults), later)
     if not request.is_after_break_in:  # that restore ends the access of all kits
-        warnings += _revived_kits(recovered, request.keys)
-    return Prepared(recovered, (*warnings, *faults))
+        warnings += _revived_kits(recovered, later, request.keys)
+    return Prepared(recovered, (*warnings, *faults), (), later)
 
 
 @contextmanager
@@ -223,10 +186,11 @@ def _check_age(recovered: Recovered, wanted: Wanted, now_ms: int, *, was_off: bo
     at_ms, is_limited = wanted.until.stamp_ms, wanted.stored_before_ms is not None or recovered.kind == BACKUP
     if wanted.until.index is not None or (at_ms is None and is_limited):
         return
-    named = site_folder.backups_table(recovered.state).get("schedule_s")
+    named = site_folder.backups_table(site_file_of(recovered.state)).get("schedule_s")
     every_ms = 1000 * (named if isinstance(named, int) else BackupOptions().schedule_s)
     target_ms = now_ms if at_ms is None else min(at_ms, now_ms)
-    if (age_ms := target_ms - recovered.state.position.stamp_ms) <= SCHEDULES_MAX * every_ms:
+    age_ms = target_ms - recovered.state.position.stamp_ms
+    if min(age_ms, target_ms - recovered.resumed_ms) <= SCHEDULES_MAX * every_ms:
         return
     what = f"the recovery point is {duration(age_ms)} {'old' if target_ms == now_ms else 'before --at'}"
     if was_off:
@@ -238,11 +202,12 @@ def _check_age(recovered: Recovered, wanted: Wanted, now_ms: int, *, was_off: bo
         )
 
 
-def _revived_kits(recovered: Recovered, keys: Keys) -> Iterator[str]:
+def _revived_kits(recovered: Recovered, later: Later, keys: Keys) -> Iterator[str]:
     """A warning if kits work again that the later data has retired, or that the request's kit has succeeded."""
-    then, later = _kits(recovered.state), _kits(recovered.later.state or recovered.state)
+    then = _kits(recovered.state)
+    retired = {each.subject for end in later.ends for each in end.undone if each.kind == "client_revoked"}
     is_succeeded = keys.kit is not None and keys.kit.client not in then
-    if revived := [name for name, is_valid in then.items() if is_valid and (is_succeeded or not later.get(name))]:
+    if revived := [name for name, is_valid in then.items() if is_valid and (is_succeeded or name in retired)]:
         yield (
             f"the retired recovery kit {', '.join(revived)} has an operator's access again; retire it once more with"
             " `watchword kit create` and `watchword kit verify`"

@@ -5,6 +5,8 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from itertools import groupby
+from operator import itemgetter
 from typing import Any
 
 from agent.machine.service import join_line, start_command
@@ -17,13 +19,14 @@ from cluster.services.site.node_names import file_with_names, site_names_in
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import operators
-from cluster.state.codes_used_later import progress_of
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users import reads as user_reads
 from frontends.site import reading
 from tools.output import Output, command_line, program
 from tools.restore.addresses import site_file_of
-from tools.restore.differences import differences
+from tools.restore.differences import Change
+from tools.restore.later import End
+from tools.restore.site_folder import folder_of
 from tools.times import duration, moment
 from watchword.errors import one_line
 
@@ -31,7 +34,9 @@ LISTED_MAX = 20
 NOT_FENCED = "A restore does not stop former nodes that still run: stop them, or use `watchword failover` instead."
 
 
-def document_of(recovered: Recovered, plan: Plan, made: Restoration, now_ms: int) -> dict[str, Any]:
+def document_of(
+    recovered: Recovered, plan: Plan, made: Restoration, now_ms: int, ends: Sequence[End] = ()
+) -> dict[str, Any]:
     """The report for --json, which docs/backup-reference.md describes."""
     closed, at = made.closed, recovered.state.position
     lost_s = max(0, now_ms - at.stamp_ms) // 1000
@@ -69,7 +74,8 @@ def document_of(recovered: Recovered, plan: Plan, made: Restoration, now_ms: int
         "leases": closed.leases,
         "operators": sorted(operators(made.state)),
         "root_sha256": fingerprint(client_reads.issuing_key(made.state).root_certificate),
-        **_undone(recovered, made, now_ms),
+        "backup_folder": str(folder) if (folder := folder_of(made.state)) else None,
+        **_undone(ends),
     }
 
 
@@ -85,27 +91,29 @@ def counted(counts: dict[str, int]) -> str:
     return ", ".join(f"{count:,} {what.removesuffix('s') if count == 1 else what}" for what, count in counts.items())
 
 
-def _undone(recovered: Recovered, made: Restoration, now_ms: int) -> dict[str, Any]:
-    """What differs from the latest state in the source. Both values are None if the source has no later one."""
-    later = recovered.later.state
-    if later is None or progress_of(later) <= progress_of(recovered.state):
+def _undone(ends: Sequence[End]) -> dict[str, Any]:
+    """Each change of the later histories once, and as proven if any proves it. Both values are None without any."""
+    if not ends:
         return {"undone": None, "compared_until": None}
-    found = differences(later, made.with_former_keys or made.state, now_ms)
-    rows = [{"kind": each.kind, "subject": each.subject, "text": each.text} for each in found]
-    return {"undone": rows, "compared_until": later.position.stamp_ms}
+    rows: dict[Change, dict[str, Any]] = {}
+    for end in sorted(ends, key=lambda each: not each.is_proven):
+        for each in end.undone:
+            rows.setdefault(each, each._asdict() | {"incarnation": end.incarnation, "may_be_forged": not end.is_proven})
+    return {"undone": [*rows.values()], "compared_until": max(each.stamp_ms for each in ends)}
 
 
 def _undone_lines(document: dict[str, Any]) -> Iterable[str]:
     """This list is never shortened, because the command can't be repeated to see the rest."""
     if document["undone"] is None:
-        yield "The source has no later state, so the changes that are undone can't be listed."
+        yield "There is no later state to compare with, so the changes that are undone can't be listed."
     elif document["undone"]:
         yield f"The later data, as of {moment(document['compared_until'])}, differs from the restored data."
         yield "These changes are undone; repeat those that must hold:"
-        yield from (
-            f"    {one_line(each['text']).replace('on the old side', 'in the later data')}"
-            for each in document["undone"]
-        )
+        for (number, may_be_forged), rows in groupby(document["undone"], itemgetter("incarnation", "may_be_forged")):
+            yield f"  In incarnation {number}:"
+            for each in rows:
+                text = one_line(each["text"]).replace("on the old side", "in the later data")
+                yield f"    {text}{' [may be forged]' * may_be_forged}"
     else:
         yield f"No change up to {moment(document['compared_until'])} is undone, apart from sign-ins."
     yield "Whatever was revoked, disabled or deleted later is valid again: repeat it."
@@ -144,6 +152,9 @@ def _effects(document: dict[str, Any], recovered: Recovered) -> list[str]:
         *_describe_losses(document, recovered),
         *(f"Skipped: {problem}" for problem in recovered.passed_over),
         *_unrecognized(recovered.unrecognized),
+        f"The restored site will write its backups to {document['backup_folder']}."
+        if document["backup_folder"]
+        else "The restored site file names no backup folder.",
         "",
         *closed_lines(document),
         *_undone_lines(document),
@@ -162,7 +173,7 @@ def lines_of(document: dict[str, Any], recovered: Recovered, plan: Plan, *, with
         "Then enter the token on that machine:",
         f"    {join_line()}",
         *_further_hosts(plan, recovered),
-        *(() if plan.tables else ["The new configuration has no table [backups]: add it, or nothing is backed up."]),
+        *(() if plan.tables else ["Nothing is backed up until an agent runs, or the node has a table [backups]."]),
         f"Clients keep their certificates; {plan.node.client} must be among their endpoints. Operators:"
         f" {', '.join(document['operators']) or 'none'}"
         + (f"; a new profile is {document['profile']}" if document["profile"] else ""),

@@ -134,7 +134,9 @@ def _restore(session: Session, asked: RestoreArguments) -> int:
             raise InvalidArgument("--write-kek needs --recovery-key", field="write-kek", advice="give the key by --kek")
         check_kek_place(asked.write_kek.absolute(), next(iter(asked.keks), None))
     keys = _keys(session, asked, directory, in_development=layout is not None)
-    prepared = steps.read_source(asked, Keys(keys.opening), session.output, system_wall_ms())
+    prepared = steps.read_source(
+        asked, Keys(keys.opening), asked.directory and directory, session.output, system_wall_ms()
+    )
     recovered, now_ms = prepared.recovered, system_wall_ms()
     if asked.directory is None and not asked.name:  # for a dry run, any former node will do
         asked = replace(asked, name=min(each.name for each in member_reads.members(recovered.state).values()))

@@ -1,8 +1,11 @@
 """The steps that all variants of `watchword restore` share, from the arguments to the report."""
 
 import os
+from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
+from cluster.node.restore.damage import count_rest
 from cluster.node.restore.histories import Choice
 from cluster.node.restore.plan import Plan
 from cluster.node.restore.restored_node import Restoration, restore_in_memory, write_restored
@@ -16,14 +19,19 @@ from tools.restore import report
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.fetching import Wanted
 from tools.restore.keys import Keys
-from tools.restore.preparation import Prepared, Purpose, Request, prepare
+from tools.restore.preparation import Prepared, Purpose, prepare
+from tools.restore.request import Request
+from tools.restore.site_folder import folder_of
 
 
-def read_source(asked: RestoreArguments, keys: Keys, output: Output, now_ms: int) -> Prepared:
+def read_source(
+    asked: RestoreArguments, keys: Keys, node_directory: Path | None, output: Output, now_ms: int
+) -> Prepared:
     until, choice = Until(index=asked.index, stamp_ms=asked.at_ms), Choice(asked.from_incarnation)
     wanted = Wanted(until, asked.stored_before_ms, choice, asked.recovery_key_files)
     purpose = Purpose.DRY_RUN if asked.dry_run else Purpose.REHEARSAL if asked.trial else Purpose.RESTORE
-    return prepare(Request(asked.source, keys, wanted, asked.after_break_in), purpose, output, now_ms)
+    request = Request(asked.source, keys, wanted, asked.after_break_in, node_directory, asked.keep_one_time_codes)
+    return prepare(request, purpose, output, now_ms)
 
 
 def options_in(asked: RestoreArguments) -> Options:
@@ -36,8 +44,27 @@ def build_incarnation(
     """The new incarnation in memory, and the report for --json. Raises NodeError."""
     output.note("Preparing the new incarnation.")
     made = restore_in_memory(prepared.recovered, plan, os.urandom, now_ms)
-    document = report.document_of(prepared.recovered, plan, made, now_ms)
-    return made, document | {"warnings": [*prepared.warnings], "dry_run": False}
+    document = report.document_of(prepared.recovered, plan, made, now_ms, prepared.later.ends)
+    return made, document | {"warnings": [*prepared.warnings, *_check_result(prepared, plan, made)], "dry_run": False}
+
+
+def _check_result(prepared: Prepared, plan: Plan, made: Restoration) -> Iterator[str]:
+    if plan.kek.id in prepared.later.keys.retired:
+        yield (
+            f"the key-encryption key {plan.kek.id} was retired, and seals the restored cluster again; name the present"
+            " key with the first --kek, or rotate the key as soon as the node runs"
+        )
+    if held := made.closed.held_back:
+        yield (
+            f"data that may be forged moves the token {held[0]}{count_rest(tuple(held))} further than a restore allows,"
+            " so used codes may work again; use the newest kit or key, or resynchronize or replace these tokens"
+        )
+    folder, last = folder_of(made.state), max(prepared.later.ends, key=lambda each: each.stamp_ms, default=None)
+    if last and last.is_proven and last.folder not in {None, folder} and plan.options.trial is None:
+        yield (
+            f"the site last wrote its backups to {last.folder}, but the restored site file names"
+            f" {folder or 'no folder'}; correct backups.directory there if that is wrong"
+        )
 
 
 def write_node(plan: Plan, made: Restoration, output: Output, now_ms: int) -> None:

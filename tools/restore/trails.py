@@ -7,7 +7,7 @@ import stat
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster.node.events.earlier import earlier_trails, kept_name
+from cluster.node.events.earlier import KEPT_PREFIX, earlier_trails, kept_name
 from cluster.node.events.imported import imported_trails
 from cluster.node.events.lines import LINE_BYTES_MAX, peek
 from cluster.node.events.trail import DIRECTORY, number_of
@@ -16,24 +16,35 @@ from cluster.state.members.origins import origins_of
 from datastore.folder_owner import mode_of
 
 
+def renamed_directories(directory: Path) -> list[Path]:
+    """What was renamed to `directory`.SUFFIX, as `watchword leave` does it, newest first."""
+    return sorted(directory.parent.glob(f"{glob.escape(directory.name)}.*"), reverse=True)
+
+
 def carry_over(directory: Path, source: Path | None, restored: State) -> list[str]:
-    """Copy this cluster's trails from the source, and from directories that were renamed to `directory`.SUFFIX.
+    """Copy this cluster's trails from the source, and from renamed node directories.
 
     Returns lines for the report. A trail that can't be copied never fails the restore.
     """
     lines = []
     for former in (
         *([source] if source and stat.S_ISDIR(mode_of(source / DIRECTORY, follow=False)) else []),
-        *sorted(directory.parent.glob(f"{glob.escape(directory.name)}.*"), reverse=True),
+        *renamed_directories(directory),
     ):
         try:
             for name, files in _trails(former, restored):
-                if not (directory / name).exists():
+                if not _has_trail(directory, name):
                     _copy(files, directory / name)
                     lines.append(f"The earlier audit trail was copied from {files[0].parent}.")
         except OSError as error:
             lines.append(f"warning: the audit trail in {former} was not copied: {error.strerror}")
     return lines or ["No earlier audit trail was found here, so searches begin at this restore."]
+
+
+def _has_trail(directory: Path, name: str) -> bool:
+    """An earlier restore may have kept an incarnation's trail under another number."""
+    own = f"{KEPT_PREFIX}*-{glob.escape(name.rpartition('-')[2])}"
+    return any(directory.glob(own if name.startswith(KEPT_PREFIX) else glob.escape(name)))
 
 
 def _trails(former: Path, restored: State) -> Iterator[tuple[str, list[Path]]]:

@@ -49,7 +49,7 @@ def rehearse(session: Session, asked: RestoreArguments, kit_file: Path) -> int:
             machine.erase(host)
         trial, began_s = Trial(system_wall_ms(), networks), time.monotonic()
         node = nodes.planned(host, asked.name or host.name(), "127.0.0.1", asked.location)
-        prepared = steps.read_source(asked, of_kit(kit), output, trial.began_ms)
+        prepared = steps.read_source(asked, of_kit(kit), host.node, output, trial.began_ms)
         # With a key of its own, the rehearsal's disk opens none of the live site's files.
         options = replace(steps.options_in(asked), trial=trial)
         plan = Plan(

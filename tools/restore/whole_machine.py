@@ -6,7 +6,7 @@ import os
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from agent.machine import host as hosts
 from agent.machine import sealing
@@ -16,7 +16,6 @@ from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import load_configuration
 from cluster.node.restore.plan import Plan
 from cluster.state.core.names import Address
-from cluster.state.members import reads as member_reads
 from datastore.keys import key_text, new_kek
 from datastore.private_files import replace_file
 from tools.install import kits, nodes, starting
@@ -32,6 +31,11 @@ from tools.restore.trails import carry_over
 from tools.session import Session
 from tools.times import moment
 from watchword.errors import FailedPrecondition
+
+NEW_KEY: Final = (
+    "the site's latest data has another key-encryption key than the given one, so the restored site gets a new key;"
+    " renew the recovery kit with `watchword kit create --from KIT`"
+)
 
 
 @dataclass(slots=True)
@@ -98,9 +102,11 @@ def _plan_restore(host: Host, asked: RestoreArguments, output: Output) -> tuple[
     if not (asked.address or asked.dry_run):  # during a dry run, the former node may still have the ports
         nodes.planned(host, name, host.address())
     node = options_of(host.node, address, name, asked.peer_address, asked.metrics_address, asked.hosts).node
-    prepared, kek = steps.read_source(asked, keys, output, system_wall_ms()), keys.opening.keks[0]
-    if asked.after_break_in or member_reads.key_status(prepared.recovered.state, kek.id).kek_id != kek.id:
+    prepared, kek = steps.read_source(asked, keys, host.node, output, system_wall_ms()), keys.opening.keks[0]
+    if asked.after_break_in or not prepared.later.keys.is_current(kek.id):
         kek = new_kek(os.urandom)  # the key was stolen, or it was retired, perhaps for that reason
+        if not asked.after_break_in:
+            prepared = replace(prepared, warnings=(*prepared.warnings, NEW_KEY))
     node, options = replace(node, location=asked.location), steps.options_in(asked)
     plan = Plan(host.node, node, kek, sealing.SOURCE, incarnation=asked.incarnation, options=options)
     if asked.after_break_in:
@@ -113,7 +119,7 @@ def _restore(host: Host, asked: RestoreArguments, output: Output) -> _Begun:
     recovered, checked = prepared.recovered, None
     if not asked.although_running:
         output.note("Checking that the old site has stopped.")
-        checked = old_site.check_stopped(keys, recovered, asked.source, host.memory)
+        checked = old_site.check_stopped(keys, prepared, asked.source, host.memory)
     now_ms = system_wall_ms()
     made, document = steps.build_incarnation(prepared, plan, output, now_ms)
     lines = [*summary_of(document, recovered), *([checked.line()] if checked else []), NOT_FENCED]

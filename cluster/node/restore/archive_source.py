@@ -5,23 +5,30 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 
 from cluster.node.errors import DataRefusedError, DirectoryError, NodeError
 from cluster.node.progress import OnProgress, no_progress
 from cluster.node.restore import renamed
-from cluster.node.restore.histories import NO_CHOICE, Choice, History, Undecided, in_order, is_rival, moment, of_cluster
+from cluster.node.restore.histories import (
+    NO_CHOICE,
+    Choice,
+    History,
+    Undecided,
+    in_order,
+    moment,
+    of_cluster,
+    until_origin,
+)
 from cluster.node.restore.state_copy import (
     COPY_ERRORS,
     AfterMomentError,
     Recovered,
     StateCopy,
-    note_later_use,
     read_copy,
 )
 from cluster.node.restore.survey import survey
 from cluster.node.storage.replay import EVERYTHING, OnEntry, Until, replay
-from cluster.state.codes_used_later import LaterUse
 from datastore.archive import ArchiveReader, read_archive
 from datastore.backups.listing import (
     ArchiveFile,
@@ -39,7 +46,6 @@ from datastore.errors import (
     Damaged,
     DatastoreError,
     ForeignFile,
-    NotFound,
     StorageFailed,
     WrongKey,
 )
@@ -65,7 +71,6 @@ def from_archive(
     1. Choose the history, as `histories` describes.
     2. Take its newest good backup that was not made after the target.
     3. Apply the archived entries that follow the backup, up to the target.
-    4. Read the entries after the target too, to learn which codes were used in them.
 
     Raises as `recover_source`.
     """
@@ -85,13 +90,14 @@ def _from_chosen(
     wrong_key: WrongKey | None = None
     # The newest backup that another key or a retry might open: its incarnation, log index and problem.
     unread = (0, 0, "")
-    for history in in_order([*holdings], choice, until) if holdings else ():
+    for history, origin in in_order([*holdings], choice, until) if holdings else ():
         holding, passed_over = holdings[history], ""
+        target = until_origin(until, origin)
         if not holding.backups:
             problems.append(f"{_first_file(holding)} is of incarnation {history.counter}, which has no backup")
         for backup in reversed(holding.backups):
             try:
-                copy = _read_backup(files, backup, keys, until, on_progress)
+                copy = _read_backup(files, backup, keys, target, on_progress)
             except AfterMomentError:
                 unread = (0, 0, "")  # newer backups were made after the target too
                 problems.append(f"{os.path.basename(backup.path)}{_AFTER_MOMENT}")
@@ -103,18 +109,13 @@ def _from_chosen(
                     unread = max(unread, (holding.incarnation_counter, backup.index, problems[-1]))
                 continue
             with _naming(passed_over):
-                on_entry = _count_entries(holding, copy, on_progress)
-                problems += apply_archives(files, holding, copy, keys, directory, until, on_entry)
-            if until.index is None:
+                on_entry = count_entries(holding, copy, on_progress)
+                problems += apply_archives(files, holding, copy, keys, directory, target, on_entry)
+            if target.index is None:
                 _check_not_behind(holding, copy, unread)
-            later = _LaterReader(files, keys, directory, problems)
-            if until != EVERYTHING:
-                copy = later.read_rest(holding, copy)
-            for other in _later_ones(history, holdings, until, choice):
-                later.read(
-                    holdings[other], is_successor=other.counter > history.counter and not is_rival(history, other)
-                )
-            found = _build_recovered(holdings, holding, backup, copy, later.use, problems)
+            found = _build_recovered(holdings, holding, backup, copy, problems)
+            if origin is not None and origin.index == copy.state.position.index:
+                found = replace(found, resumed_ms=origin.at_ms, has_next_entry=False)
             found = replace(found, unrecognized=tuple(renamed.unrecognized(files, directory, listing)))
             return replace(found, hiding=tuple(renamed.hiding(files, directory, holding, found, until, choice)))
     if wrong_key is not None:
@@ -122,7 +123,7 @@ def _from_chosen(
     raise no_good_backup(holdings, directory, until, problems)
 
 
-def _count_entries(holding: IncarnationFiles, copy: StateCopy, on_progress: OnProgress) -> OnEntry:
+def count_entries(holding: IncarnationFiles, copy: StateCopy, on_progress: OnProgress) -> OnEntry:
     first = copy.state.position.index
     total = holding.reach(first) - first
     return lambda state, _stamp_ms, _results: on_progress(state.position.index - first, total, "replaying")
@@ -154,23 +155,14 @@ def _may_belong(path: str, histories: Collection[History]) -> bool:
     return name is None or not clusters or name.cluster_prefix in clusters
 
 
-def _later_ones(history: History, histories: Iterable[History], until: Until, choice: Choice) -> list[History]:
-    """The other histories whose used codes are read. For the latest state, the jump covers later incarnations."""
-    others = (each for each in histories if each is not history and not choice.is_running)
-    if until == EVERYTHING:
-        return [each for each in others if each.incarnation == history.incarnation]
-    return [each for each in others if each.counter >= history.counter]
-
-
 def _build_recovered(
     holdings: Mapping[History, IncarnationFiles],
     holding: IncarnationFiles,
     backup: BackupFile,
     copy: StateCopy,
-    later: LaterUse,
     problems: list[str],
 ) -> Recovered:
-    highest = highest_incarnation(holdings.values(), copy.identity.incarnation_counter, problems)
+    highest = _highest_incarnation(holdings.values(), copy.identity.incarnation_counter, problems)
     newest = max([*(each.index for each in holding.backups), *(each.last_index for each in holding.archives)])
     return Recovered(
         ARCHIVE,
@@ -180,7 +172,8 @@ def _build_recovered(
         highest,
         newest if holding.archives or newest > backup.index else None,  # a backup alone does not tell what followed it
         passed_over=tuple(problem for problem in problems if not problem.endswith(_AFTER_MOMENT)),
-        later=later,
+        copy=copy,
+        histories=holdings,
         has_next_entry=holding.reach(copy.state.position.index) > copy.state.position.index,
         archives=applied_archives(holding, copy),
     )
@@ -226,7 +219,7 @@ def _check_not_behind(holding: IncarnationFiles, copy: StateCopy, unread: tuple[
         )
 
 
-def highest_incarnation(holdings: Iterable[IncarnationFiles], used: int, problems: list[str]) -> int:
+def _highest_incarnation(holdings: Iterable[IncarnationFiles], used: int, problems: list[str]) -> int:
     """Return the highest incarnation number in the directory, which the new incarnation must exceed.
 
     The numbers in names and headers are not authenticated yet, so a number far above `used` is ignored.
@@ -244,49 +237,6 @@ def highest_incarnation(holdings: Iterable[IncarnationFiles], used: int, problem
 def _first_file(holding: IncarnationFiles) -> str:
     paths = [backup.path for backup in holding.backups] + [archive.path for archive in holding.archives]
     return os.path.basename(paths[0]) if paths else "nothing"
-
-
-@dataclass(slots=True)
-class _LaterReader:
-    """Notes in `use` which codes were used in the entries that the restore leaves out.
-
-    In each history the newest backup that can be read is enough, with the archived entries after it.
-    """
-
-    files: Files
-    keys: Opens
-    directory: str
-    problems: list[str]
-    use: LaterUse = field(default_factory=LaterUse)
-
-    def read_rest(self, holding: IncarnationFiles, copy: StateCopy) -> StateCopy:
-        """Read the chosen history after the target. Returns the copy with the state at the target again."""
-        copy, reached = self._follow(holding, copy)
-        self.read(replace(holding, backups=tuple(each for each in holding.backups if each.index > reached)))
-        return copy
-
-    def read(self, holding: IncarnationFiles, *, is_successor: bool = True) -> None:
-        """Only a history that has continued the chosen one shows which changes the restore undoes."""
-        latest = self.use.state
-        for backup in reversed(holding.backups):
-            try:
-                newer = read_copy(self.files, backup.path, self.keys, EVERYTHING)
-            except NotFound:
-                raise
-            except (DatastoreError, NodeError) as error:
-                self.problems.append(error.problem)
-                continue
-            self.use.take(newer.state)
-            self._follow(holding, newer)
-            break
-        if not is_successor:
-            self.use.state = latest
-
-    def _follow(self, holding: IncarnationFiles, copy: StateCopy) -> tuple[StateCopy, int]:
-        def apply_rest(rest: StateCopy) -> None:
-            apply_archives(self.files, holding, rest, self.keys, self.directory, EVERYTHING)
-
-        return note_later_use(copy, self.use, apply_rest, self.problems)
 
 
 def _read_backup(files: Files, backup: BackupFile, keys: Opens, until: Until, on_progress: OnProgress) -> StateCopy:

@@ -170,23 +170,30 @@ def of_cluster(histories: Sequence[History], choice: Choice) -> list[History]:
     return [each for each in histories if each.cluster_id in {"", *(clusters or present)}]
 
 
-def in_order(histories: Sequence[History], choice: Choice, until: Until = EVERYTHING) -> Iterator[History]:
+def in_order(
+    histories: Sequence[History], choice: Choice, until: Until = EVERYTHING
+) -> Iterator[tuple[History, Origin | None]]:
     """Yield the history of one cluster that was in use last, or at the target time. Raises Undecided.
 
-    For a time, the caller may go on if that history has no backup that is old enough, and gets the one before it.
-    A target log index refers to the history that was in use last.
+    For a time, the caller may go on if that history has no backup that is old enough. It then gets the one from which
+    that was restored, with the origin at which it must stop. A target index refers to the history in use last.
     """
-    left, at_ms = list(histories), until.stamp_ms if until.index is None else None
+    at_ms = until.stamp_ms if until.index is None else None
+    left, live = [each for each in histories if _had_begun(each, at_ms)], None
     if choice.incarnation:
-        chosen = named(left, choice)
+        chosen = named(histories, choice)
         if _had_begun(chosen, at_ms):
-            yield chosen
+            yield (live := chosen), None
         left = [each for each in left if each.counter < chosen.counter and at_ms is not None]
-    left = [each for each in left if _had_begun(each, at_ms)]
     while left:
-        chosen = _newest(left)
-        yield chosen
+        chosen = _newest([each for each in left if live and live.origin_after(each)] or left)
+        yield chosen, live.origin_after(chosen) if live else None
+        live = live if live and live.origins else chosen
         left = [each for each in left if each.incarnation != chosen.incarnation and at_ms is not None]
+
+
+def until_origin(until: Until, origin: Origin | None) -> Until:
+    return until if origin is None else replace(until, index=origin.index)
 
 
 def _had_begun(history: History, at_ms: int | None) -> bool:

@@ -48,16 +48,12 @@ PROFILE_FILE = "client.toml"
 
 @dataclass(frozen=True, slots=True)
 class Restoration:
-    """The created node, and what `reincarnate` closed in its state.
-
-    `with_former_keys` is the state before its keys were replaced, if they were.
-    """
+    """The created node, and what `reincarnate` closed in its state."""
 
     identity: Identity
     member_id: str
     state: State
     closed: Closed
-    with_former_keys: State | None = None
 
 
 def restore(
@@ -80,7 +76,7 @@ def restore_in_memory(recovered: Recovered, plan: Plan, random: Random, now_ms: 
         operator = operators(recovered.state)[plan.operator], certificate
     made = begin_incarnation(recovered, member, plan.incarnation, plan.options, random, now_ms, operator)
     if plan.new_keys is not None:
-        made = replace(made, state=rekey(made.state, plan.new_keys, recovered.later), with_former_keys=made.state)
+        made = replace(made, state=rekey(made.state, plan.new_keys, recovered.later))
     return made
 
 

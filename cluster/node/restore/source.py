@@ -22,13 +22,11 @@ from cluster.node.restore.state_copy import (
     AfterMomentError,
     Recovered,
     StateCopy,
-    note_later_use,
     read_copy,
 )
 from cluster.node.storage.replay import EVERYTHING, Until, replay
 from cluster.raft.entries import stamp_of
 from cluster.raft.errors import FrameRefused
-from cluster.state.codes_used_later import LaterUse
 from datastore.archive import SUFFIX as ARCHIVE_SUFFIX
 from datastore.backups.files import retry_if_removed
 from datastore.backups.listing import BACKUP_SUFFIX
@@ -84,7 +82,9 @@ def from_file(
         raise DataRefusedError(
             f"{path}: was made after the recovery target; specify an older backup, or the directory of the archive"
         ) from None
-    return Recovered(BACKUP, path, copy.state, copy.identity, copy.identity.incarnation_counter, summary=copy.summary)
+    return Recovered(
+        BACKUP, path, copy.state, copy.identity, copy.identity.incarnation_counter, summary=copy.summary, copy=copy
+    )
 
 
 # A stopped node
@@ -135,7 +135,7 @@ def read_node(
     problems: list[str] = []
     wrong_key: WrongKey | None = None
     newer_copies = False
-    for path in _copies(files, directory):
+    for path in data_files_of(files, directory):
         try:
             copy = read_copy(files, path, keys, until, on_progress)
         except AfterMomentError:
@@ -184,11 +184,19 @@ def _without_journal(copy: StateCopy, log: RecoveredLog, journal_path: str, prob
     index = copy.state.position.index
     problems.append(f"{journal_path} ends at entry {log.last[0]}, before {copy.path}")
     return Recovered(
-        NODE, copy.path, copy.state, copy.identity, copy.identity.incarnation_counter, index, None, tuple(problems)
+        NODE,
+        copy.path,
+        copy.state,
+        copy.identity,
+        copy.identity.incarnation_counter,
+        index,
+        None,
+        tuple(problems),
+        copy=copy,
     )
 
 
-def _copies(files: Files, directory: Path) -> list[str]:
+def data_files_of(files: Files, directory: Path) -> list[str]:
     """The paths of the data files, newest first: a received one, the current one, and the generations before it."""
     current = str(directory / DATA_FILE)
     found = [path for path in (received_path(directory), current) if files.exists(path)]
@@ -209,9 +217,6 @@ def _gap_between(copy: StateCopy, log: RecoveredLog) -> str | None:
 
 def _replayed(copy: StateCopy, log: RecoveredLog, journal_path: str, until: Until, problems: list[str]) -> Recovered:
     replay(copy.state, log.entries, journal_path, until)
-    later = LaterUse()
-    if until != EVERYTHING:
-        copy, _ = note_later_use(copy, later, lambda rest: replay(rest.state, log.entries, journal_path), problems)
     newest_ms = None
     for entry in reversed(log.entries):
         try:
@@ -229,5 +234,5 @@ def _replayed(copy: StateCopy, log: RecoveredLog, journal_path: str, until: Unti
         log.last[0],
         newest_ms,
         tuple(problems),
-        later,
+        copy=copy,
     )

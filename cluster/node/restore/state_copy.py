@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 
 from cluster.node.backup.file_check import check_backup
-from cluster.node.errors import DataRefusedError, NodeError
+from cluster.node.errors import DataRefusedError
 from cluster.node.progress import OnProgress, no_progress
+from cluster.node.restore.histories import History
 from cluster.node.storage.replay import Until
 from cluster.state.apply import State
 from cluster.state.codes_used_later import LaterUse
+from datastore.backups.listing import IncarnationFiles
 from datastore.datafile import DataFileSummary, Identity, read_data_file
-from datastore.errors import Damaged, DatastoreError, NotFound, StorageFailed, WrongKey
+from datastore.errors import Damaged, StorageFailed, WrongKey
 from datastore.files import Files
 from datastore.wrapping import Opens
 
@@ -27,12 +29,14 @@ class Recovered:
     - `newest_index` is the last entry that the source knows of; None if it does not tell.
     - `highest_incarnation` is the highest one in the source.
     - `passed_over` lists the damaged copies, with the reasons.
-    - `later` has the use of tokens after the target, if the target is not the latest.
+    - `later` has the use of tokens after the target, once the caller has gathered it.
     - `unrecognized` names the files in a folder that are neither backups nor archive files.
     - `hiding` names those of them that are renamed files of this cluster, with changes that the restore should have.
     - `archives` are the paths of the archive files whose entries were applied to `file`.
     - `has_next_entry`: a folder has the entry after the recovery point, so none is missing before the target.
     - `summary` is that of the file, if the source is a single one.
+    - `resumed_ms` is when a restore or failover went on with this state, if it stands for that later incarnation.
+    - `copy` and a folder's `histories` let the caller read on after the target.
     """
 
     kind: str
@@ -49,6 +53,9 @@ class Recovered:
     summary: DataFileSummary | None = None
     archives: tuple[str, ...] = ()
     has_next_entry: bool = False
+    resumed_ms: int = 0
+    copy: StateCopy | None = None
+    histories: Mapping[History, IncarnationFiles] | None = None
 
     @property
     def entries_left_out(self) -> int | None:
@@ -79,24 +86,3 @@ def read_copy(files: Files, path: str, keys: Opens, until: Until, on_progress: O
             raise AfterMomentError
     checked = check_backup(files, path, keys, on_progress)
     return StateCopy(path, checked.state, checked.summary)
-
-
-def note_later_use(
-    copy: StateCopy, later: LaterUse, apply_rest: Callable[[StateCopy], None], problems: list[str]
-) -> tuple[StateCopy, int]:
-    """Notes in `later` which codes were used after the target, as far as the entries can be read.
-
-    `apply_rest` applies the entries after the target to the copy. Returns the copy with the state at the target again,
-    and the last entry that was read.
-    """
-    moment, state = copy.state.copy(), copy.state
-    later.watch(state)
-    try:
-        apply_rest(copy)
-    except NotFound:
-        raise  # a running cluster has removed the file: `retry_if_removed` reads the directory again
-    except (DatastoreError, NodeError) as error:
-        what, index = error.problem, state.position.index
-        problems.append(f"{what}, so it is not known which codes were used after entry {index}")
-    later.reached(state)
-    return replace(copy, state=moment), state.position.index

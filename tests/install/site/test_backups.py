@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.install import domain, packages
-from tests.install.gateway import ACCEPTED
+from tests.install.gateway import ACCEPTED, Token
 from tests.install.installation import KIT
 from tests.install.machines import DOMAIN, Lab, wait_for
 from tests.install.site.company import Company, new_company
@@ -101,6 +101,35 @@ def test_the_site_is_restored_by_the_run_book(company: Company) -> None:
     for _ in range(SKIPPED_CODES):
         site.anna.code()
     assert site.gateway.sign_in("anna", site.anna.code) == ACCEPTED
+
+
+def test_an_untouched_program_signs_in_after_each_of_two_restores_from_a_snapshot(
+    company: Company, export: Path
+) -> None:
+    site, first = company.site, company.site.machines[0]
+    token, used = Token(first, "carol"), []
+    first.run("watchword client add shop --role frontend --out /srv/shop")
+
+    def is_accepted(code: str) -> bool:
+        done = first.attempt(f"watchword verify carol@{DOMAIN} {code} --profile /srv/shop/client.toml --json")
+        assert done.stdout, done.stderr
+        return json.loads(done.stdout)["decision"] == "ACCEPT"
+
+    times = [first.run(f"sleep 1; date -u +%FT%TZ; sleep 1; watchword user add {it} >&2").strip() for it in "xy"]
+    first.run(f"watchword user disable bob@{DOMAIN}; watchword backup create /mnt/backups")
+    first.run("systemctl start watchword-drill")
+    shutil.copytree(export, site.lab.share / "snapshot", ignore=shutil.ignore_patterns("*.tmp", ".*"))
+    for at in times:
+        for each in reversed(site.machines):
+            each.run(f"{from_manual('restore.md', 'leave')} --yes")
+        command = f"stty columns 80; watchword restore --kit /share/{KIT} /share/snapshot --at {at}"
+        (site.lab.folder / "restore.screen").write_text(screen := typed(first, command, {"": site.passphrase}))
+        assert (f"bob@{DOMAIN} was disabled" in screen, "backups to /mnt/backups" in screen) == (True, True), screen
+        site.join(screen)
+        site.settle(3)
+        assert not any(map(is_accepted, used))
+        used.append([token.code() for _ in range(SKIPPED_CODES + 1)][-1])
+        assert is_accepted(used[-1])
 
 
 def test_removing_the_package_warns_if_sign_ins_stop(company: Company) -> None:

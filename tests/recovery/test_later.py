@@ -1,0 +1,191 @@
+"""What a restore takes from later data that is forged, unreadable or elsewhere."""
+
+import os
+import shutil
+import threading
+from dataclasses import replace
+
+import pytest
+from msgspec import structs
+
+from cluster.node.restore.retired_keys import SiteKeys
+from cluster.node.storage.replay import Until
+from cluster.node.storage.state_file import write_snapshot
+from cluster.state.break_in import site_secrets
+from cluster.state.break_in.records import EXPOSED_VALUES
+from cluster.state.restored_state import UNPROVEN_CODES_MAX
+from cluster.state.site.commands import SetSecret
+from cluster.state.tokens.commands import AddToken, DeleteToken
+from cluster.state.tokens.records import TOKENS, TokenType
+from cluster.state.users.commands import DisableUser, EnableUser
+from datastore.backups.files import BackupFiles
+from datastore.keys import KeyRing, new_kek
+from tests.recovery.aging_site import DAY
+from tests.recovery.restored_site import JUMP, RestoredSite
+from tools.output import Output
+from tools.restore import memory, timed_files
+from tools.restore.fetching import Wanted
+from tools.restore.later import UNREAD_JUMPS_MAX
+from tools.restore.preparation import Purpose, prepare
+from tools.restore.request import Request
+from tools.times import moment
+
+
+@pytest.fixture
+def site(tmp_path, monkeypatch, capsys):
+    return RestoredSite(tmp_path, monkeypatch, capsys)
+
+
+def restore(site, source, *words, **named):
+    site.leave()
+    report = site.restore(source, *words, **named)
+    assert report, site.refusal
+    return report
+
+
+def now(site):
+    site.work()
+    return "--at", moment(site.now_ms - 1000)
+
+
+def listed(report, kind="user_disabled"):
+    return {each["subject"]: each["may_be_forged"] for each in report["undone"] if each["kind"] == kind}
+
+
+def set_secret(site, value):
+    site.commit(
+        SetSecret("vpn", site.upload(value), getattr(site.state.read(site_secrets.SECRETS, b"vpn"), "version", 0))
+    )
+
+
+def test_a_forged_backup_hides_nothing_stops_nothing_and_moves_tokens_only_so_far(site):
+    app = site.commit(AddToken("erin", TokenType.TOTP, secret=os.urandom(20)), generated=os.urandom(30)).value.encode()
+    at = now(site)
+    site.commit(DisableUser("ben"))
+    site.work()
+    for each in (EnableUser("ben"), DisableUser("carla")):
+        site.commit(each)
+    tokens = {key: site.state.read(TOKENS, key) for key in site.state.keys(TOKENS)}
+    far = {TokenType.HOTP: {"counter": 10**9}, TokenType.TOTP: {"last_step": 10**9, "drift_steps": 900}}
+    records = [(TOKENS.name, key, TOKENS.encode(structs.replace(it, **far[it.type]))) for key, it in tokens.items()]
+    future = replace(site.state.position, stamp_ms=site.now_ms + 1000 * DAY)
+    forged = site.state.copy(future, [TOKENS.name], records).snapshot()
+    ring = replace(KeyRing.generate(new_kek(os.urandom), os.urandom), recipients=(site.recovery_key.recipient,))
+    write_snapshot(BackupFiles(), str(site.share / "x.backup"), site.identity, ring, os.urandom, forged, site.now_ms)
+
+    report = site.restore(site.share, *at)
+
+    assert listed(report) == {"ben": False, "carla": True}
+    assert site.token("anna").counter == UNPROVEN_CODES_MAX + JUMP
+    assert (site.state.read(TOKENS, app).drift_steps, report["totp_from"] < site.now_ms + 480_000) == (0, True)
+    assert "further than a restore allows" in str(report["warnings"])
+
+
+@pytest.mark.parametrize(("named", "number", "jumps"), [(3, 4, 3), (900, 901, 1 + UNREAD_JUMPS_MAX), (5000, 2, 1)])
+def test_a_name_raises_the_number_and_locks_nobody_out(site, named, number, jumps):
+    (site.share / f"{named}-deadbeef-{1:016}-{2:016}.archive").touch()
+    report = restore(site, site.copies[0])
+    assert (report["incarnation"], site.token("anna").counter) == (number, jumps * JUMP)
+    site.sign_in("anna")
+
+
+def test_a_given_number_jumps_once_for_each_skipped_one_and_not_again(site):
+    assert restore(site, site.copies[1], "--incarnation", 4)["counter_jump"] == 3 * JUMP
+    assert (restore(site, site.copies[1])["incarnation"], site.token("anna").counter) == (5, 4 * JUMP)
+
+
+def test_a_history_under_other_keys_adds_one_jump_and_retires_the_key(site):
+    recovery_key, kek = site.recovery_key, site.ring.kek
+    restore(site, site.copies[0])
+    site.replace_lost_kit()
+    shutil.rmtree(site.share)
+    site.leave()
+    site.recovery_key = recovery_key
+    report = site.restore(site.copies[0], keks=[kek])
+    assert (report["incarnation"], site.token("anna").counter) == (3, 2 * JUMP)
+    assert all(each in str(report["warnings"]) for each in ("node.before-2 can't be read", "was retired"))
+
+
+def test_a_token_that_was_added_again_keeps_its_used_codes(site):
+    site.commit(DeleteToken(first := site.token_ids["anna"]))
+    site.token_ids["anna"] = site.add_token("anna")
+    site.sign_in("anna", 30)
+    site.token_ids["anna"] = first
+    restore(site, site.copies[1])
+    assert site.token("anna").counter == 30 + JUMP
+
+
+def test_an_abandoned_history_lists_a_secret_only_if_it_has_changed_that_itself(site):
+    set_secret(site, b"first")
+    early = now(site)
+    set_secret(site, b"second")
+    late = now(site)
+    restore(site, site.share, *early)
+    assert not listed(restore(site, site.share, *late), "secret_changed")
+    restore(site, site.share, *early)
+    set_secret(site, b"third")
+    assert listed(restore(site, site.share, *late), "secret_changed") == {"vpn": False}
+
+
+def test_after_a_break_in_the_secrets_of_every_history_are_exposed(site):
+    for value in (b"first", b"second"):
+        set_secret(site, value)
+        site.work()
+        restore(site, site.copies[0])
+    request = Request(site.share, site.kits[0][1], Wanted(Until(stamp_ms=site.ready_ms)), is_after_break_in=True)
+    found = prepare(request, Purpose.RESTORE, Output(), site.now_ms)
+    assert found.recovered.later.exposed >= {
+        (EXPOSED_VALUES.name, site_secrets._digest(e)) for e in (b"first", b"second")
+    }
+    assert [each.is_proven for each in found.later.ends] == [False, False]
+
+
+def test_a_time_before_a_restored_sites_first_backup_is_not_taken_from_the_abandoned_history(site):
+    at = now(site)
+    site.wait(DAY)
+    first = restore(site, site.share, *at)
+    began_ms = site.now_ms
+    site.wait(60)
+    second = restore(site, site.share, "--at", moment(began_ms + 5000))
+    assert (second["index"], second["warnings"]) == (first["index"], [])
+
+
+@pytest.mark.parametrize("call", ["list", "open"])
+def test_a_folder_that_hangs_is_a_warning(site, monkeypatch, call):
+    real, released = getattr(BackupFiles, call), threading.Event()
+
+    def hanging(files, path, **named):
+        if path.startswith(str(site.share)):
+            released.wait()
+            raise OSError
+        return real(files, path, **named)
+
+    monkeypatch.setattr(BackupFiles, call, hanging)
+    monkeypatch.setattr(timed_files, "ANSWER_S", 0.5)
+    try:
+        (warning,) = site.restore(site.copies[0])["warnings"]
+    finally:
+        released.set()
+    assert f"{site.share} can't be read (it has not answered" in warning
+
+
+def test_a_history_that_does_not_fit_into_the_memory_is_a_warning_and_a_jump(site, monkeypatch):
+    restore(site, site.copies[0])
+    monkeypatch.setattr(memory, "available_bytes", lambda: 1000)
+    report = restore(site, site.copies[0])
+    assert (report["incarnation"], report["counter_jump"], "MiB of memory" in report["warnings"][0]) == (3, 40, True)
+
+
+def test_a_drill_looks_nowhere_else(site):
+    site.fail_over()
+    site.work()
+    found = prepare(Request(site.copies[0], site.kits[0][1]), Purpose.DRILL, Output(), site.now_ms)
+    assert (found.recovered.highest_incarnation, found.warnings) == (1, ())
+
+
+@pytest.mark.parametrize(("files", "retired"), [("A AB", ""), ("A AB B", "A"), ("A B A", "A"), ("A B AB C", "AB")])
+def test_a_key_is_retired_by_later_files_without_it(files, retired):
+    keys = SiteKeys()
+    for index, ids in enumerate(files.split()):
+        keys.note_file(1, index, [*ids, "recipient:1"])
+    assert (keys.retired, keys.is_current("Z")) == ({*retired}, False)

@@ -1,0 +1,45 @@
+"""What a restore, a dry run, a drill or a rehearsal asks for."""
+
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from cluster.node.restore.histories import Choice
+from cluster.node.storage.replay import EVERYTHING, Until
+from datastore.backups.files import BackupFiles
+from datastore.recipients import OpeningKeys
+from tools.restore.fetching import Fetched, Wanted
+from tools.restore.keys import Keys
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """All that selects the data: the source, the keys and the target.
+
+    A test vouches for a restore only if both read the same data in the same way. So no command reads a source by
+    itself. It makes a request, such as `Request(Path("/mnt/backups"), keys.of_kit(kit))`, and calls `prepare`.
+    Without a source, the request is for the kit's off-site copies. `node_directory` is that of the new node, beside
+    which this machine's former ones are kept.
+    """
+
+    source: Path | None
+    keys: Keys
+    wanted: Wanted = field(default_factory=Wanted)
+    is_after_break_in: bool = False
+    node_directory: Path | None = None
+    keeps_one_time_codes: bool = False
+
+    def for_period(self, since_ms: int, until_ms: int) -> "Request":
+        """The request for all entries of a period, for `read_period`. `until_ms` is exclusive; 0 is an open end."""
+        until = Until(stamp_ms=until_ms - 1) if until_ms else EVERYTHING
+        return replace(self, wanted=replace(self.wanted, since_ms=since_ms, until=until))
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """A source on this machine, with the keys that may be trusted for it, and the history to take."""
+
+    path: Path
+    keys: OpeningKeys
+    choice: Choice
+    files: BackupFiles
+    fetched: Fetched | None = None  # for the off-site copies

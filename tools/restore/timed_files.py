@@ -1,0 +1,70 @@
+"""Reads a place that a restore can do without, such as a share whose server is off."""
+
+import errno
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future
+from contextlib import suppress
+from functools import partial
+from typing import Final, TypeVar
+
+from datastore.backups.files import BackupFiles
+from datastore.errors import StorageFailed
+from datastore.files import RealFile, Stamp
+
+T = TypeVar("T")
+ANSWER_S: Final = 15.0
+
+
+class TimedFiles(BackupFiles):
+    """Once a call has taken ANSWER_S, it and all later ones raise StorageFailed. A slow place is read to its end."""
+
+    has_stalled = False
+
+    def timed(self, path: str, call: Callable[[], T]) -> T:
+        """A call to a share that hangs can't be interrupted, so it runs in a thread that may be left behind."""
+        answer: Future[T] = Future()
+
+        def work() -> None:
+            try:
+                answer.set_result(call())
+            except Exception as error:  # noqa: BLE001 - the caller gets it
+                answer.set_exception(StorageFailed(path, "read", error) if isinstance(error, OSError) else error)
+
+        if not self.has_stalled:
+            threading.Thread(target=work, daemon=True).start()
+            with suppress(TimeoutError):
+                return answer.result(ANSWER_S)
+        self.has_stalled = True
+        raise StorageFailed(path, "read", OSError(errno.ETIMEDOUT, ""))
+
+    def open(self, path: str, *, writable: bool = True) -> RealFile:
+        return _TimedFile(self, path, self.timed(path, partial(super().open, path, writable=writable)).fileno())
+
+    def list(self, directory: str) -> list[str]:
+        return self.timed(directory, partial(super().list, directory))
+
+    def stamp(self, path: str) -> Stamp | None:
+        return self.timed(path, partial(super().stamp, path))
+
+    def exists(self, path: str) -> bool:
+        return self.timed(path, partial(super().exists, path))
+
+
+class _TimedFile(RealFile):
+    def __init__(self, files: TimedFiles, path: str, descriptor: int) -> None:
+        super().__init__(path, descriptor)
+        self._files = files
+
+    def read_at(self, offset: int, length: int) -> bytes:
+        return self._files.timed(self._path, partial(super().read_at, offset, length))
+
+    def size(self) -> int:
+        return self._files.timed(self._path, super().size)
+
+    def stamp(self) -> Stamp:
+        return self._files.timed(self._path, super().stamp)
+
+    def close(self) -> None:
+        with suppress(StorageFailed):
+            self._files.timed(self._path, super().close)
