@@ -29,6 +29,7 @@ from cluster.services.users.unbound_users import UnboundUsers
 from cluster.services.views import attempt_message, token_message, user_message, with_block
 from cluster.state.settings.records import Rules
 from cluster.state.sign_in import reads as sign_in_reads
+from cluster.state.sign_in.attempts import locked_anywhere_until_ms
 from cluster.state.tokens import reads as token_reads
 from cluster.state.tokens.code_search import used_up_until_ms
 from cluster.state.tokens.commands import (
@@ -187,7 +188,10 @@ class AdministrationService(
                 until = datetime.fromtimestamp(until_ms // 1000, UTC)
                 raise CallError(ErrorKind.USED_UP_CODES, f"{until:%Y-%m-%d %H:%M:%S} UTC") from None
             raise
-        return messages.ResyncTokenResponse()
+        state = self._gateway.state
+        token = state.read(TOKENS, command.token_id.encode())
+        until_ms = locked_anywhere_until_ms(state, token.user_id.encode(), state.position.stamp_ms) if token else 0
+        return messages.ResyncTokenResponse(locked_until_ms=until_ms)
 
     async def EnableToken(self, request: messages.EnableTokenRequest, context: Context) -> messages.EnableTokenResponse:
         await self._gateway.change(EnableToken(fields.token_id(request.token_id)), request.request_id, context)

@@ -48,6 +48,7 @@ def user_message(user: UserView) -> administration_pb2.User:
         source=source_message(user.person) if user.person.source else None,
         had_token=user.had_token,
         barred_phones=user.person.barred,
+        local_groups=user.person.groups,
     )
 
 

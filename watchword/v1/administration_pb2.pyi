@@ -259,6 +259,7 @@ class User(_message.Message):
     BARRED_PHONES_FIELD_NUMBER: _builtins.int
     GROUPS_FIELD_NUMBER: _builtins.int
     FORMER_GROUPS_FIELD_NUMBER: _builtins.int
+    LOCAL_GROUPS_FIELD_NUMBER: _builtins.int
     STANDING_FIELD_NUMBER: _builtins.int
     SCOPE_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
@@ -319,6 +320,10 @@ class User(_message.Message):
         """
 
     @_builtins.property
+    def local_groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """All of the user's local groups: those in Person's fields, and those from People.SetMembership."""
+
+    @_builtins.property
     def scope(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The groups to which the role ROLE_HELPDESK is limited; empty if it is not limited."""
 
@@ -344,12 +349,13 @@ class User(_message.Message):
         barred_phones: _abc.Iterable[_builtins.str] | None = ...,
         groups: _abc.Iterable[_groups_pb2.GroupName] | None = ...,
         former_groups: _abc.Iterable[_builtins.str] | None = ...,
+        local_groups: _abc.Iterable[_builtins.str] | None = ...,
         standing: _identities_pb2.Standing.ValueType = ...,
         scope: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "block", b"block", "had_token", b"had_token", "lockout", b"lockout", "person", b"person", "pin", b"pin", "source", b"source"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "barred_phones", b"barred_phones", "block", b"block", "bypass_until_ms", b"bypass_until_ms", "created_ms", b"created_ms", "former_groups", b"former_groups", "groups", b"groups", "had_token", b"had_token", "locked_without_password_until_ms", b"locked_without_password_until_ms", "lockout", b"lockout", "methods", b"methods", "paused_until_ms", b"paused_until_ms", "person", b"person", "pin", b"pin", "recovery_codes", b"recovery_codes", "role", b"role", "scope", b"scope", "source", b"source", "standing", b"standing", "state", b"state", "token_count", b"token_count", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "barred_phones", b"barred_phones", "block", b"block", "bypass_until_ms", b"bypass_until_ms", "created_ms", b"created_ms", "former_groups", b"former_groups", "groups", b"groups", "had_token", b"had_token", "local_groups", b"local_groups", "locked_without_password_until_ms", b"locked_without_password_until_ms", "lockout", b"lockout", "methods", b"methods", "paused_until_ms", b"paused_until_ms", "person", b"person", "pin", b"pin", "recovery_codes", b"recovery_codes", "role", b"role", "scope", b"scope", "source", b"source", "standing", b"standing", "state", b"state", "token_count", b"token_count", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__had_token: _TypeAlias = _typing.Literal["had_token"]  # noqa: Y015
     _WhichOneofArgType__had_token: _TypeAlias = _typing.Literal["_had_token", b"_had_token"]  # noqa: Y015
@@ -1283,12 +1289,17 @@ Global___ResyncTokenRequest: _TypeAlias = ResyncTokenRequest  # noqa: Y015
 class ResyncTokenResponse(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    LOCKED_UNTIL_MS_FIELD_NUMBER: _builtins.int
+    locked_until_ms: _builtins.int
+    """If the token's user is still locked out of any sign-ins: until when, as Unix time in milliseconds."""
     def __init__(
         self,
+        *,
+        locked_until_ms: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["locked_until_ms", b"locked_until_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -61,6 +61,11 @@ def locked_apart_until_ms(reads: Reads, key: bytes, now_ms: int) -> int:
     return max(locked_until_ms(reads, key, now_ms, table) for table in (FAILURES_APART, FAILED_CONFIRMATIONS))
 
 
+def locked_anywhere_until_ms(reads: Reads, key: bytes, now_ms: int) -> int:
+    """When the last of the user's locks ends; 0 if there is none."""
+    return max(locked_until_ms(reads, key, now_ms), locked_apart_until_ms(reads, key, now_ms))
+
+
 def has_ordinary_lock(
     reads: Reads, key: bytes, now_ms: int, counted: Table[Failures] = FAILURES, *, after_password: bool
 ) -> bool:
