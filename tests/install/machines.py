@@ -214,7 +214,7 @@ class Machine:
         for package in packages:
             shutil.copyfile(package, self.path(f"/var/tmp/{package.name}"))
         files = " ".join(f"/var/tmp/{each.name}" for each in packages)
-        return self.run(f"apt-get install -y --allow-downgrades {files} 2>&1")
+        return self.run(f"apt-get install -y --allow-downgrades {files} 2>&1", seconds=900)
 
     def update_source(self, checkout: Path = ROOT) -> None:
         """Replaces the installed code and units with those of a checkout."""
