@@ -17,7 +17,8 @@ def license_of(library: Distribution) -> str:
     """The license that a library declares: its SPDX expression if it has one, and otherwise a name."""
     about = library.metadata
     classes = [each.rpartition(" :: ")[2] for each in about.get_all("Classifier", []) if each.startswith("License ::")]
-    declared = about.get("License-Expression") or ", ".join(classes) or about.get("License", "").partition("\n")[0]
+    expression, text = ("".join(about.get_all(each, [])) for each in ("License-Expression", "License"))
+    declared = expression or ", ".join(classes) or text.partition("\n")[0]
     if not declared:
         raise SystemExit(f"{library.name} declares no license")
     return declared
