@@ -17,12 +17,13 @@ ROUNDS ?= 10
 BUSY ?= 2
 TESTS ?=
 ARGS ?=
+export HELM ?= helm
 
 # The tests start more than a thousand Python processes. With this variable set, each would compile all modules anew.
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help install venv demo up quick quick-tests test test-all test-slow test-long flakes test-install test-site docs pictures deb archive image wheels checksums audit lint format proto soak power-cuts faults fuzz mutants bench clean
+.PHONY: help install venv demo up quick quick-tests test test-all test-slow test-long flakes test-install test-site test-kubernetes docs pictures deb archive image chart node-library wheels checksums audit lint format proto soak power-cuts faults fuzz mutants bench clean
 
 help:
 	@echo "make demo                    run the demo: a cluster with sample applications, users and a simulated phone"
@@ -37,11 +38,14 @@ help:
 	@echo "make flakes [TESTS=PATH]     repeat the tests that changed since BASE=$(BASE), for ROUNDS=$(ROUNDS), beside BUSY=$(BUSY) processes;"
 	@echo "                             ARGS=--only-concurrent repeats only those that start processes or threads"
 	@echo "make test-site [TESTS=PATH]  run a site with default settings, as its users do (as root)"
+	@echo "make test-kubernetes         run the manual's commands on a real Kubernetes (as root)"
 	@echo "make docs                    build the documentation site: build/manual/index.html"
 	@echo "make pictures                take the manual's pictures anew, in the demo"
 	@echo "make deb                     build the packages for Debian and Ubuntu in dist/; ARGS=\"--arch arm64\" is for ARM"
 	@echo "make archive                 build the archive for other systems in dist/"
 	@echo "make image                   build the container image in dist/ (as root)"
+	@echo "make chart                   generate kubernetes.yaml, and pack the Helm chart in dist/"
+	@echo "make node-library            pack the client library for Node in dist/"
 	@echo "make wheels                  build the server's and the client's wheel in dist/, with the pinned requirements"
 	@echo "make checksums               write dist/SHA256SUMS"
 	@echo "make audit                   check the pinned libraries against published advisories"
@@ -118,6 +122,9 @@ test-install: install
 test-site: install
 	.venv/bin/python -m pytest -v -s --timeout 3600 $(or $(strip $(TESTS)),tests/install/site)
 
+test-kubernetes: install
+	.venv/bin/python -m pytest -v -s --timeout 3600 $(or $(strip $(TESTS)),tests/install/kubernetes)
+
 docs: install
 	NO_MKDOCS_2_WARNING=1 .venv/bin/python -m mkdocs build
 
@@ -132,6 +139,16 @@ archive: install
 
 image: install
 	.venv/bin/python packaging/builder image $(ARGS)
+
+# Helm needs a semantic version, such as 1.2.0-dev0 for 1.2.0.dev0.
+chart: VERSION = $(shell sed -En 's/^__version__ = "(.*)"/\1/p' watchword/version.py | sed -E 's/\.?([a-z])/-\1/')
+chart:
+	manifest=$$(sh packaging/containers/manifest.sh) && printf '%s\n' "$$manifest" >packaging/containers/kubernetes.yaml
+	$(HELM) package packaging/containers/chart --destination dist --version $(VERSION) --app-version $(VERSION)
+
+node-library:
+	mkdir -p dist
+	npm pack ./clients/node --pack-destination dist
 
 wheels: install
 	.venv/bin/python -P -m pip wheel --quiet --no-index --no-deps --no-build-isolation --wheel-dir dist . ./watchword

@@ -1,4 +1,5 @@
-# Attaches the downloads to a draft release of a tag. Started by hand, it only builds them.
+# Attaches the downloads to a draft release of a tag, once the tests pass.
+# Started by hand on a branch, it only tests and builds.
 name: Release
 
 on:
@@ -7,10 +8,16 @@ on:
   workflow_dispatch:
 
 permissions:
-  contents: write
+  contents: read
 
 jobs:
+  tests:
+    uses: ./.github/workflows/tests.yml
+
   release:
+    needs: tests
+    permissions:
+      contents: write
     runs-on: ubuntu-latest
     timeout-minutes: 180
     container:
@@ -19,16 +26,17 @@ jobs:
       # buildah needs privileges, and stacks overlay mounts, which can't lie on the container's own file system.
       volumes: [/var/tmp, /var/lib/containers]
     steps:
-      - run: apt-get update && apt-get install -y buildah ca-certificates gh git make python3-venv
+      - run: apt-get update && apt-get install -y buildah ca-certificates gh git make npm python3-venv
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - if: github.event_name == 'push'
+      - if: github.ref_type == 'tag'
         run: grep -Fx "__version__ = \"${GITHUB_REF_NAME#v}\"" watchword/version.py
+      - uses: azure/setup-helm@v4
       - run: make audit
       - run: make deb archive ARGS="--arch arm64"
-      - run: make deb archive image wheels checksums
-      - if: github.event_name == 'push'
+      - run: make deb archive image chart node-library wheels checksums
+      - if: github.ref_type == 'tag'
         run: gh release create "$GITHUB_REF_NAME" --draft --repo "$GITHUB_REPOSITORY" --notes "See CHANGELOG.md." dist/*
         env:
           GH_TOKEN: ${{ github.token }}

@@ -8,6 +8,7 @@ on:
   schedule:
     - cron: "17 2 * * 6"
   workflow_dispatch:
+  workflow_call:
 
 permissions:
   contents: read
@@ -28,6 +29,19 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v3
       - run: bash .ci/run
+
+  newest-python:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.14"
+      - run: make test PYTHON=python3.14
 
   long:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
