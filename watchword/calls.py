@@ -1,6 +1,6 @@
 """The base class of the mixins that make up `watchword.client.Client`."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TypeVar, cast
 
@@ -120,6 +120,14 @@ class Calls:
         timeout_s: float | None = None,
         attempt_s_max: float | None = None,
     ) -> Response:
+        raise NotImplementedError
+
+    def _read_stream(
+        self,
+        begin: Callable[[Stubs], "grpc.aio.UnaryStreamCall[Request, Response]"],
+        open_s: float,
+        silence_s: float | None = None,
+    ) -> AsyncGenerator[Response, None]:
         raise NotImplementedError
 
     def _in_turn(self) -> Iterator[tuple[str, Stubs]]:

@@ -13,11 +13,11 @@ import asyncio
 import secrets
 import time
 import weakref
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from types import TracebackType
-from typing import NamedTuple, Self, TypeVar
+from typing import NamedTuple, Self, TypeVar, cast
 
 import grpc
 import grpc.aio
@@ -95,6 +95,7 @@ HEDGED = frozenset(
 
 _RANDOM = secrets.SystemRandom()
 
+Answer = TypeVar("Answer")
 Request = TypeVar("Request", bound=Message)
 Response = TypeVar("Response", bound=Message)
 
@@ -459,23 +460,92 @@ class Client(
         """
         if request.ByteSize() > REQUEST_BYTES_MAX:
             raise errors.InvalidArgument(f"the request is larger than {REQUEST_BYTES_MAX} bytes", advice="shorten it")
-        deadline = self._monotonic() + min(self._timeout_s, timeout_s or self._timeout_s)
+
+        async def ask(stubs: Stubs, attempt_s: float) -> Response:
+            response: Response
+            response, metadata = await stubs.channel.call(method(stubs), request, attempt_s, self._metadata)
+            self._incarnations.check(metadata, stubs.endpoint)
+            return response
+
+        return await self._retry(
+            ask,
+            self._policy.allowing(attempt_s_max) if attempt_s_max else self._policy,
+            min(self._timeout_s, timeout_s or self._timeout_s),
+            is_hedged=request.DESCRIPTOR in HEDGED and not attempt_s_max,
+            at_leader=not (isinstance(request, challenges_pb2.BeginRequest) and request.pin),
+        )
+
+    async def _read_stream(
+        self,
+        begin: Callable[[Stubs], grpc.aio.UnaryStreamCall[Request, Response]],
+        open_s: float,
+        silence_s: float | None = None,
+    ) -> AsyncGenerator[Response, None]:
+        """Yield the messages of the first node that sends any. Nothing is retried after the first one.
+
+        A node has `open_s` to accept the call, and `silence_s` for each message. One attempt may thus outlast the
+        client's timeout, so each endpoint is asked regardless, and a single one twice: it may be a load balancer.
+        """
+
+        async def read(stubs: Stubs) -> AsyncGenerator[Response, None]:
+            call = begin(stubs)
+            try:
+                async with asyncio.timeout(open_s):
+                    if metadata := await call.initial_metadata():  # a node that refuses the call sends none
+                        self._incarnations.check(metadata, stubs.endpoint)
+                while True:
+                    async with asyncio.timeout(silence_s):
+                        message = await call.read()
+                    self._incarnations.check(metadata, stubs.endpoint)
+                    if message is grpc.aio.EOF:
+                        return
+                    yield cast("Response", message)
+            except TimeoutError:
+                raise errors.NoAnswerInTime(f"{stubs.endpoint} did not answer in time") from None
+            finally:
+                call.cancel()
+
+        async def ask(stubs: Stubs, _: float) -> tuple[str, AsyncGenerator[Response, None], Response | None]:
+            messages = read(stubs)
+            return stubs.endpoint, messages, await anext(messages, None)
+
+        attempts_min = max(2, len(self._endpoints))
+        endpoint, rest, message = await self._retry(ask, self._policy, self._timeout_s, attempts_min=attempts_min)
+        try:
+            while message is not None:
+                yield message
+                message = await anext(rest, None)
+        except grpc.aio.AioRpcError as error:
+            raise checked_error(error, endpoint, self._incarnations) from error
+        finally:
+            await rest.aclose()
+
+    async def _retry(
+        self,
+        ask: Callable[[Stubs, float], Awaitable[Answer]],
+        policy: FailoverPolicy,
+        timeout_s: float,
+        *,
+        is_hedged: bool = False,
+        at_leader: bool = False,
+        attempts_min: int = 0,
+    ) -> Answer:
+        """Ask one node after another, until one decides. `ask` gets a connection and the time for its attempt."""
+        deadline = self._monotonic() + timeout_s
         await self._connections.prepare(self._endpoints)
-        policy = self._policy.allowing(attempt_s_max) if attempt_s_max else self._policy
         endpoints = self._endpoints  # they may be replaced meanwhile
         usual = self._nearness.choose(self._first % len(endpoints))
-        leader = None if isinstance(request, challenges_pb2.BeginRequest) and request.pin else self._nearness.leader
+        leader = self._nearness.leader if at_leader else None
         first = (usual if leader is None else leader) % len(endpoints)  # a copy of a client keeps its earlier endpoints
-        failover = Failover(policy, len(endpoints), first, deadline, self._random)
-        is_hedged = request.DESCRIPTOR in HEDGED and not attempt_s_max
+        failover = Failover(policy, len(endpoints), first, deadline, self._random, attempts_min)
         failed: list[errors.Unavailable] = []
-        running: dict[asyncio.Task[Response | _Undecided], int] = {}  # with the index of the endpoint
+        running: dict[asyncio.Task[Answer | _Undecided], int] = {}  # with the index of the endpoint
         in_use: set[Stubs] = set()
         is_due, newest, hedge_at = True, None, None
         try:
             while True:
                 if is_due and (attempt := failover.next(self._monotonic())) is not None:
-                    newest = asyncio.create_task(self._try(method, request, endpoints, attempt, in_use))
+                    newest = asyncio.create_task(self._try(ask, endpoints, attempt, in_use))
                     running[newest] = attempt.endpoint
                     hedge_at = self._monotonic() + attempt.delay_s + policy.hedge_s if is_hedged else None
                 if not running:
@@ -501,7 +571,7 @@ class Client(
                 self._shared_name.look_up()
                 if len(endpoints) == 1 < len(self._endpoints):  # the addresses of the name have become known
                     endpoints = self._endpoints
-                    failover = Failover(policy, len(endpoints), 1, deadline, self._random)
+                    failover = Failover(policy, len(endpoints), 1, deadline, self._random, attempts_min)
         finally:
             for task in running:
                 if not task.cancel() and not task.cancelled():
@@ -510,12 +580,11 @@ class Client(
 
     async def _try(
         self,
-        method: Callable[["Stubs"], grpc.aio.UnaryUnaryMultiCallable[Request, Response]],
-        request: Request,
+        ask: Callable[[Stubs, float], Awaitable[Answer]],
         endpoints: Sequence[str],
         attempt: Attempt,
         in_use: set[Stubs],
-    ) -> Response | _Undecided:
+    ) -> Answer | _Undecided:
         """Make one attempt. `in_use` has the connections on which other attempts of the call still wait."""
         if attempt.delay_s > 0:
             await self._sleep(attempt.delay_s)
@@ -526,12 +595,10 @@ class Client(
                 return _Undecided(None)
         in_use.add(stubs)
         try:
-            response: Response
-            response, metadata = await stubs.channel.call(method(stubs), request, attempt.timeout_s, self._metadata)
-            self._incarnations.check(metadata, endpoint)
-        except errors.OlderIncarnation as older:
-            self._failed(stubs, older)
-            return _Undecided(older)
+            return await ask(stubs, attempt.timeout_s)
+        except (errors.OlderIncarnation, errors.NoAnswerInTime) as unusable:
+            self._failed(stubs, unusable)
+            return _Undecided(unusable)
         except grpc.aio.AioRpcError as rpc_error:
             error = checked_error(rpc_error, endpoint, self._incarnations)
             is_older = isinstance(error, errors.OlderIncarnation)
@@ -541,7 +608,6 @@ class Client(
             return _Undecided(error, 0.0 if is_older else details_of(rpc_error).retry_after_s)
         finally:
             in_use.remove(stubs)
-        return response
 
     def _in_turn(self) -> Iterator[tuple[str, Stubs]]:
         self._connections.check()

@@ -99,11 +99,18 @@ class Failover:
 
     The first attempt at each endpoint follows without a wait, beginning with the endpoint `first`. Later attempts, and
     those after an overloaded node, wait for a partly random time. `deadline` and each `now` are readings of the same
-    monotonic clock. `random` returns values from 0 up to, but not including, 1.
+    monotonic clock. `random` returns values from 0 up to, but not including, 1. The first `attempts_min` attempts
+    are made even after the deadline.
     """
 
     def __init__(
-        self, policy: FailoverPolicy, endpoints: int, first: int, deadline: float, random: Callable[[], float]
+        self,
+        policy: FailoverPolicy,
+        endpoints: int,
+        first: int,
+        deadline: float,
+        random: Callable[[], float],
+        attempts_min: int = 0,
     ) -> None:
         assert 0 <= first < endpoints
         self._policy = policy
@@ -111,6 +118,7 @@ class Failover:
         self._first = first
         self._deadline = deadline
         self._random = random
+        self._attempts_min = attempts_min
         self._attempts = 0
         self._overloads = 0
         self._retry_after_s = 0.0
@@ -119,6 +127,8 @@ class Failover:
         """The next attempt, or None if the remaining time is too short for one."""
         delay_s = self._delay_s()
         left_s = self._deadline - now - delay_s
+        if self._attempts < self._attempts_min:
+            left_s = self._policy.attempt_s_max
         if left_s < self._policy.attempt_s_min:
             return None
         endpoint = (self._first + self._attempts) % self._endpoints

@@ -57,7 +57,7 @@ async def of_site(session: Session, client: Client, request: ReadEventsRequest) 
 
     async def ask(endpoint: str) -> Found:
         with suppress(WatchwordError):
-            async with session.client(endpoint=endpoint) as other:
+            async with session.client(endpoint=endpoint, timeout_s=0.1) as other:  # don't wait for a node to return
                 return await of_node(other, request)
         return Found()
 

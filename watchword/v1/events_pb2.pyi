@@ -70,7 +70,10 @@ class ReadEventsRequest(_message.Message):
     """A period in Unix time in milliseconds, by the cluster's log; `until_ms` is exclusive. 0 means no limit."""
     until_ms: _builtins.int
     after_index: _builtins.int
-    """Only events after this log index: to continue at another node after a stream has ended."""
+    """Only events after this log index: to continue at another node after a stream has ended. Reset it to 0 when the
+    metadata watchword-incarnation changes, and continue by `since_ms`: after a restore or a failover, indexes are used
+    again, so new events would be skipped without an error.
+    """
     address: _builtins.str
     """The user's source address, or a network such as 192.0.2.0/24. Nodes before release 0.5.0 find only the exact text of
     `AuditEvent.address`.

@@ -64,6 +64,8 @@ class FakeNode(grpc.GenericRpcHandler):
         self.batches: list[authentication_pb2.VerifyBatch] = []
         self.streams = 0
         self.incarnation = ""  # sent with every answer, unless it is empty
+        self.reported: str | bytes | None = None  # the incarnation that the last single call named
+        self.certificate = b""  # of that call
         self._released = threading.Event()
         self._methods = {
             f"/{service.full_name}/{method.name}": method
@@ -93,11 +95,13 @@ class FakeNode(grpc.GenericRpcHandler):
 
             def answers(request: Any, context: grpc.ServicerContext) -> Iterator[Message]:
                 self.requests.append((method.name, request))
-                if not isinstance(
-                    self.answers[method.name][0], CallError
+                if isinstance(
+                    self.answers[method.name][0], Message
                 ):  # a node that refuses a call sends no initial metadata
                     context.send_initial_metadata(self._metadata)
                 for each in self.answers[method.name]:
+                    if each == HANG:
+                        self._hang(context)
                     if isinstance(each, CallError):
                         context.abort_with_status(self._refusal(each))
                     assert isinstance(each, Message)
@@ -109,12 +113,13 @@ class FakeNode(grpc.GenericRpcHandler):
 
         def answer(request: Any, context: grpc.ServicerContext) -> Message:
             self.requests.append((method.name, request))
+            self.reported = dict(context.invocation_metadata()).get("watchword-incarnation")
+            self.certificate = next(iter(context.auth_context()["x509_pem_cert"]))
             context.set_trailing_metadata(self._metadata)
             remaining = self.answers[method.name]
             chosen = remaining.pop(0) if len(remaining) > 1 else remaining[0]
             if chosen == HANG:
-                self._released.wait()
-                context.abort(grpc.StatusCode.CANCELLED, "released")
+                self._hang(context)
             if isinstance(chosen, CallError):
                 context.abort_with_status(self._refusal(chosen))
             if isinstance(chosen, grpc.StatusCode):
@@ -124,6 +129,12 @@ class FakeNode(grpc.GenericRpcHandler):
         return grpc.unary_unary_rpc_method_handler(
             answer, GetMessageClass(method.input_type).FromString, lambda message: message.SerializeToString()
         )
+
+    def _hang(self, context: grpc.ServicerContext) -> None:
+        ended = threading.Event()
+        if context.add_callback(ended.set):
+            ended.wait()
+        context.abort(grpc.StatusCode.CANCELLED, "released")
 
     def _stream(
         self, batches: Iterator[authentication_pb2.VerifyBatch], context: grpc.ServicerContext
