@@ -29,6 +29,9 @@ class _Use:
         self._inherited: list[grpc.aio.Channel] = []  # kept, since gRPC would wait for that thread after the last one
         self._may_run = self.is_broken = False
         self._wait_until_s = 0.0
+        # gRPC has been imported, so a later change of these variables may have no effect.
+        has_fork_support = os.environ.get(FORK_SUPPORT, "").lower() not in {"0", "false"}
+        self._children_may_abort = has_fork_support and os.environ.get("GRPC_POLL_STRATEGY") != "poll"
 
     def add(self, channel: grpc.aio.Channel) -> None:
         self._channels.add(channel)
@@ -46,10 +49,10 @@ class _Use:
             while (is_running := _has_threads()) and time.monotonic() < self._wait_until_s:
                 time.sleep(0.001)
             self._may_run = is_running
-        if self._channels and os.environ.get(FORK_SUPPORT, "").lower() not in {"0", "false"}:
+        if self._channels and self._children_may_abort:
             warnings.warn(
-                "a Watchword client is in use at this fork, so gRPC can abort the child process; make the first call"
-                f" after the fork, or start the program with {FORK_SUPPORT}=0 if its children don't use gRPC",
+                "a Watchword client is in use, so gRPC can abort this subprocess or forked child; start the program"
+                f" with {FORK_SUPPORT}=0, or with GRPC_POLL_STRATEGY=poll if forked children make other gRPC calls",
                 RuntimeWarning,
                 stacklevel=2,
             )

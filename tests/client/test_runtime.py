@@ -61,10 +61,18 @@ def test_a_call_works_or_names_the_way_out(fake_cluster, before: str, call: str,
     assert "RuntimeWarning" not in done.stderr
 
 
-def test_a_fork_with_a_used_client_names_the_variable(fake_cluster) -> None:
+@pytest.mark.parametrize(
+    "child",
+    [
+        "os.kill(os.fork() or os.getpid(), signal.SIGKILL)",
+        "import uvloop; uvloop.run(asyncio.create_subprocess_exec('/bin/true'))",
+    ],
+    ids=["fork", "uvloop"],
+)
+def test_a_child_of_a_used_client_causes_a_warning_unless_the_variable_was_set_in_time(fake_cluster, child) -> None:
     (node,) = fake_cluster.start(1)
     node.answers["Verify"] = [authentication.VerifyResponse(decision=authentication.DECISION_ACCEPT)]
-    before = f"{OLD}; os.kill(os.fork() or os.getpid(), signal.SIGKILL)"
+    before = f"os.environ['GRPC_ENABLE_FORK_SUPPORT'] = '0'; {OLD}; {child}"
     command = [sys.executable, "-c", PROGRAM.format(before=before, call=OLD), fake_cluster.profile_path()]
     done = subprocess.run(command, env={}, capture_output=True, text=True, timeout=100, check=True)
-    assert "GRPC_ENABLE_FORK_SUPPORT=0" in done.stderr
+    assert "subprocess or forked child; start the program with GRPC_ENABLE_FORK_SUPPORT=0" in done.stderr

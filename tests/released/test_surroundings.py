@@ -10,9 +10,13 @@ import msgspec
 import pytest
 
 from tests.released.releases import HERE, extract
+from tests.support.client.fake_cluster import authority, fake_cluster
 from tests.support.debian_packages import program
 from tests.support.offsite.chains import Chains
 from tests.support.offsite.simulated_bucket import simulated_bucket
+from watchword.v1.authentication_pb2 import VerifyResponse
+
+__all__ = ["authority", "fake_cluster"]  # fixtures
 
 FORKING = """
 import watchword.blocking
@@ -29,6 +33,27 @@ signal.alarm(60)
 print(connect()(b"answered", timeout=30).decode(), flush=True)
 os._exit(0)
 """
+CHILDREN = """
+import {first}
+from watchword.client import Client
+from watchword.profile import load_profile
+import asyncio, multiprocessing, os, subprocess, sys, time, uvloop
+
+async def main():
+    async with Client(load_profile(sys.argv[1]), timeout_s=30) as client:
+        for _ in range(15):
+            await client.verify("alice")
+            assert await (await asyncio.create_subprocess_exec("/bin/true")).wait() == 0
+            await client.verify("alice")
+            subprocess.run(["/bin/true"], user=os.getuid(), check=True)
+            await client.verify("alice")
+            child = multiprocessing.get_context("fork").Process(target=time.sleep, args=[0.02])
+            child.start()
+            child.join()
+            assert child.exitcode == 0
+
+uvloop.run(main())
+"""
 READING = """
 import msgspec, pathlib, sys
 from agent.offsite.store import Access, Store
@@ -43,7 +68,9 @@ def run(request, tmp_path):
     folder = Path(__file__).parents[2]
     if request.param != "present":
         extract(HERE / request.param / "program.tar.xz", folder := tmp_path / "program")
-    return lambda *words: subprocess.check_output([sys.executable, "-c", *words], cwd=folder, env={}, text=True).strip()
+    return lambda *words, **env: subprocess.check_output(
+        [sys.executable, "-c", *words], cwd=folder, env=env, text=True
+    ).strip()
 
 
 def test_a_programs_own_grpc_calls_work_after_a_fork(run):
@@ -54,8 +81,20 @@ def test_a_programs_own_grpc_calls_work_after_a_fork(run):
         server.start()
         try:
             assert run(FORKING, f"127.0.0.1:{port}") == "answered"
+            assert run(FORKING, f"127.0.0.1:{port}", GRPC_POLL_STRATEGY="poll") == "answered"
         finally:
             server.stop(None).wait()
+
+
+@pytest.mark.parametrize("first", ["grpc", "watchword.client"])
+@pytest.mark.parametrize("setting", ["GRPC_ENABLE_FORK_SUPPORT=0", "GRPC_POLL_STRATEGY=poll"])
+def test_children_survive_with_each_of_the_manuals_settings(fake_cluster, first, setting):
+    """Release 0.7.0 made the first setting itself, which broke the calls of the test above."""
+    assert f"`{setting}`" in (HERE.parents[1] / "docs/client.md").read_text()
+    fake_cluster.start(1)[0].answers["Verify"] = [VerifyResponse()]
+    command = [sys.executable, "-c", CHILDREN.format(first=first), fake_cluster.profile_path()]
+    done = subprocess.run(command, env=dict([setting.split("=")]), capture_output=True, text=True, check=False)
+    assert (done.returncode, "RuntimeWarning" in done.stderr) == (0, False), done.stderr
 
 
 def test_a_kit_with_only_the_issuing_ca_reads_the_storage(run, tmp_path):
