@@ -103,9 +103,16 @@ class IncarnationMemory:
         if found.counter > self._newest.counter or not self._newest.id:
             self._newest, self._accepted = found, ""
             if self._file is not None and found.counter > 1:
-                # If the file can't be written, this client still remembers the incarnation in memory.
-                with contextlib.suppress(OSError):
-                    _write(self._file, found)
+                self._store(self._file)
+
+    def _store(self, file: Path) -> None:
+        """Write the file, unless another client of the profile has already stored an incarnation that is as new."""
+        with contextlib.suppress(errors.ProfileError):
+            if (stored := _read(file)).counter >= self._newest.counter:
+                self._newest = stored
+                return
+        with contextlib.suppress(OSError):  # this client still remembers it in memory
+            _write(file, self._newest)
 
 
 def checked_error(error: grpc.aio.AioRpcError, endpoint: str, memory: IncarnationMemory) -> errors.WatchwordError:

@@ -48,7 +48,7 @@ def test_the_manual_is_installed_with_the_program() -> None:
     ("name", "file"),
     [
         ("program-examples", "node/sign-in.js"),
-        ("program-examples", "go/cluster.go"),
+        ("program-examples", "go/signin.go"),
         ("program-reference", "hedging.json"),
     ],
 )

@@ -1,12 +1,14 @@
-"""The examples, each built once."""
+"""The examples and the libraries, each built once."""
+
+from functools import cache
 
 import pytest
 
 from tests.examples.programs import go_example, node_example
 from tests.support.client.fake_cluster import authority, fake_cluster
+from tests.support.client.libraries import LANGUAGES, Library
 from tests.support.end_to_end.fixtures import start
 from tests.support.haproxy import proxy
-from tests.support.long import long_except
 
 __all__ = ["authority", "fake_cluster", "proxy", "start"]  # fixtures
 
@@ -21,7 +23,17 @@ def go(tmp_path_factory: pytest.TempPathFactory) -> list[str]:
     return go_example(tmp_path_factory.mktemp("go"))
 
 
-@pytest.fixture(params=long_except(["node", "go"], "node"))
+@pytest.fixture(params=["node", "go"])
 def example(request: pytest.FixtureRequest) -> list[str]:
     command: list[str] = request.getfixturevalue(request.param)
     return command
+
+
+@pytest.fixture(scope="session")
+def built(tmp_path_factory: pytest.TempPathFactory):
+    return cache(lambda language: Library(language, tmp_path_factory.mktemp(language)))
+
+
+@pytest.fixture(params=LANGUAGES)
+def library(request: pytest.FixtureRequest, built):
+    return built(request.param)

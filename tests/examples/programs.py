@@ -1,20 +1,15 @@
 """Builds the examples in docs/examples as the manual says, and types into them as a user would."""
 
 import asyncio
-import fcntl
-import os
 import re
 import shutil
-import subprocess
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 
+from tests.support.client.libraries import go_program, node_program
 from tests.support.command_lines import DOCS
-from tests.support.debian_packages import packages, program
 from tests.support.end_to_end.running import WAIT_S
-from tests.support.kept_files import kept_path
-from tests.support.node_packages import locked_modules
 
 ROOT = DOCS.parent
 EXAMPLES = DOCS / "examples"
@@ -23,42 +18,21 @@ ACCEPTED, REJECTED, ASKS_CODE = "Accepted.", "Rejected.", "Code:"
 PROMPT = re.compile(rb"(Username|IP address|PIN|Code): ")
 
 
-def run(*command: str | Path, cwd: Path, **variables: str) -> str:
-    environment = {**os.environ, **variables}
-    done = subprocess.run(command, cwd=cwd, env=environment, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
-
-
 def node_example(folder: Path) -> list[str]:
     """Returns the command that runs it."""
-    shutil.copytree(EXAMPLES / "node", folder, dirs_exist_ok=True)
-    shutil.copy(EXAMPLES / "program.proto", folder)
-    (folder / "node_modules").symlink_to(locked_modules(EXAMPLES / "node"))
-    return [program("node", "nodejs"), str(folder / "main.js")]
+    return node_program(shutil.copytree(EXAMPLES / "node", folder, dirs_exist_ok=True) / "main.js")
 
 
 def hedged_example(folder: Path) -> list[str]:
-    """The Node example with the manual's service configuration in the place of its own failover."""
-    command = node_example(folder)
-    shutil.copy(Path(__file__).with_name("hedged.js"), folder / "cluster.js")
-    shutil.copy(EXAMPLES / "hedging.json", folder)
+    """The Node example with the manual's service configuration in the place of the library's failover."""
+    command, inside = node_example(folder), folder / "node_modules/watchword-client/lib"
+    shutil.copy(Path(__file__).with_name("hedged.js"), inside / "cluster.js")
+    shutil.copy(EXAMPLES / "hedging.json", inside)
     return command
 
 
-def go_example(folder: Path, main: Path = EXAMPLES / "go/main.go") -> list[str]:
-    """Runs the manual's commands for Debian, and returns the command that runs the result."""
-    page = (DOCS / "program-examples.md").read_text()
-    ((wanted, script),) = re.findall(r"```sh\napt-get install ((?:.*\\\n)*.*)\n((?s:.*?))```", page)
-    packages(*wanted.replace("\\", "").split())
-    script = script.replace("/usr/share/doc/watchword", str(ROOT)).replace("\nprotoc", f"\ncp {main} main.go\nprotoc")
-    cache = run("/usr/bin/go", "env", "GOCACHE", cwd=folder).strip()
-    home = kept_path("go")  # Go's cache has the compiled contract only for the same path
-    with kept_path("go.lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        shutil.rmtree(home, ignore_errors=True)
-        run("bash", "-euc", script, cwd=folder, HOME=str(home), PATH="/usr/bin:/bin", GOCACHE=cache)
-        return [shutil.copy(home / "go/src/signin/signin", str(folder))]
+def go_example(folder: Path) -> list[str]:
+    return go_program(shutil.copytree(EXAMPLES / "go", folder / "signin"))
 
 
 class Terminal:
@@ -94,9 +68,9 @@ class Terminal:
 
 
 @asynccontextmanager
-async def running(command: Sequence[str], certificate: Path, *endpoints: str) -> AsyncIterator[Terminal]:
+async def running(command: Sequence[str], folder: Path) -> AsyncIterator[Terminal]:
     pipe = asyncio.subprocess.PIPE
-    process = await asyncio.create_subprocess_exec(*command, certificate, *endpoints, stdin=pipe, stdout=pipe)
+    process = await asyncio.create_subprocess_exec(*command, folder, stdin=pipe, stdout=pipe)
     try:
         yield Terminal(process)
     finally:

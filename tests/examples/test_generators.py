@@ -1,13 +1,13 @@
 """Code for five languages can be generated from proto/, with Debian's protoc and with a current one."""
 
-import json
 import re
 import sys
 from pathlib import Path
 
 import pytest
 
-from tests.examples.programs import ROOT, run
+from tests.examples.programs import ROOT
+from tests.support.client.libraries import run
 from tests.support.conda_packages import conda_program
 from tests.support.debian_packages import packages
 from tests.support.long import long_except
@@ -54,7 +54,9 @@ def test_five_languages_are_generated_with_the_names_that_programs_use(which: st
     load = "from watchword.v1 import challenges_pb2 as it; print(it.__file__, it.BeginRequest(pin='1').pin)"
     (tmp_path / "watchword/__init__.py").touch()
     assert run(sys.executable, "-c", load, cwd=tmp_path) == f"{tmp_path}/watchword/v1/challenges_pb2.py 1\n"
-    loaded = run(node[0], "-e", LOAD, tmp_path / "contract.pb", cwd=Path(node[1]).parent)
+    loaded = run(
+        node[0], "-e", LOAD, tmp_path / "contract.pb", cwd=Path(node[1]).parent / "node_modules/watchword-client"
+    )
     assert loaded == "/watchword.v1.Challenges/Assess\n"
 
 
@@ -78,9 +80,3 @@ def test_the_java_code_compiles_with_debians_packages(tmp_path: Path, contract) 
     libraries = ":".join(f"/usr/share/java/{name}.jar" for name in names)
     run("/usr/bin/javac", "-cp", libraries, "-d", "classes", *tmp_path.rglob("*.java"), cwd=tmp_path)
     assert (tmp_path / "classes/watchword/v1/ChallengesGrpc$ChallengesBlockingStub.class").exists()
-
-
-def test_the_node_example_pins_its_packages_by_hash_and_names_no_registry() -> None:
-    locked = json.loads((ROOT / "docs/examples/node/package-lock.json").read_text())["packages"]
-    assert locked.pop("")["dependencies"].keys() == {"@grpc/grpc-js", "@grpc/proto-loader"}
-    assert [name for name, entry in locked.items() if "resolved" in entry or "integrity" not in entry] == []

@@ -1,20 +1,18 @@
-"""The Python client and both examples behind the manual's nginx and HAProxy, while each node fails in each way."""
+"""The three libraries behind the manual's nginx and HAProxy, while each node fails in each way."""
 
 import asyncio
 import re
-import shutil
 import signal
 import subprocess
 from collections import Counter, deque
 from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
-from tests.examples.programs import Terminal, go_example, node_example, run, running
 from tests.examples.shop import ADD_SHOP, APP_SETTINGS, add_phone, approve
-from tests.support.command_lines import DOCS, block_of
+from tests.support.client.libraries import pointed, run
+from tests.support.command_lines import DOCS
 from tests.support.debian_packages import packages, program
 from tests.support.end_to_end.running import COMMAND, code, enrol
 from tests.support.faults.fleet import PROXY_HOST, Fleet
@@ -25,7 +23,6 @@ from watchword.profile import load_profile
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1200)]
 A_SECOND, USERS = 10, 200
-HERE = Path(__file__).parent
 
 
 @asynccontextmanager
@@ -57,36 +54,6 @@ async def fleet(tmp_path: Path):
 def part(fleet: Fleet, number: int) -> None:
     for other in set(fleet.numbers) - {number}:
         fleet.network.cut_pair(number, other)
-
-
-def built(language: str, folder: Path) -> list[str]:
-    if language == "go":
-        return go_example(folder, HERE / "many.go")
-    command = node_example(folder / "node")
-    shutil.copy(HERE / "many.js", folder / "node/main.js")
-    return command
-
-
-def through(terminal: Terminal):
-    """A function that signs a user in at a running many.js or many.go."""
-    results, reading = {}, asyncio.Lock()
-
-    async def sign_in(user: str, passcode: str) -> object:
-        terminal.send(f"{user} {passcode}")
-        while user not in results:
-            async with reading:
-                if user not in results:
-                    results.update([(await terminal.next()).split(" ", 1)])
-        return (result := results.pop(user)) == "true" or result
-
-    return sign_in
-
-
-def in_python(client: Client):
-    exec(block_of("client.md", "python"), page := {})
-    return lambda user, typed: page["sign_in"](
-        client, user, None, SimpleNamespace(ask=lambda _: asyncio.sleep(0, typed))
-    )
 
 
 class Load:
@@ -141,8 +108,7 @@ async def fail(fleet: Fleet, load: Load, fault: str, number: int) -> None:
 
 
 @pytest.mark.parametrize("balancer", [nginx, Proxy], ids=["nginx", "haproxy"])
-@pytest.mark.parametrize("language", ["python", "go", "node"])
-async def test_no_sign_in_is_lost_and_no_code_is_accepted_twice(fleet, balancer, language: str, tmp_path: Path) -> None:
+async def test_no_sign_in_is_lost_and_no_code_is_accepted_twice(fleet, balancer, library, tmp_path: Path) -> None:
     endpoint = str(fleet.address(PROXY_HOST))
     async with AsyncExitStack() as stack:
         enter = stack.enter_async_context
@@ -150,10 +116,7 @@ async def test_no_sign_in_is_lost_and_no_code_is_accepted_twice(fleet, balancer,
         for first in range(0, USERS, 50):
             await asyncio.gather(*(enrol(operator, f"user-{first + number}") for number in range(50)))
         await enter(balancer(fleet))
-        if language == "python":
-            front_end = in_python(await enter(Client(load_profile(tmp_path / "shop/client.toml").at(endpoint))))
-        else:
-            front_end = through(await enter(running(built(language, tmp_path), tmp_path / "shop/shop.pem", endpoint)))
+        front_end = (await enter(library.opened(pointed(tmp_path / "shop", endpoint)))).sign_in
         assert await front_end("nobody", "1") is not True
         load = Load(front_end, operator, await enter(asyncio.TaskGroup()))
         await load.goes_on(1)

@@ -17,8 +17,9 @@ import httpx
 import pytest
 from werkzeug.security import generate_password_hash
 
-from tests.examples.programs import EXAMPLES, ROOT, run
+from tests.examples.programs import EXAMPLES, ROOT
 from tests.examples.shop import ADD_SHOP
+from tests.support.client.libraries import run
 from tests.support.end_to_end.running import COMMAND, SECRET_BYTES, WAIT_S, Cluster, code, free_ports
 from tests.support.long import long_except
 from tests.support.packaging.environments import Environment, wheel

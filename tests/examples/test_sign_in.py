@@ -15,6 +15,7 @@ from cluster.services.limits import RETRY_AFTER_S
 from tests.examples.programs import ACCEPTED, ADDRESS, ASKS_CODE, REJECTED, Terminal, hedged_example, running
 from tests.examples.shop import ADD_SHOP, APP_SETTINGS, add_phone, approve
 from tests.support.app_phone import DECLINE
+from tests.support.client.libraries import pointed
 from tests.support.command_lines import block_of
 from tests.support.rules.organization import PHONE, WRONG, Organization, organization
 from tests.support.services.direct_node import CLIENT_ROLES
@@ -25,6 +26,7 @@ from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1 import people_pb2 as people
 from watchword.v1.errands_pb2 import Errand
 
+pytestmark = pytest.mark.timeout(900)  # Go's first build takes long
 RULES = """
 [[rules]]
 name = "Contractors"
@@ -49,7 +51,7 @@ async def org(tmp_path: Path) -> AsyncIterator[Organization]:
 @pytest.fixture
 async def terminal(example: list[str], org: Organization, tmp_path: Path) -> AsyncIterator[Terminal]:
     assert await org.command(*ADD_SHOP, "--out", str(tmp_path / "shop")) == 0
-    async with running(example, tmp_path / "shop/shop.pem", org.server.address) as made:
+    async with running(example, pointed(tmp_path / "shop", org.server.address)) as made:
         yield made
 
 
@@ -71,9 +73,9 @@ async def test_the_rules_of_the_application_apply(capfd, org: Organization, exam
     await org.apply(RULES)
     assert await org.command(*ADD_SHOP, "--out", str(tmp_path / "shop")) == 0
     # capfd misses the output of a process that a fixture has started.
-    async with running(example, tmp_path / "shop/shop.pem", org.server.address) as terminal:
+    async with running(example, pointed(tmp_path / "shop", org.server.address)) as terminal:
         assert await terminal.begin("carl") == REJECTED
-        assert 'Refused "carl": REQUIREMENT_KIND_DENY by the rule "Contractors"' in capfd.readouterr().err
+        assert 'Refused "carl": DENY by the rule "Contractors"' in capfd.readouterr().err
         assert await terminal.begin("anna", "198.51.100.7") == ACCEPTED
         assert await terminal.begin("anna") == ASKS_CODE
 
@@ -149,7 +151,7 @@ async def test_an_overloaded_node_holds_back_a_client_that_hedges(org: Organizat
             raise CallError(ErrorKind.QUEUE_FULL, "requests")
 
     address = f"127.0.0.1:{org.server.address.rpartition(':')[2]}"
-    async with running(hedged, tmp_path / "shop/shop.pem", address) as terminal:
+    async with running(hedged, pointed(tmp_path / "shop", address)) as terminal:
         assert await terminal.begin("anna") == ASKS_CODE
         org.node.before = refuse_twice
         assert await terminal.type(org.code("anna")) == ACCEPTED

@@ -10,8 +10,9 @@ from grpc_tools import protoc
 
 from cluster.services.roles import is_allowed
 from cluster.state.core.records import Role
-from tests.examples.programs import EXAMPLES, run
+from tests.examples.programs import EXAMPLES
 from tests.examples.shop import ADD_SHOP
+from tests.support.client.libraries import run
 from tests.support.rules.organization import organization
 from tests.support.services.direct_node import CLIENT_ROLES
 from tests.support.services.site import RecordingNode

@@ -1,25 +1,30 @@
-"""The examples at three real nodes, directly and through HAProxy, while the leader fails and after a restore."""
+"""The libraries at three real nodes, directly and through HAProxy, while the leader fails and after a restore."""
 
 import asyncio
 import json
 import shutil
 import signal
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from pathlib import Path
 
 import psutil
 import pytest
 
-from tests.examples.programs import ACCEPTED, EXAMPLES, REJECTED, Terminal, hedged_example, run, running
+from tests.examples.programs import ACCEPTED, EXAMPLES, hedged_example, running
 from tests.examples.shop import ADD_SHOP, APP_SETTINGS, add_phone, approve
+from tests.support.client.libraries import Failed, Opened, pointed, run
 from tests.support.end_to_end.running import BETWEEN_S, COMMAND, WAIT_S, Cluster, code, enrol
 from watchword.client import Client
+from watchword.problems import id_of
 from watchword.profile import load_profile
 from watchword.v1 import authentication_pb2, challenges_pb2
+from watchword.v1.authentication_pb2 import DECISION_ACCEPT, DECISION_REJECT
+from watchword.v1.events_pb2 import ReadEventsRequest
 
 pytestmark = pytest.mark.timeout(600)
-USERS = ("anna", "ben", "carl")
+CALLERS = 32  # of each of three clients
+USERS = [f"user-{number}" for number in range(3 * CALLERS)]
 long = pytest.mark.long
 
 
@@ -29,7 +34,7 @@ def watchword(cluster: Cluster, *words: str | Path) -> None:
 
 def add_shop(cluster: Cluster) -> Path:
     watchword(cluster, *ADD_SHOP, "--out", "shop")
-    return cluster.directory.parent / "shop/shop.pem"
+    return cluster.directory.parent / "shop"
 
 
 @pytest.fixture(params=["directly", "haproxy"])
@@ -64,16 +69,14 @@ async def failed(cluster: Cluster, number: int, fault: str) -> AsyncIterator[Non
 
 
 class Load:
-    """Each user signs in again and again. Every code must be accepted, and then rejected at another program."""
+    """Each user signs in again and again, and every code must be accepted."""
 
-    def __init__(self) -> None:
-        self.counters = dict.fromkeys(USERS, 0)
+    def __init__(self, users: Sequence[str]) -> None:
+        self.counters = dict.fromkeys(users, 0)
 
-    async def _sign_in(self, user: str, own: Terminal, other: Terminal, over: asyncio.Event) -> None:
+    async def _sign_in(self, user: str, sign_in, over: asyncio.Event) -> None:
         while not over.is_set():
-            passcode = code(self.counters[user])
-            assert await own.with_code(user, passcode) == ACCEPTED
-            assert await other.with_code(user, passcode) == REJECTED
+            assert await sign_in(user, code(self.counters[user])) in {True, ACCEPTED}
             self.counters[user] += 1
             await asyncio.sleep(BETWEEN_S)
 
@@ -84,26 +87,37 @@ class Load:
                 await asyncio.sleep(0.02)
 
     @asynccontextmanager
-    async def of(self, example: list[str], certificate: Path, endpoints: Sequence[str]) -> AsyncIterator[None]:
-        """Two programs for each user. They begin at different nodes, so some are at the leader."""
-        over, terminals = asyncio.Event(), []
-        async with AsyncExitStack() as stack, asyncio.TaskGroup() as group:
-            for number in range(2 * len(USERS)):
-                first = number % len(endpoints)
-                program = running(example, certificate, *endpoints[first:], *endpoints[:first])
-                terminals.append(await stack.enter_async_context(program))
-            for user, own, other in zip(USERS, terminals[::2], terminals[1::2], strict=True):
-                group.create_task(self._sign_in(user, own, other, over))
+    async def of(self, sign_in) -> AsyncIterator[None]:
+        over = asyncio.Event()
+        async with asyncio.TaskGroup() as group:
+            for user in self.counters:
+                group.create_task(self._sign_in(user, sign_in, over))
             await self.goes_on()
             yield
             await self.goes_on()
             over.set()
 
+    async def counted_once(self, operator: Client) -> None:
+        """The audit trail has one event for each sign-in, and a used code is rejected."""
+        for user, counter in self.counters.items():
+            assert not (await operator.verify(user, code(counter - 1))).accepted
+            request, decisions = ReadEventsRequest(user_id=user, kinds=["verify"], limit=10_000, follow=True), []
+            async with asyncio.timeout(WAIT_S), aclosing(operator.read_events(request)) as responses:
+                while DECISION_REJECT not in decisions:
+                    decisions += [each.decision for each in (await anext(responses)).events]
+            assert decisions == [DECISION_ACCEPT] * counter + [DECISION_REJECT]
+
+
+async def approved(client: Opened, challenge) -> bool:
+    while challenge["decision"] == "PENDING":
+        challenge = await client.call("Await", challengeId=challenge["challengeid"])
+    return challenge["accepted"] is True
+
 
 @long
-async def test_no_sign_in_is_lost_and_no_code_is_accepted_twice_when_the_leader_fails(example, route) -> None:
+async def test_no_sign_in_fails_or_counts_twice_when_the_leader_fails(library, route) -> None:
     cluster, endpoints = route
-    certificate, load = add_shop(cluster), Load()
+    shop, load = add_shop(cluster), Load(USERS)
     watchword(cluster, "client", "add", "relay", "--role", "relay", "--out", "relay")
     relays = load_profile(cluster.directory.parent / "relay/client.toml")
     async with cluster.client(timeout_s=30) as operator, Client(relays, timeout_s=30) as relay:
@@ -111,28 +125,33 @@ async def test_no_sign_in_is_lost_and_no_code_is_accepted_twice_when_the_leader_
         await operator.set_settings(APP_SETTINGS)
         phone = await add_phone(operator, relay, "dora")
         for fault in ("killed", "frozen"):
-            reachable = await asyncio.to_thread(endpoints)
-            async with load.of(example, certificate, reachable):
-                leader = await cluster.leader()
-                leader_first = sorted(reachable, key=lambda each: each != cluster.profile.endpoints[leader - 1])
-                async with running(example, certificate, *leader_first) as waiting:
-                    shown = await waiting.begin("dora")
-                    async with failed(cluster, leader, fault):
-                        await load.goes_on()
-                        await approve(phone, relay, shown)
-                        assert await waiting.next() == ACCEPTED
+            reachable, clients = await asyncio.to_thread(endpoints), []
+            async with AsyncExitStack() as stack:
+                for first in range(3):  # each begins at another node, so one is at the leader
+                    pointed(shop, *reachable[first:], *reachable[:first])
+                    clients.append(await stack.enter_async_context(library.opened(shop)))
+                    begun = await clients[-1].call("Begin", user="dora", session=f"{fault:16}", showsNumber=True)
+                waiting = asyncio.gather(*(approved(each, begun) for each in clients))
+                own = dict(zip(USERS, clients * CALLERS, strict=True))
+                async with load.of(lambda user, typed, own=own: own[user].sign_in(user, typed)):
+                    await stack.enter_async_context(failed(cluster, await cluster.leader(), fault))
+                    await load.goes_on()
+                    await approve(phone, relay, f"Approve the request in your app. Enter the number {begun['number']}.")
+                    assert all(await waiting)
+        await load.counted_once(operator)
 
 
 @long
 async def test_hedging_replaces_the_failover_code(start: Callable[..., Cluster], tmp_path: Path) -> None:
     hedged = hedged_example(tmp_path / "hedged")
-    cluster, load = start(), Load()
+    cluster, load = start(), Load(["anna"])
     async with cluster.client(timeout_s=30) as operator:
-        await asyncio.gather(*(enrol(operator, user) for user in USERS))
-    async with load.of(hedged, add_shop(cluster), cluster.profile.endpoints):
-        for fault in ("killed", "frozen"):
-            async with failed(cluster, await cluster.leader(), fault):
-                await load.goes_on()
+        await enrol(operator, "anna")
+        async with running(hedged, add_shop(cluster)) as terminal, load.of(terminal.with_code):
+            for fault in ("killed", "frozen"):
+                async with failed(cluster, await cluster.leader(), fault):
+                    await load.goes_on()
+        await load.counted_once(operator)
 
 
 def test_only_calls_with_a_request_id_are_hedged() -> None:
@@ -145,9 +164,9 @@ def test_only_calls_with_a_request_id_are_hedged() -> None:
 
 
 @long
-async def test_nodes_from_before_a_restore_are_refused(example, route, start, tmp_path: Path) -> None:
+async def test_nodes_from_before_a_restore_are_refused(library, route, start, tmp_path: Path) -> None:
     cluster, endpoints = route
-    certificate = add_shop(cluster)
+    shop = add_shop(cluster)
     async with cluster.client(timeout_s=30) as operator:
         await enrol(operator, "anna")
     watchword(cluster, "backup", "create", tmp_path / "backup")
@@ -157,18 +176,19 @@ async def test_nodes_from_before_a_restore_are_refused(example, route, start, tm
         shutil.rmtree(cluster.node(number))
     watchword(cluster, "restore", tmp_path / "backup", "--dir", cluster.node(1))
     cluster = start()
-    async with running(example, certificate, cluster.profile.endpoints[0]) as terminal:
-        assert await terminal.with_code("anna", code(0)) == REJECTED, "the code may have been used since the backup"
+    async with library.opened(shop) as client:
+        assert not await client.sign_in("anna", code(0)), "the code may have been used since the backup"
     assert cluster.stop() == 0
 
     shutil.rmtree(cluster.directory)
     before.rename(cluster.directory)
     cluster = start()
     await cluster.until_serving(1, 2, 3)
-    reachable = await asyncio.to_thread(endpoints)
-    async with running(example, certificate, *reachable) as terminal:
-        said = await terminal.with_code("anna", code(0))
-    assert said.startswith("Failed: ")
-    certificate.with_name("client.incarnation").unlink()
-    async with running(example, certificate, *reachable) as terminal:
-        assert await terminal.with_code("anna", code(0)) == ACCEPTED, "only the incarnation has kept this code out"
+    async with library.opened(pointed(shop, *await asyncio.to_thread(endpoints))) as client:
+        with pytest.raises(Failed, match="OLDER_INCARNATION"):
+            await client.sign_in("anna", code(0))
+    async with cluster.client(timeout_s=30) as operator:
+        assert "client_refuses_nodes:shop" in map(id_of, await operator.list_problems())
+    (shop / "client.incarnation").unlink()
+    async with library.opened(shop) as client:
+        assert await client.sign_in("anna", code(0)), "only the incarnation has kept this code out"

@@ -31,7 +31,7 @@ def test_the_site_builds_and_works_without_a_network(tmp_path: Path) -> None:
     assert tmp_path / "assets/iframe-worker.js" in loaded
     assert [file for file in loaded if not file.is_file()] == []
     assert "<p>```" not in "".join(page.read_text() for page in tmp_path.rglob("*.html"))
-    assert "ADVICE_ASK_PIN" in (tmp_path / "program-examples.html").read_text(), "the page includes the examples"
+    assert "ASK_PIN" in (tmp_path / "program-examples.html").read_text(), "the page includes the examples"
     wanted = {"add a VPN": "radius", "reset mfa": "everyday", "enrollment": "portal", "saml": "saml"}
     wanted["snapshot"] = "backups"
     with chromium() as browser:

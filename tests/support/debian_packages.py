@@ -29,6 +29,8 @@ OFTEN_NEEDED = (
     *("samba-ad-provision", "samba-dsdb-modules", "samba-vfs-modules", "sasl2-bin", "slapd", "swtpm", "winbind"),
     *("libapache2-mod-auth-mellon", "xz-utils", "libprotobuf-dev", "protobuf-compiler", "protobuf-compiler-grpc"),
     *("protobuf-compiler-grpc-java-plugin", "protoc-gen-go", "protoc-gen-go-grpc"),
+    *("golang-go", "golang-google-grpc-dev", "golang-google-protobuf-dev", "golang-github-golang-protobuf-1-5-dev"),
+    *("golang-github-burntsushi-toml-dev", "go-staticcheck", "gcc", "libc6-dev"),
 )
 SEARCHED = os.pathsep.join([os.environ.get("PATH", ""), "/usr/sbin", "/usr/bin"])
 

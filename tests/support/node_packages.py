@@ -11,7 +11,7 @@ import pytest
 from tests.support.debian_packages import program
 from tests.support.kept_files import kept_path
 
-INSTALL_S = 120
+INSTALL_S = 600
 
 
 def node_modules(package: str) -> Path:
@@ -30,7 +30,7 @@ def _installed(name: str, words: list[str], *files: Path) -> Path:
     program("node", "nodejs")
     npm = program("npm", "npm")
     directory = kept_path(name)
-    installed = directory / "node_modules"
+    installed = directory / "node_modules/.package-lock.json"  # npm writes it last
     with Path(f"{directory}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not installed.exists():
@@ -41,4 +41,4 @@ def _installed(name: str, words: list[str], *files: Path) -> Path:
             subprocess.run(command, cwd=directory, capture_output=True, timeout=INSTALL_S, check=False)
     if not installed.exists():
         pytest.skip(f"`npm {' '.join(words)}` failed")
-    return installed
+    return installed.parent

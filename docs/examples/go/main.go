@@ -1,4 +1,4 @@
-// Signs users in at a terminal: signin shop/shop.pem HOST:PORT...
+// Signs users in at a terminal: signin FOLDER
 package main
 
 import (
@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"log"
 	"os"
+
+	"watchword"
 )
 
 type terminal struct{ lines *bufio.Scanner }
@@ -23,10 +25,10 @@ func (t terminal) Ask(label string) string {
 
 func main() {
 	log.SetFlags(0)
-	if len(os.Args) < 3 {
-		log.Fatal("Usage: signin CERTIFICATE HOST:PORT...")
+	if len(os.Args) != 2 {
+		log.Fatal("Usage: signin FOLDER")
 	}
-	cluster, err := Connect(os.Args[1], os.Args[2:])
+	client, err := watchword.Open(os.Args[1])
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -35,7 +37,7 @@ func main() {
 		user := screen.Ask("Username")
 		// Your program checks the password here, and takes the IP address from the user's connection.
 		ipAddress := screen.Ask("IP address")
-		switch accepted, err := SignIn(context.Background(), cluster, user, ipAddress, screen); {
+		switch accepted, err := SignIn(context.Background(), client, user, ipAddress, screen); {
 		case err != nil:
 			screen.Show("Failed: " + err.Error())
 		case accepted:

@@ -3,13 +3,10 @@ package main
 import (
 	"context"
 	"crypto/rand"
-	"encoding/hex"
 	"fmt"
 	"log"
 
-	"google.golang.org/grpc"
-
-	pb "signin/watchword/v1"
+	"watchword"
 )
 
 // Screen displays a text to the user, or asks for one.
@@ -19,67 +16,55 @@ type Screen interface {
 }
 
 // SignIn checks the second factor of a user whose password you have checked. Admit the user only if it returns true.
-func SignIn(ctx context.Context, cluster grpc.ClientConnInterface, user, ipAddress string, screen Screen) (bool, error) {
-	challenges := pb.NewChallengesClient(cluster)
-	client := &pb.ClientInfo{UserAddress: ipAddress}
-
-	required, err := challenges.Assess(ctx, &pb.AssessRequest{
-		RequestId: newID(), UserId: user, Client: client, WithoutPasskeys: true,
-	})
+func SignIn(ctx context.Context, client *watchword.Client, user, ipAddress string, screen Screen) (bool, error) {
+	who := watchword.AssessRequest{User: user, UserAddress: ipAddress}
+	required, err := client.Assess(ctx, who)
 	if err != nil {
 		return false, err
 	}
-	if required.Kind == pb.RequirementKind_REQUIREMENT_KIND_EMAIL_LINK {
-		link, err := challenges.RequestSetupLink(ctx, &pb.RequestSetupLinkRequest{
-			RequestId: newID(), UserId: user, Client: client, ByEmail: true,
-		})
-		if err != nil {
-			return false, err
-		}
+	if required.Kind == watchword.KindEmailLink {
+		link, err := client.RequestSetupLink(ctx, who)
 		if link.Granted {
 			screen.Show("We emailed you a link. Add a sign-in method there, and then sign in again.")
 		}
+		return refuse(user, "the user has no method yet"), err
 	}
-	if required.Kind != pb.RequirementKind_REQUIREMENT_KIND_SECOND_FACTOR {
-		why := fmt.Sprintf("%v by the rule %q", required.Kind, required.Rule)
-		return required.Kind == pb.RequirementKind_REQUIREMENT_KIND_ACCEPT || refuse(user, why), nil
-	}
-
-	session := randomBytes()
-	begin := func(pin string) (*pb.Challenge, error) {
-		return challenges.Begin(ctx, &pb.BeginRequest{
-			RequestId: newID(), UserId: user, Client: client, Session: session, ShowsNumber: true, Pin: pin,
-		})
-	}
-	challenge, err := begin("")
-	if err == nil && challenge.Advice == pb.Advice_ADVICE_ASK_PIN {
-		challenge, err = begin(screen.Ask("PIN"))
+	if required.Kind != watchword.KindSecondFactor {
+		return required.Accepted || refuse(user, fmt.Sprintf("%s by the rule %q", required.Kind, required.Rule)), nil
 	}
 
-	// The cluster ends every challenge, so this loop ends too.
-	for shown := ""; err == nil && challenge.Decision == pb.Decision_DECISION_PENDING; {
+	begin := watchword.BeginRequest{User: user, UserAddress: ipAddress, Session: make([]byte, 16), ShowsNumber: true}
+	if _, err := rand.Read(begin.Session); err != nil {
+		return false, err
+	}
+	challenge, err := client.Begin(ctx, begin)
+	if challenge.Advice == watchword.AdviceAskPIN {
+		begin.PIN = screen.Ask("PIN")
+		challenge, err = client.Begin(ctx, begin)
+	}
+
+	// The cluster ends every challenge, and an error leaves no decision, so this loop ends too.
+	for shown := ""; challenge.Decision == watchword.DecisionPending; {
 		if text := instruction(challenge); text != shown {
 			screen.Show(text)
 			shown = text
 		}
-		challenge, err = challenges.Await(ctx, &pb.AwaitRequest{ChallengeId: challenge.ChallengeId})
+		challenge, err = client.Await(ctx, watchword.AwaitRequest{ChallengeID: challenge.ChallengeID})
 	}
 	if err != nil {
 		return false, err
 	}
 
-	needsCode := challenge.Decision == pb.Decision_DECISION_CHALLENGE
-	if needsCode || challenge.Advice == pb.Advice_ADVICE_OTHER_METHOD {
-		if needsCode && challenge.Method == pb.Method_METHOD_TEXT_MESSAGE {
+	needsCode := challenge.Decision == watchword.DecisionChallenge
+	if needsCode || challenge.Advice == watchword.AdviceOtherMethod {
+		if needsCode && challenge.Method == watchword.MethodTextMessage {
 			screen.Show("We sent a code to " + challenge.Where + ".")
 		}
-		verified, err := pb.NewAuthenticationClient(cluster).Verify(ctx, &pb.VerifyRequest{
-			RequestId: newID(), UserId: user, Client: client, Passcode: screen.Ask("Code"),
-		})
-		return err == nil && (verified.Decision == pb.Decision_DECISION_ACCEPT || refuse(user, "the code was rejected")), err
+		typed := watchword.VerifyRequest{User: user, UserAddress: ipAddress, Passcode: screen.Ask("Code")}
+		verified, err := client.Verify(ctx, typed)
+		return verified.Accepted || refuse(user, "the code was not accepted"), err
 	}
-	why := fmt.Sprintf("the challenge failed with %v", challenge.Advice)
-	return challenge.Decision == pb.Decision_DECISION_ACCEPT || refuse(user, why), nil
+	return challenge.Accepted || refuse(user, "the challenge failed"), nil
 }
 
 func refuse(user, why string) bool {
@@ -87,23 +72,13 @@ func refuse(user, why string) bool {
 	return false
 }
 
-func instruction(challenge *pb.Challenge) string {
+func instruction(challenge watchword.Challenge) string {
 	text := "Approve the request in your app."
-	if challenge.Method == pb.Method_METHOD_PHONE_CALL {
+	if challenge.Method == watchword.MethodPhoneCall {
 		text = "Answer the call to " + challenge.Where + "."
 	}
 	if challenge.Number != "" {
 		text += " Enter the number " + challenge.Number + "."
 	}
 	return text
-}
-
-func newID() string { return hex.EncodeToString(randomBytes()) }
-
-func randomBytes() []byte {
-	bytes := make([]byte, 16)
-	if _, err := rand.Read(bytes); err != nil {
-		panic(err)
-	}
-	return bytes
 }

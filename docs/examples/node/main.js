@@ -1,14 +1,13 @@
-// Signs users in at a terminal: node main.js shop/shop.pem HOST:PORT...
+// Signs users in at a terminal: node main.js FOLDER
 import { createInterface } from 'node:readline'
-import { Cluster } from './cluster.js'
+import { Client } from 'watchword-client'
 import { signIn } from './sign-in.js'
 
-const [certificate, ...endpoints] = process.argv.slice(2)
-if (endpoints.length === 0) {
-  console.error('Usage: node main.js CERTIFICATE HOST:PORT...')
+if (process.argv.length !== 3) {
+  console.error('Usage: node main.js FOLDER')
   process.exit(2)
 }
-const cluster = new Cluster(certificate, endpoints)
+const client = await Client.open(process.argv[2])
 const lines = createInterface({ input: process.stdin })[Symbol.asyncIterator]()
 const screen = {
   show: text => console.log(text),
@@ -25,7 +24,7 @@ for (;;) {
   // Your program checks the password here, and takes the IP address from the user's connection.
   const ipAddress = await screen.ask('IP address')
   try {
-    screen.show(await signIn(cluster, user, ipAddress, screen) ? 'Accepted.' : 'Rejected.')
+    screen.show(await signIn(client, user, ipAddress, screen) ? 'Accepted.' : 'Rejected.')
   } catch (error) {
     screen.show(`Failed: ${error.message}`)
   }

@@ -1,0 +1,83 @@
+// The calls of a sign-in, which watchword.d.ts describes.
+/** @import * as api from './watchword.js' */
+import { Cluster } from './lib/cluster.js'
+import { invalid } from './lib/errors.js'
+import { Incarnations, readIncarnation } from './lib/incarnations.js'
+import { challengeOf, check, requestOf, requirementOf, verificationOf } from './lib/messages.js'
+import { readIdentity, readProfile } from './lib/profile.js'
+
+export { ProfileError, RefusedError, UnavailableError, WatchwordError } from './lib/errors.js'
+
+const TIMEOUT_MS_MAX = 30_000 // the cluster remembers a request ID for twice as long
+const USER = { user: 'string', userAddress: 'string' }
+const ASSESS = { ...USER, needsFactor: 'boolean' }
+const BEGIN = { ...USER, session: 'Uint8Array', method: 'string', showsNumber: 'boolean', pin: 'string', language: 'string' }
+
+/** @implements {api.Client} */
+export class Client {
+  #cluster
+
+  /** @param {Cluster} cluster */
+  constructor(cluster) {
+    if (!(cluster instanceof Cluster)) throw invalid('a client must be made with `await Client.open(folder)`')
+    this.#cluster = cluster
+  }
+
+  /** @type {typeof api.Client.open} */
+  static async open(path, options = {}) {
+    check(options, { timeoutMs: 'number' })
+    const { timeoutMs = 10_000 } = options
+    if (!(timeoutMs >= 1 && timeoutMs <= TIMEOUT_MS_MAX)) throw invalid(`timeoutMs must be 1 to ${TIMEOUT_MS_MAX}`)
+    const profile = await readProfile(path)
+    const incarnations = new Incarnations(profile.incarnationFile, await readIncarnation(profile.incarnationFile))
+    return new Client(new Cluster(profile, await readIdentity(profile), incarnations, timeoutMs))
+  }
+
+  /** @param {api.AssessRequest} fields */
+  async assess(fields) {
+    const request = { ...requestOf(fields, ASSESS), withoutPasskeys: true }
+    return requirementOf(await this.#cluster.call('Challenges', 'Assess', request))
+  }
+
+  /** @param {api.AssessRequest} fields */
+  async requestSetupLink(fields) {
+    const request = { ...requestOf(fields, ASSESS), byEmail: true }
+    const { granted } = await this.#cluster.call('Challenges', 'RequestSetupLink', request)
+    return { granted }
+  }
+
+  /** @param {api.BeginRequest} fields */
+  async begin(fields) {
+    return challengeOf(await this.#cluster.call('Challenges', 'Begin', requestOf(fields, BEGIN)))
+  }
+
+  /** @param {{ challengeId: string, attempt?: number }} fields */
+  async await(fields) {
+    const { challengeId, attempt } = { ...fields } // it may be a whole challenge
+    const request = requestOf({ challengeId, attempt }, { challengeId: 'string', attempt: 'number' })
+    return challengeOf(await this.#cluster.call('Challenges', 'Await', request))
+  }
+
+  /** @param {{ challengeId: string }} fields */
+  async cancel(fields) {
+    const { challengeId } = { ...fields }
+    await this.#cluster.call('Challenges', 'Cancel', requestOf({ challengeId }, { challengeId: 'string' }))
+  }
+
+  /** @param {api.VerifyRequest} fields */
+  async verify(fields) {
+    const request = requestOf(fields, { ...USER, passcode: 'string' })
+    return verificationOf(await this.#cluster.call('Authentication', 'Verify', request))
+  }
+
+  /** @param {api.ChangePinRequest} fields */
+  async changePin(fields) {
+    const request = requestOf(fields, { ...USER, oldPin: 'string', code: 'string', newPin: 'string' })
+    const { accepted, advice } = verificationOf(await this.#cluster.call('Authentication', 'ChangePin', request))
+    return { changed: accepted, advice }
+  }
+
+  close() {
+    this.#cluster.close()
+  }
+}

@@ -1,0 +1,129 @@
+/**
+ * Checks the second factor of a user at a Watchword cluster. Keep one client for the life of the program.
+ *
+ * Admit the user only if a result's `accepted` is true: the result itself is an object, and so is always truthy.
+ * A call tries one node after another, and counts only once. Without a result, it rejects with a `WatchwordError`.
+ */
+export class Client {
+  private constructor()
+  /**
+   * Reads a profile: the folder from `watchword application add`, or the client.toml in it. The client connects at its
+   * first call, and uses a renewed certificate within seconds. A call has `timeoutMs`: 10,000, or up to 30,000.
+   */
+  static open(path: string, options?: { timeoutMs?: number }): Promise<Client>
+  /** Asks what the access rules require of a user. */
+  assess(request: AssessRequest): Promise<Requirement>
+  /** Emails a link to a new user, after `EMAIL_LINK`, unless the rules offer none or the user has asked too often. */
+  requestSetupLink(request: AssessRequest): Promise<{ granted: boolean }>
+  /** Starts a phone call, a text message or an approval, or says that the user must enter a code. */
+  begin(request: BeginRequest): Promise<Challenge>
+  /**
+   * Waits for the user, for about two seconds. Repeat it while the decision is `PENDING`.
+   * With the challenge's `attempt`, it also returns when the next phone rings.
+   */
+  await(request: { challengeId: string, attempt?: number }): Promise<Challenge>
+  /** Ends a challenge because the user has left, or has chosen another method. */
+  cancel(request: { challengeId: string }): Promise<void>
+  /** Checks a code. The cluster accepts each code only once. */
+  verify(request: VerifyRequest): Promise<Verification>
+  /** Replaces a user's PIN, after `CHANGE_PIN`. A rejection counts as a failed sign-in. */
+  changePin(request: ChangePinRequest): Promise<{ changed: boolean, advice: Advice }>
+  /** Ends the calls in progress, and closes the connections. An idle client doesn't keep the process alive. */
+  close(): void
+}
+
+export interface UserRequest {
+  /** The user whose password you have checked, by the name that `watchword user list` shows. */
+  user: string
+  /** The user's own IP address, if you know it. */
+  userAddress?: string
+}
+
+export interface AssessRequest extends UserRequest {
+  /** No rule may exempt the user, for example before a payment. */
+  needsFactor?: boolean
+}
+
+export interface BeginRequest extends UserRequest {
+  /** 16 random bytes for each sign-in. The same bytes join its open challenge. */
+  session: Uint8Array
+  /** The default is the user's first method. */
+  method?: Method
+  /** The program displays the challenge's `number`. Without this, users can't approve in the app. */
+  showsNumber?: boolean
+  /** After `ASK_PIN`. */
+  pin?: string
+  /** The language of a call or a text message, such as "de". The default is the user's. */
+  language?: string
+}
+
+export interface VerifyRequest extends UserRequest {
+  /** A code, a recovery code or a bypass code. If PINs are required, the PIN comes first. */
+  passcode: string
+}
+
+export interface ChangePinRequest extends UserRequest {
+  oldPin: string
+  /** The user's next code, since the sign-in has used up the last one. */
+  code: string
+  newPin: string
+}
+
+/** Like the other names, it is empty if there is none, or if this library doesn't know the value. */
+export type Advice = '' | 'TRY_AGAIN' | 'CHANGE_PIN' | 'OTHER_METHOD' | 'BEGIN_AGAIN' | 'ASK_PIN'
+export type Method = '' | 'OATH_TOKEN' | 'PHONE_CALL' | 'TEXT_MESSAGE' | 'APP'
+
+export interface Requirement {
+  /** Admit the user, whom a rule exempts. */
+  accepted: boolean
+  /** After `SECOND_FACTOR`, call `begin` or `verify`. After `EMAIL_LINK`, call `requestSetupLink`. */
+  kind: '' | 'SECOND_FACTOR' | 'ACCEPT' | 'DENY' | 'LOCKED' | 'NO_FACTOR' | 'EMAIL_LINK'
+  /** The rule that has matched, or "permitted_groups". */
+  rule: string
+  lockedUntil: Date | undefined
+  /** The user's groups, after an acceptance. */
+  groups: string[]
+}
+
+export interface Verification {
+  /** Admit the user. */
+  accepted: boolean
+  advice: Advice
+  /** The user's groups, after an acceptance. */
+  groups: string[]
+}
+
+export interface Challenge extends Verification {
+  /** Keep it with the user's name, where the user can change neither: an acceptance doesn't say whose it is. */
+  challengeId: string
+  /** After `PENDING`, call `await`. After `CHALLENGE`, ask for a code, and call `verify`. */
+  decision: '' | 'ACCEPT' | 'REJECT' | 'CHALLENGE' | 'PENDING'
+  method: Method
+  /** The user's other methods that work now. */
+  others: Method[]
+  /** The last digits of the phone number, or the name of the device. */
+  where: string
+  /** Display it unless it is empty. The user must enter it on the phone. */
+  number: string
+  /** When the challenge expires. */
+  until: Date | undefined
+  /** For a call: 1 for the first phone, and 2 for the backup phone. */
+  attempt: number
+  /** The user may also reply to the text message, which `await` reports. */
+  reply: boolean
+}
+
+/** Says why a call has no result. It never contains a passcode or a PIN. */
+export class WatchwordError extends Error {
+  constructor(reason: string, problem: string, advice?: string)
+  /** A stable identifier from the manual's list of errors, such as `NO_QUORUM`. */
+  readonly reason: string
+  /** What to do. It may be empty, and is also at the end of `message`. */
+  readonly advice: string
+}
+/** The profile, or one of its files, can't be used. */
+export class ProfileError extends WatchwordError { name: 'ProfileError' }
+/** No node decided in time. The call may still have used up the code. */
+export class UnavailableError extends WatchwordError { name: 'UnavailableError' }
+/** The call is invalid or not allowed, or the node has failed to carry it out. */
+export class RefusedError extends WatchwordError { name: 'RefusedError' }
