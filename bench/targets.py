@@ -54,6 +54,11 @@ TARGETS = {
     "failed-open": Target("accepted without a code during overload", "count", 0, at_least=False, required=True),
     "locked-out": Target("refused as locked out during overload", "count", 0, at_least=False, required=True),
     "killed/etcd": Target("no answer after a kill, of etcd", "ratio", 0.3, at_least=False, required=True),
+    **{
+        f"{fault}-{language.lower()}/etcd": Target(f"{language}'s pause, leader {fault}, of etcd", "ratio", most, False)
+        for fault, most in (("killed", 0.3), ("frozen", 1.0))
+        for language in ("Python", "Go", "Node")
+    },
     "dropped": Target("healthy nodes that HAProxy drops in 12 freezes", "count", 0, at_least=False, required=True),
     "single/etcd": Target("single calls at a follower, of etcd's puts", "ratio", 0.4),
     "vpn/release": Target("VPN sign-ins a second, of the last release", "ratio", RELEASE_RATIO_MIN),
