@@ -66,7 +66,7 @@ type AwaitRequest struct {
 	Attempt     int // with Challenge.Attempt, the call also returns when the next phone rings
 }
 
-// Await waits for the user, for about two seconds. Repeat it while the decision is DecisionPending.
+// Await waits for the user, for a second or two. Repeat it while the decision is DecisionPending.
 func (c *Client) Await(ctx context.Context, r AwaitRequest) (Challenge, error) {
 	var answer wire.Challenge
 	err := c.call(ctx, awaitMethod, &wire.AwaitRequest{ChallengeId: r.ChallengeID, Attempt: uint32(r.Attempt)}, &answer)

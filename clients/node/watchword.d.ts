@@ -18,7 +18,7 @@ export class Client {
   /** Starts a phone call, a text message or an approval, or says that the user must enter a code. */
   begin(request: BeginRequest): Promise<Challenge>
   /**
-   * Waits for the user, for about two seconds. Repeat it while the decision is `PENDING`.
+   * Waits for the user, for a second or two. Repeat it while the decision is `PENDING`.
    * With the challenge's `attempt`, it also returns when the next phone rings.
    */
   await(request: { challengeId: string, attempt?: number }): Promise<Challenge>

@@ -15,6 +15,7 @@ from cluster.services.limits import RETRY_AFTER_S
 from tests.examples.programs import ACCEPTED, ADDRESS, ASKS_CODE, REJECTED, Terminal, hedged_example, running
 from tests.examples.shop import ADD_SHOP, APP_SETTINGS, add_phone, approve
 from tests.support.app_phone import DECLINE
+from tests.support.client.balancer import balancing
 from tests.support.client.libraries import pointed
 from tests.support.command_lines import block_of
 from tests.support.rules.organization import PHONE, WRONG, Organization, organization
@@ -115,6 +116,22 @@ async def test_an_approval_needs_the_number_that_is_shown(org: Organization, ter
     (question,) = (await relay.get_questions(phone.visit, ())).questions
     await relay.answer(phone.visit, question.question_id, DECLINE)
     assert await terminal.next() == REJECTED
+
+
+async def test_a_distant_program_can_wait_for_an_approval(org: Organization, tmp_path: Path) -> None:
+    assert await org.command(*ADD_SHOP, "--out", str(tmp_path / "shop")) == 0
+    await org.operator.set_settings(APP_SETTINGS)
+    await add_phone(org.operator, org.role("relay"), "dora")
+    profile = load_profile(tmp_path / "shop/client.toml")
+    async with (
+        balancing([SimpleNamespace(endpoint=org.server.address)]) as link,
+        Client(profile.at(link.endpoint), timeout_s=30) as client,
+    ):
+        begun = await client.begin("dora", bytes(16), shows_number=True)
+        link.delay_s = 0.25
+        request = challenges.AwaitRequest(challenge_id=begun.challenge_id)
+        assert (await client._call(lambda stubs: stubs.challenges.Await, request)).challenge_id == begun.challenge_id
+        assert link.opened < 5, "each answer that comes too late costs a connection"
 
 
 async def test_the_manuals_python_function_signs_users_in(org: Organization, tmp_path: Path) -> None:

@@ -200,8 +200,11 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
     async def Await(self, request: messages.AwaitRequest, context: Context) -> messages.Challenge:
         key = challenge_id(request.challenge_id)
         loop = asyncio.get_running_loop()
-        until_s = loop.time() + await_s(context.time_remaining)
-        caller = current_caller()
+        caller, wait_s = current_caller(), await_s(context.time_remaining)
+        is_program = Role.PROGRAM in self._gateway.state.roles_of(caller.identity)
+        if is_program:  # with the usual margin, a distant or busy program would miss every answer
+            wait_s -= min(limits.AWAIT_EARLIER_S, wait_s / 2)
+        until_s = loop.time() + wait_s
         if challenges.get_challenge(self._gateway.state, key, caller.identity) is None:
             await self._gateway.fresh(context)  # another node may have just begun it
         while True:
@@ -209,7 +212,7 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
             moved = request.attempt and answer.attempt > request.attempt
             is_open = answer.decision in {authentication.DECISION_PENDING, authentication.DECISION_CHALLENGE}
             left_s = until_s - loop.time()
-            if is_open and self._is_cut_off() and Role.PROGRAM in self._gateway.state.roles_of(caller.identity):
+            if is_open and self._is_cut_off() and is_program:
                 # This node would never learn the outcome. Gateways wait on, since some admit users during an outage.
                 raise CallError(ErrorKind.NO_QUORUM)
             if not is_open or moved or left_s <= 0 or self._room.closed:

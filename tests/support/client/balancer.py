@@ -1,7 +1,7 @@
 """A TCP load balancer without health checks, which counts its connections."""
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, closing, suppress
 from dataclasses import dataclass
 
@@ -13,11 +13,13 @@ class Balancer:
     endpoint: str = ""
     opened: int = 0
     open: int = 0
+    delay_s: float = 0.0  # of what the nodes send
 
 
-async def _copy(source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
+async def _copy(source: asyncio.StreamReader, sink: asyncio.StreamWriter, delay: Callable[[], float] = float) -> None:
     with closing(sink), suppress(OSError):
         while data := await source.read(65536):
+            await asyncio.sleep(delay())
             sink.write(data)
 
 
@@ -32,7 +34,7 @@ async def balancing(nodes: Sequence[FakeNode]) -> AsyncIterator[Balancer]:
         balancer.open += 1
         with closing(writer):
             from_node, to_node = await asyncio.open_connection(*node.endpoint.split(":"))
-            await asyncio.gather(_copy(reader, to_node), _copy(from_node, writer))
+            await asyncio.gather(_copy(reader, to_node), _copy(from_node, writer, lambda: balancer.delay_s))
         balancer.open -= 1
 
     server = await asyncio.start_server(lambda *ends: tasks.append(asyncio.create_task(forward(*ends))), "127.0.0.1")
