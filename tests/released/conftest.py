@@ -9,9 +9,12 @@ from pathlib import Path
 import pytest
 
 from tests.released.releases import COMMAND_VERSIONS, StoredCluster
+from tests.support.client.fake_cluster import authority, fake_cluster
 from tests.support.end_to_end.fake_time import warm
 from tests.support.kept_files import kept_path
 from tests.support.long import long_except
+
+__all__ = ["authority", "fake_cluster"]  # fixtures
 
 
 @pytest.fixture(scope="module", params=long_except(COMMAND_VERSIONS, [*COMMAND_VERSIONS][-1]))

@@ -10,13 +10,10 @@ import msgspec
 import pytest
 
 from tests.released.releases import HERE, extract
-from tests.support.client.fake_cluster import authority, fake_cluster
 from tests.support.debian_packages import program
 from tests.support.offsite.chains import Chains
 from tests.support.offsite.simulated_bucket import simulated_bucket
 from watchword.v1.authentication_pb2 import VerifyResponse
-
-__all__ = ["authority", "fake_cluster"]  # fixtures
 
 FORKING = """
 import watchword.blocking
