@@ -129,7 +129,7 @@ CREDENTIALS = (
     _row(
         "forget_wrong_pins_at_each_sign_in",
         STRENGTH,
-        editing(second_proof._decide_proof, "FAILED_CONFIRMATIONS", "attempts.FAILURES_APART"),
+        editing(second_proof._decide_proof, "SECOND_PROOF_FAILURES", "attempts.FAILURES_WITHOUT_PASSWORD"),
         "second_proof.py::test_signing_in_again_gives_no_further_guesses_of_the_pin",
         "were forgotten",
     ),

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from cluster.node.backup.file_check import check_backup
 from cluster.node.errors import DataRefusedError, NewerDataError, NodeError
 from cluster.state.core.store import TABLES
-from cluster.state.sign_in.records import FAILURES, Failures
+from cluster.state.sign_in.records import MAIN_FAILURES, Failures
 from datastore.datafile import SCHEMA_MAX
 from datastore.errors import Damaged, DatastoreError, ForeignFile, NewerFormat, WrongKey
 from datastore.header import Identity
@@ -162,7 +162,7 @@ def test_another_kind_of_file_and_a_contradictory_one_are_refused() -> None:
 
 def test_an_authentic_state_that_no_command_could_make_is_refused() -> None:
     state, files = busy().state, new_files()
-    extra = (FAILURES.name, b"nobody", msgspec.msgpack.encode(Failures((1,), 0)))
+    extra = (MAIN_FAILURES.name, b"nobody", msgspec.msgpack.encode(Failures((1,), 0)))
     write_backup(files, state, KEYS, records=sorted([*state.records(), extra]))
     error = refused(files, files.contents(PATH))
     assert isinstance(error, DataRefusedError)

@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from cluster.state.core.results import Reason
-from cluster.state.sign_in.records import ATTEMPTS, ATTEMPTS_KEPT, FAILURES
+from cluster.state.sign_in.records import ATTEMPTS, ATTEMPTS_KEPT, MAIN_FAILURES
 from cluster.state.users.records import FRAUD_REPORTS
 from frontends import web_applications
 from frontends.errors import ConfigurationError
@@ -289,7 +289,7 @@ async def test_blocked_and_disabled_users_are_told_only_after_their_password(org
     await org.operator.block_user("alice", "a test")
     assert says(await wiki.prompt(), "Your account is blocked")
     assert [each.reason for each in org.node.state.read(ATTEMPTS, b"alice")] == [Reason.BLOCKED]
-    assert not org.node.state.count(FAILURES)
+    assert not org.node.state.count(MAIN_FAILURES)
     await org.operator.disable_user("alice")
     assert says(page := await wiki.send(page, code=org.code("alice")), "Your account is disabled")
     assert flow.answer_in(await wiki.send(page, do="back"))["error"] == "access_denied"

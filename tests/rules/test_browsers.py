@@ -9,7 +9,7 @@ import pytest
 
 from cluster.services.core.ports import Cause, Unavailable
 from cluster.state.browsers.records import BROWSERS, BROWSERS_MAX, REMEMBER_WITHIN_MS
-from cluster.state.sign_in.records import FAILURES
+from cluster.state.sign_in.records import MAIN_FAILURES
 from tests.rules.revocations import block, delete_another_device, disable
 from tests.support.rules.examples import WEEK, rule
 from tests.support.rules.organization import DAY_MS, Organization
@@ -80,7 +80,7 @@ async def test_a_cookie_is_worth_nothing_elsewhere(org: Organization) -> None:
         replace(ANNA, needs_factor=True),  # as Entra ID asks, which the rule does not name
     ):
         assert await use(org, secret, other) is None, ACCEPTED
-    assert org.node.state.packed(FAILURES, b"anna") is None
+    assert org.node.state.packed(MAIN_FAILURES, b"anna") is None
     assert await use(org, secret)
 
 

@@ -9,7 +9,7 @@ import pytest
 import tomli_w
 
 from cluster.state.invariants import violations
-from cluster.state.sign_in.records import FAILURES
+from cluster.state.sign_in.records import MAIN_FAILURES
 from cluster.state.users.fields import POSSIBLY
 from frontends.site import services
 from frontends.site.reading import SiteError
@@ -94,7 +94,7 @@ async def test_a_refusal_counts_no_failure_uses_up_no_code_and_is_in_the_history
     denied = await org.frontend.verify("anna", code, application="Vpn")  # as a program of an earlier release asks
     assert denied == await org.frontend.verify("nobody", code, application="vpn"), OUTSIDER
     assert await org.verify("anna", "vpn", WRONG) == "NOT_PERMITTED"
-    assert org.node.state.packed(FAILURES, b"anna") is None
+    assert org.node.state.packed(MAIN_FAILURES, b"anna") is None
     assert not getattr(org.node.recorded[-1], "rule", "")
     (problem,) = (await org.operator.explain_person("anna")).hindrances
     assert "NOT_PERMITTED" in str(problem)

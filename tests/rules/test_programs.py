@@ -25,7 +25,7 @@ from cluster.state.rules.commands import Assess
 from cluster.state.sessions.records import PHONE_TRIES
 from cluster.state.sign_in import attempts, failure_budget
 from cluster.state.sign_in.commands import Verify
-from cluster.state.sign_in.records import FAILURES, FAILURES_APART
+from cluster.state.sign_in.records import FAILURES_WITHOUT_PASSWORD, MAIN_FAILURES
 from cluster.state.site.records import PROGRAMS_MAX
 from cluster.state.users.records import Method
 from tests.support.rules.organization import Organization, organization
@@ -256,7 +256,8 @@ async def test_apply_does_not_rely_on_the_node_that_got_the_request(org):
 def failures(org: Organization, user: str) -> tuple[int, ...]:
     """After a password, and without one."""
     return tuple(
-        len(attempts.lockout_of(org.node.state, user.encode(), e).failures_ms) for e in (FAILURES, FAILURES_APART)
+        len(attempts.lockout_of(org.node.state, user.encode(), e).failures_ms)
+        for e in (MAIN_FAILURES, FAILURES_WITHOUT_PASSWORD)
     )
 
 

@@ -8,7 +8,7 @@ from cluster.state.core.commands import Command
 from cluster.state.core.results import Code, Decision, Reason, Result
 from cluster.state.settings.records import Settings
 from cluster.state.sign_in.reads import list_attempts
-from cluster.state.sign_in.records import ATTEMPTS, FAILURES
+from cluster.state.sign_in.records import ATTEMPTS, MAIN_FAILURES
 from cluster.state.tokens.commands import (
     AddToken,
     AddUsedToken,
@@ -72,7 +72,7 @@ def test_deleting_a_user_leaves_nothing(driver: Driver) -> None:
     driver.add_totp("anna", OTHER)
     driver.verify("anna", "wrong")
     assert driver.run(DeleteUser("anna")).code is Code.OK
-    assert [driver.state.count(table) for table in (USERS, TOKENS, FAILURES, ATTEMPTS)] == [0, 0, 0, 0]
+    assert [driver.state.count(table) for table in (USERS, TOKENS, MAIN_FAILURES, ATTEMPTS)] == [0, 0, 0, 0]
     assert driver.verify("anna", hotp(0)).reason is Reason.UNKNOWN_USER
     driver.add_user("anna")
     assert list_tokens(driver.state, "anna") == ()

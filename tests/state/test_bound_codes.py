@@ -11,7 +11,7 @@ from cluster.state.core.results import Code, Reason
 from cluster.state.invariants import violations
 from cluster.state.sign_in.bound_codes import CODES_KEPT
 from cluster.state.sign_in.commands import Verify
-from cluster.state.sign_in.records import BOUND_CODES, FAILURES
+from cluster.state.sign_in.records import BOUND_CODES, MAIN_FAILURES
 from tests.support.state.accounts import Accounts
 from tests.support.state.fixtures import FRONTEND, hotp, reloaded
 from tests.support.state.site import Site, needs_of
@@ -30,7 +30,7 @@ class Office(Accounts, Site):
 
     @property
     def has_failures(self):
-        return self.state.read(FAILURES, b"anna") is not None
+        return self.state.read(MAIN_FAILURES, b"anna") is not None
 
 
 def test_repeated_codes_are_refused_without_a_failure():

@@ -11,7 +11,7 @@ from cluster.state.genesis import unfilled
 from cluster.state.invariants import violations
 from cluster.state.mail.records import UNWELCOMED, USER_MAILS
 from cluster.state.members.records import MEMBERS, Member
-from cluster.state.sign_in.records import ATTEMPTS, FAILURES, Attempt, Failures
+from cluster.state.sign_in.records import ATTEMPTS, MAIN_FAILURES, Attempt, Failures
 from cluster.state.tokens.records import TOKENS, Token
 from cluster.state.users.records import USERS, User
 from tests.support.state.fixtures import CLUSTER_ID, OPERATOR, new_state, reloaded
@@ -38,9 +38,9 @@ MEMBER = Member("node-9", "h:1", "h:2")
 @pytest.mark.parametrize(
     ("table", "key", "record"),
     [
-        (FAILURES, b"nobody", Failures((1,), 0)),
-        (FAILURES, b"alice", Failures((), 0)),
-        (FAILURES, b"alice", Failures((2, 1), 0)),
+        (MAIN_FAILURES, b"nobody", Failures((1,), 0)),
+        (MAIN_FAILURES, b"alice", Failures((), 0)),
+        (MAIN_FAILURES, b"alice", Failures((2, 1), 0)),
         (ATTEMPTS, b"nobody", []),
         (ATTEMPTS, b"alice", [Attempt(1, 1, "", "", "", "")] * 11),
         (ATTEMPTS, b"alice", [Attempt(1, 999, "", "", "", "")]),

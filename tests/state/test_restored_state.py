@@ -17,7 +17,7 @@ from cluster.state.members.records import FORMER_MEMBERS, INVITATIONS, MEMBER_RE
 from cluster.state.restored_state import ClockIsEarlier, Options, reincarnate
 from cluster.state.settings.records import Settings
 from cluster.state.sign_in.commands import Verify
-from cluster.state.sign_in.records import BYPASSES, FAILURES, RECOVERY_CODES
+from cluster.state.sign_in.records import BYPASSES, MAIN_FAILURES, RECOVERY_CODES
 from cluster.state.tokens.commands import EnableToken, ResyncToken
 from cluster.state.tokens.records import TOKENS, TokenStatus
 from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, START_MS, Driver, hotp, new_state, reloaded
@@ -184,8 +184,8 @@ def test_right_codes_after_a_restore_are_refused_and_lock_nobody_out(driver: Dri
         again.pass_time(10)
     assert {again.verify("dora", code).reason for code in (*recovery, bypass.lower())} == {Reason.RESTORED}
     assert {again.verify("emil", hotp(counter)).reason for counter in range(20)} == {Reason.RESTORED}
-    assert again.state.read(FAILURES, b"dora") is None
-    assert again.state.read(FAILURES, b"emil") is None
+    assert again.state.read(MAIN_FAILURES, b"dora") is None
+    assert again.state.read(MAIN_FAILURES, b"emil") is None
     assert again.verify("emil", hotp(20)).decision is Decision.ACCEPT
     assert again.verify("emil", hotp(19)).reason is Reason.REPLAYED, "the token has been used since"
     again.pass_time(30)

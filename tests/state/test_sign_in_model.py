@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from cluster.state.core.results import BYPASS, RECOVERY_CODE, Code, Decision, Reason, Result
 from cluster.state.settings.records import OathPin, Settings
-from cluster.state.sign_in.records import FAILURES
+from cluster.state.sign_in.records import MAIN_FAILURES
 from cluster.state.tokens.commands import AddToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import UnlockUser
@@ -119,7 +119,7 @@ class Play:
 
     def step(self, name: str, *arguments: object) -> None:
         getattr(self, f"do_{name}")(*arguments)
-        kept = self.driver.state.read(FAILURES, USER.encode())
+        kept = self.driver.state.read(MAIN_FAILURES, USER.encode())
         assert (len(kept.failures_ms) if kept else 0) == self.model.failures
 
     def sign_in(self, typed: str) -> None:

@@ -17,7 +17,7 @@ from cluster.state.rules import named_users
 from cluster.state.rules.deciding import RuleIndex
 from cluster.state.rules.records import DELETED, MEMBERSHIPS
 from cluster.state.sign_in import attempts
-from cluster.state.sign_in.records import BYPASSES, FAILURES, PINS, RECOVERY_CODES
+from cluster.state.sign_in.records import BYPASSES, MAIN_FAILURES, PINS, RECOVERY_CODES
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens import provenance
 from cluster.state.tokens.records import TOKENS
@@ -81,9 +81,9 @@ def apart(state: State, after: State, index: RuleIndex, now_ms: int) -> Generato
         for name in (*rules.users.named, *named_users.current_names(reads, rules.revision).values())
     )
     found = {name.encode() for each in named for name in (each, each.removeprefix(DELETED))}
-    for table in (STAFF, BYPASSES, BLOCKS, FORMER_TIES, FAILURES):
+    for table in (STAFF, BYPASSES, BLOCKS, FORMER_TIES, MAIN_FAILURES):
         for piece in filter(None, state.pieces(table)):
-            found.update([key for key in piece if table is not FAILURES or is_held_up(state, key, now_ms)])
+            found.update([key for key in piece if table is not MAIN_FAILURES or is_held_up(state, key, now_ms)])
             yield
     return found
 

@@ -73,7 +73,7 @@ from cluster.state.sign_in.commands import (
     VerifyPinApart,
 )
 from cluster.state.sign_in.failures import has_failures
-from cluster.state.sign_in.records import FAILURES, FAILURES_APART, Pin, PinHash
+from cluster.state.sign_in.records import FAILURES_WITHOUT_PASSWORD, MAIN_FAILURES, Pin, PinHash
 from cluster.state.staff.commands import OpenConsoleByCode, OpenConsoleByPin, ProveCallerByCode, ProveCallerByPin
 from cluster.state.users.reads import get_details
 from factors import pin as pins
@@ -205,7 +205,7 @@ class SignIns:
         self, command: Verify, pin_splits: Sequence[Split], current: PinHash | None
     ) -> Checked | None:
         """Returns None if the slow hash is needed: only that shows whether a passcode repeats an earlier failure."""
-        counted = FAILURES_APART if isinstance(command, VerifyApart) else FAILURES
+        counted = FAILURES_WITHOUT_PASSWORD if isinstance(command, VerifyApart) else MAIN_FAILURES
         if has_failures(self._gateway.state, command.user_id.encode(), counted):
             return None
         return self._memory.check_splits(command.user_id, pin_splits, current)

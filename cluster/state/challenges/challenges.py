@@ -78,10 +78,10 @@ from cluster.state.sign_in.failures import count_failure
 from cluster.state.sign_in.records import (
     ADDRESS_BYTES_MAX,
     APPLICATION_BYTES_MAX,
-    FAILED_CONFIRMATIONS,
-    FAILURES,
-    FAILURES_APART,
+    FAILURES_WITHOUT_PASSWORD,
+    MAIN_FAILURES,
     PINS,
+    SECOND_PROOF_FAILURES,
     Attempt,
     Failures,
 )
@@ -167,7 +167,7 @@ def _has_portal_limits(application: str, context: Context) -> bool:
 
 def _choose_failure_table(application: str, context: Context) -> Table[Failures]:
     """Return the table for this client's failures. A portal's are separate, because anyone can cause them."""
-    return FAILURES_APART if _has_portal_limits(application, context) else FAILURES
+    return FAILURES_WITHOUT_PASSWORD if _has_portal_limits(application, context) else MAIN_FAILURES
 
 
 def _is_of_portal(command: BeginChallenge, context: Context) -> bool:
@@ -415,20 +415,20 @@ def _check_pin(
     if has_budget and failure_budget.is_refused(transaction, key, command.application, command.address, context):
         raise Rejected(Reason.LIMITED)
     if is_long_locked or (
-        at_portal and attempts.refuses_guesses(transaction, key, FAILED_CONFIRMATIONS, context.now_ms)
+        at_portal and attempts.refuses_guesses(transaction, key, SECOND_PROOF_FAILURES, context.now_ms)
     ):
         raise Rejected(Reason.LOCKED)
     if not facts.pin_right:
         if at_portal:  # a sign-in with a code does not clear these: see `sessions.second_proof`
-            count_failure(transaction, command.user_id, FAILED_CONFIRMATIONS, Guess(is_pin=True), context)
+            count_failure(transaction, command.user_id, SECOND_PROOF_FAILURES, Guess(is_pin=True), context)
         latest = Attempt(context.now_ms, Reason.WRONG, "", context.client_short, command.application, command.address)
         attempts.remember(transaction, key, latest)
         guess = Guess(is_pin=True, after_password=after_password)
         raise Rejected(Reason.WRONG, *count_failure(transaction, command.user_id, counted, guess, context))
     long_locks.take_back_pins(transaction, key, counted)
     if at_portal:
-        transaction.delete(FAILED_CONFIRMATIONS, key)
-        long_locks.take_back_pins(transaction, key, FAILED_CONFIRMATIONS)
+        transaction.delete(SECOND_PROOF_FAILURES, key)
+        long_locks.take_back_pins(transaction, key, SECOND_PROOF_FAILURES)
     return False
 
 

@@ -27,7 +27,7 @@ from cluster.state.core.store import Table, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in import attempts, failure_budget, long_locks, working_factors
 from cluster.state.sign_in.failures import count_failure
-from cluster.state.sign_in.records import FAILURES, FAILURES_APART, PINS, Attempt, Failures
+from cluster.state.sign_in.records import FAILURES_WITHOUT_PASSWORD, MAIN_FAILURES, PINS, Attempt, Failures
 from cluster.state.users import blocks, fraud_reports
 from cluster.state.users.records import NOBODY, USER_DETAILS, Method
 from factors.challenge import TYPED, Effect, Impossible, Outcome, State, event_of, step
@@ -121,7 +121,7 @@ def _objection_to_guess(transaction: Transaction, challenge: Challenge, context:
 
 
 def _choose_failure_table(challenge: Challenge) -> Table[Failures]:
-    return FAILURES_APART if challenge.apart else FAILURES
+    return FAILURES_WITHOUT_PASSWORD if challenge.apart else MAIN_FAILURES
 
 
 def _apply_step(
@@ -190,7 +190,7 @@ def apply_ending(
     if not key:
         return []
     if Effect.CLEAR in effect:
-        transaction.delete(FAILURES, key)
+        transaction.delete(MAIN_FAILURES, key)
         if before.state is State.TEXTED:
             long_locks.restart(transaction, key, _choose_failure_table(before))
         elif before.pin:

@@ -28,7 +28,7 @@ from cluster.state.sessions.commands import (
 from cluster.state.sessions.records import PHONE_TESTS, TEXT_TRIES, Session
 from cluster.state.sign_in import attempts, long_locks, pins, working_factors
 from cluster.state.sign_in.failures import count_failure
-from cluster.state.sign_in.records import ATTEMPTS, FAILED_CONFIRMATIONS, FAILURES_APART, PINS, Attempt
+from cluster.state.sign_in.records import ATTEMPTS, FAILURES_WITHOUT_PASSWORD, PINS, SECOND_PROOF_FAILURES, Attempt
 from cluster.state.tokens import provenance
 from cluster.state.users import details as user_details
 from cluster.state.users import fraud_reports
@@ -61,7 +61,9 @@ def set_own_pin(transaction: Transaction, command: SetOwnPin, context: Context) 
     if facts.version != pins.version_of(pin):
         raise Refused(Code.STALE, "pin")
     if not is_first:
-        counted = FAILED_CONFIRMATIONS if context.command_version >= features.SECOND_PROOFS else FAILURES_APART
+        counted = (
+            SECOND_PROOF_FAILURES if context.command_version >= features.SECOND_PROOFS else FAILURES_WITHOUT_PASSWORD
+        )
         if attempts.refuses_guesses(transaction, key, counted, context.now_ms):
             return Result(Code.OK, Reason.LOCKED)
         if not facts.right:

@@ -3,7 +3,7 @@
 The directory's password and passkeys are second proofs too: see `portal_sign_ins`. Email is only for users who have
 neither a PIN nor a passkey, and never for staff.
 
-Wrong PINs and codes count in a table of their own, FAILED_CONFIRMATIONS. A sign-in clears the other failures, so an
+Wrong PINs and codes count in a table of their own, SECOND_PROOF_FAILURES. A sign-in clears the other failures, so an
 attacker who has the user's token could guess without limit if they counted there.
 """
 
@@ -26,7 +26,7 @@ from cluster.state.sessions.commands import ConfirmByMail, ConfirmByPin, MailCon
 from cluster.state.sessions.records import SESSIONS, Session
 from cluster.state.sign_in import attempts, long_locks, pins, working_factors
 from cluster.state.sign_in.failures import count_failure
-from cluster.state.sign_in.records import FAILED_CONFIRMATIONS, PINS
+from cluster.state.sign_in.records import PINS, SECOND_PROOF_FAILURES
 from cluster.state.staff import protection as staff_protection
 from cluster.state.tokens import device_trust
 from cluster.state.users.records import NOBODY, USER_DETAILS
@@ -117,14 +117,14 @@ def _decide_proof(
     transaction: Transaction, key: bytes, session: Session, proof: SecondProof, context: Context, *, is_right: bool
 ) -> Result:
     user_key = session.user_id.encode()
-    if attempts.refuses_guesses(transaction, user_key, FAILED_CONFIRMATIONS, context.now_ms):
+    if attempts.refuses_guesses(transaction, user_key, SECOND_PROOF_FAILURES, context.now_ms):
         return Result(Code.OK, Reason.LOCKED)
     if not is_right:
         guess = Guess(is_pin=proof is SecondProof.PIN)
-        locked = count_failure(transaction, session.user_id, FAILED_CONFIRMATIONS, guess, context)
+        locked = count_failure(transaction, session.user_id, SECOND_PROOF_FAILURES, guess, context)
         return Result(Code.OK, Reason.WRONG, events=locked)
-    long_locks.restart(transaction, user_key, FAILED_CONFIRMATIONS)
-    transaction.delete(FAILED_CONFIRMATIONS, user_key)
+    long_locks.restart(transaction, user_key, SECOND_PROOF_FAILURES)
+    transaction.delete(SECOND_PROOF_FAILURES, user_key)
     sessions.confirm(transaction, key, session)
     confirmed = context.change("session_confirmed", proof.name.lower(), session.user_id)
     return Result(Code.OK, Reason.ACCEPTED, events=(confirmed,))

@@ -13,11 +13,11 @@ from cluster.state.sign_in import long_locks, spraying
 from cluster.state.sign_in.records import (
     ATTEMPTS,
     ATTEMPTS_KEPT,
-    FAILED_CONFIRMATIONS,
-    FAILURES,
-    FAILURES_APART,
+    FAILURES_WITHOUT_PASSWORD,
+    MAIN_FAILURES,
     PAGE_FACTORS,
     PAGE_FACTORS_KEPT,
+    SECOND_PROOF_FAILURES,
     Attempt,
     Failures,
 )
@@ -43,13 +43,13 @@ def note_page(transaction: Transaction, key: bytes, latest: Attempt, application
         transaction.write(PAGE_FACTORS, key, factors[-PAGE_FACTORS_KEPT:])
 
 
-def lockout_of(reads: Reads, key: bytes, counted: Table[Failures] = FAILURES) -> Lockout:
-    """Return the user's lockout state. `counted` is FAILURES_APART for attempts that need only the user's name."""
+def lockout_of(reads: Reads, key: bytes, counted: Table[Failures] = MAIN_FAILURES) -> Lockout:
+    """Return the user's lockout state. `counted` is the table of one of the three lockouts."""
     failures = reads.read(counted, key)
     return CLEAR if failures is None else Lockout(*astuple(failures))
 
 
-def locked_until_ms(reads: Reads, key: bytes, now_ms: int, counted: Table[Failures] = FAILURES) -> int:
+def locked_until_ms(reads: Reads, key: bytes, now_ms: int, counted: Table[Failures] = MAIN_FAILURES) -> int:
     """Until when this lockout refuses codes and PINs, with a long lock or an ordinary one; 0 if it doesn't."""
     lockout, streak = lockout_of(reads, key, counted), long_locks.streak_of(reads, key, counted)
     until_ms = max(lockout.locked_until_ms, streak.locked_until_ms)
@@ -58,7 +58,9 @@ def locked_until_ms(reads: Reads, key: bytes, now_ms: int, counted: Table[Failur
 
 def locked_apart_until_ms(reads: Reads, key: bytes, now_ms: int) -> int:
     """Until when the user is locked out of sign-ins without a password, or of second proofs; 0 if of neither."""
-    return max(locked_until_ms(reads, key, now_ms, table) for table in (FAILURES_APART, FAILED_CONFIRMATIONS))
+    return max(
+        locked_until_ms(reads, key, now_ms, table) for table in (FAILURES_WITHOUT_PASSWORD, SECOND_PROOF_FAILURES)
+    )
 
 
 def locked_anywhere_until_ms(reads: Reads, key: bytes, now_ms: int) -> int:
@@ -67,7 +69,7 @@ def locked_anywhere_until_ms(reads: Reads, key: bytes, now_ms: int) -> int:
 
 
 def has_ordinary_lock(
-    reads: Reads, key: bytes, now_ms: int, counted: Table[Failures] = FAILURES, *, after_password: bool
+    reads: Reads, key: bytes, now_ms: int, counted: Table[Failures] = MAIN_FAILURES, *, after_password: bool
 ) -> bool:
     """Whether the ordinary lock applies. Gateways without a password share their count with sign-ins that check one."""
     if not is_locked(lockout_of(reads, key, counted), now_ms):

@@ -54,9 +54,9 @@ from cluster.state.sign_in.failures import count_failure, replace_fingerprint
 from cluster.state.sign_in.records import (
     ADDRESS_BYTES_MAX,
     APPLICATION_BYTES_MAX,
-    FAILED_CONFIRMATIONS,
-    FAILURES,
-    FAILURES_APART,
+    FAILURES_WITHOUT_PASSWORD,
+    MAIN_FAILURES,
+    SECOND_PROOF_FAILURES,
     Attempt,
     Failures,
     Pin,
@@ -175,7 +175,7 @@ def _attempt(transaction: Transaction, command: Verify | WithPin, context: Conte
         return _result(
             command, context, _Found(Reason.UNKNOWN_USER if user is None else Reason.LIMITED), verdict, spent
         )
-    counted = FAILURES_APART if is_apart else FAILURES
+    counted = FAILURES_WITHOUT_PASSWORD if is_apart else MAIN_FAILURES
     identifies = isinstance(command, IdentifyByCode | IdentifyByPin)
     found, more = _examine(transaction, user, counted, command, typed, context, None if identifies else verdict.rule)
     if found.reason is Reason.ACCEPTED:
@@ -216,7 +216,7 @@ def _examine(
     is_short = is_locked(lockout, now_ms) and not (context.access.password and streak.spares_passwords)
     locked = is_short or (is_long and typed.lettered is None)
     if guards_pin := is_long and not locked and typed.pin is not None:
-        locked = attempts.refuses_guesses(transaction, key, FAILED_CONFIRMATIONS, now_ms)
+        locked = attempts.refuses_guesses(transaction, key, SECOND_PROOF_FAILURES, now_ms)
         typed = typed if typed.has_issued_code else replace(typed, lettered="")
     found = _decide_by_rule(transaction, user, command, typed, context, rule, locked=locked)
     passcode, repeated = b"", False
@@ -244,7 +244,7 @@ def _examine(
         return found, ()
     of_pin: tuple[Event, ...] = ()
     if guards_pin and typed.has_issued_code:
-        of_pin = count_failure(transaction, command.user_id, FAILED_CONFIRMATIONS, Guess(is_pin=True), context)
+        of_pin = count_failure(transaction, command.user_id, SECOND_PROOF_FAILURES, Guess(is_pin=True), context)
     guess = Guess(passcode, typed.has_wrong_pin, context.access.password)
     return found, count_failure(transaction, command.user_id, counted, guess, context) or of_pin
 
@@ -313,7 +313,7 @@ def rehash_failure(transaction: Transaction, command: RehashFailure, context: Co
     old, new = (
         _fingerprint(transaction, user, command, each, context) for each in (command.provisional, command.whole)
     )
-    for counted in (FAILURES, FAILURES_APART):
+    for counted in (MAIN_FAILURES, FAILURES_WITHOUT_PASSWORD):
         replace_fingerprint(transaction, command.user_id.encode(), counted, old, new)
     return Result(Code.OK)
 

@@ -9,7 +9,7 @@ from cluster.state.core.context import Context, Reads
 from cluster.state.core.store import SINGLE, Table, Transaction
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import SETTINGS, OathPin
-from cluster.state.sign_in.records import FAILURES, STREAK_EPOCH, STREAKS, Failures, Streaks
+from cluster.state.sign_in.records import MAIN_FAILURES, STREAK_EPOCH, STREAKS, Failures, Streaks
 from cluster.state.users.records import NOBODY, USER_DETAILS
 from factors.lockout import Guess, Streak, extend_streak, without_pins
 
@@ -21,7 +21,7 @@ def streaks_of(reads: Reads, key: bytes) -> dict[str, Streak]:
     return dict(stored.by_lockout) if stored is not None and stored.epoch == _epoch(reads) else {}
 
 
-def streak_of(reads: Reads, key: bytes, counted: Table[Failures] = FAILURES) -> Streak:
+def streak_of(reads: Reads, key: bytes, counted: Table[Failures] = MAIN_FAILURES) -> Streak:
     return streaks_of(reads, key).get(counted.name, _NO_STREAK)
 
 

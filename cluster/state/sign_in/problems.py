@@ -29,10 +29,10 @@ from cluster.state.sign_in.authentication import is_due
 from cluster.state.sign_in.records import (
     ATTEMPTS,
     BYPASSES,
-    FAILED_CONFIRMATIONS,
-    FAILURES,
-    FAILURES_APART,
+    FAILURES_WITHOUT_PASSWORD,
+    MAIN_FAILURES,
     PINS,
+    SECOND_PROOF_FAILURES,
     Attempt,
 )
 from cluster.state.staff.records import WAITING_CHANGES
@@ -283,7 +283,7 @@ def _find_long_locks(case: _Case, *, is_total: bool) -> Iterator[Problem]:
     wrong = next((each for each in case.failed if each.reason in {*_GUESSES, Reason.LOCKED}), None)
     lock = Problem(Kind.LONG_LOCK, (Remedy.UNLOCK,), wrong.at_ms if wrong else 0, at=wrong)
     if long_locks.refused_methods(case.state, case.key, case.now_ms):
-        own = streaks.pop(FAILURES.name)
+        own = streaks.pop(MAIN_FAILURES.name)
         yield lock._replace(until_ms=own.locked_until_ms, times=len(own.guesses), total=is_total)
     other = max(streaks.values(), key=lambda each: each.locked_until_ms, default=None)
     if other is not None and other.is_locked(case.now_ms):
@@ -499,7 +499,9 @@ _SHOWN: Final = {
 
 
 def _recent(case: _Case) -> Iterator[Problem]:
-    apart = (attempts.lockout_of(case.state, case.key, each) for each in (FAILURES_APART, FAILED_CONFIRMATIONS))
+    apart = (
+        attempts.lockout_of(case.state, case.key, each) for each in (FAILURES_WITHOUT_PASSWORD, SECOND_PROOF_FAILURES)
+    )
     if case.now_ms < (until_ms := max(each.locked_until_ms for each in apart)):
         yield Problem(Kind.LOCKED_APART, (Remedy.UNLOCK, Remedy.TRY_AGAIN), until_ms=until_ms)
     pin = case.state.read(PINS, case.key)

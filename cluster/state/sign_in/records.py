@@ -136,11 +136,11 @@ def _terms_of_streaks(_key: bytes, packed: bytes) -> list[bytes]:
     return [WAS_LOCKED] if any(each.locked_until_ms for _, each in STREAKS.decode(packed).by_lockout) else []
 
 
-FAILURES: Final = Table("failures", Failures, later_fields=1, of_user=RESTORED, revoked=KEPT)
+MAIN_FAILURES: Final = Table("failures", Failures, later_fields=1, of_user=RESTORED, revoked=KEPT)
 # For VerifyApart.
-FAILURES_APART: Final = Table("failures_apart", Failures, later_fields=1, of_user=RESTORED, revoked=KEPT)
+FAILURES_WITHOUT_PASSWORD: Final = Table("failures_apart", Failures, later_fields=1, of_user=RESTORED, revoked=KEPT)
 # See `second_proof`.
-FAILED_CONFIRMATIONS: Final = Table("failed_confirmations", Failures, of_user=RESTORED, revoked=KEPT)
+SECOND_PROOF_FAILURES: Final = Table("failed_confirmations", Failures, of_user=RESTORED, revoked=KEPT)
 WAS_LOCKED: Final = b"locked"
 # See `long_locks`.
 STREAKS: Final[Table[Streaks]] = Table(

@@ -14,7 +14,7 @@ from cluster.state.core.store import IDENTITY, SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in import attempts, long_locks
 from cluster.state.sign_in.failures import count_failure
-from cluster.state.sign_in.records import FAILED_CONFIRMATIONS
+from cluster.state.sign_in.records import SECOND_PROOF_FAILURES
 from cluster.state.tokens import code_search, deleted_tokens, device_trust
 from cluster.state.tokens.commands import (
     TOKEN_ID_RANDOM_BYTES,
@@ -169,7 +169,7 @@ def _counts_guesses(token: Token, context: Context) -> bool:
 
 
 def _check_lock(transaction: Transaction, token: Token, context: Context) -> None:
-    is_locked = attempts.refuses_guesses(transaction, token.user_id.encode(), FAILED_CONFIRMATIONS, context.now_ms)
+    is_locked = attempts.refuses_guesses(transaction, token.user_id.encode(), SECOND_PROOF_FAILURES, context.now_ms)
     if is_locked and _counts_guesses(token, context):
         raise Refused(Code.FAILED_PRECONDITION, "codes_locked")
 
@@ -178,14 +178,14 @@ def _reject_guess(transaction: Transaction, token: Token, field: str, context: C
     """It counts as a wrong second proof, because a drifted token has often locked its user's sign-ins already."""
     if not _counts_guesses(token, context):
         raise Refused(Code.FAILED_PRECONDITION, field)
-    locked = count_failure(transaction, token.user_id, FAILED_CONFIRMATIONS, Guess(), context)
+    locked = count_failure(transaction, token.user_id, SECOND_PROOF_FAILURES, Guess(), context)
     return Result(Code.FAILED_PRECONDITION, field=field, events=locked)  # raising it would undo the count
 
 
 def _accept_guess(transaction: Transaction, token: Token, context: Context) -> None:
     if _counts_guesses(token, context):
-        transaction.delete(FAILED_CONFIRMATIONS, token.user_id.encode())
-        long_locks.restart(transaction, token.user_id.encode(), FAILED_CONFIRMATIONS)
+        transaction.delete(SECOND_PROOF_FAILURES, token.user_id.encode())
+        long_locks.restart(transaction, token.user_id.encode(), SECOND_PROOF_FAILURES)
 
 
 @handles(EnableToken)

@@ -13,7 +13,7 @@ from cluster.state.core.store import SINGLE, Store, Table, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.settings.records import SETTINGS, Settings
 from cluster.state.sign_in import working_factors
-from cluster.state.sign_in.records import FAILURES, Failures
+from cluster.state.sign_in.records import MAIN_FAILURES, Failures
 from cluster.state.users import former_ties, resolver, standing, watched_accounts
 from cluster.state.users.commands import ForgetUser
 from cluster.state.users.deleted_users import DAY_MS
@@ -70,7 +70,7 @@ def _keep_restrictions(transaction: Transaction, user_id: str, context: Context)
 
 
 def _locked_until_ms(reads: Reads, key: bytes) -> int:
-    return failures.locked_until_ms if (failures := reads.read(FAILURES, key)) else 0
+    return failures.locked_until_ms if (failures := reads.read(MAIN_FAILURES, key)) else 0
 
 
 def _key(user_id: str, account: str) -> bytes:
@@ -108,7 +108,7 @@ def _hold_back(transaction: Transaction, key: bytes, former: FormerAccount) -> N
     )
     former_ties.add(transaction, key, ties)
     if _locked_until_ms(transaction, key) < former.locked_until_ms:
-        transaction.write(FAILURES, key, Failures((), former.locked_until_ms))
+        transaction.write(MAIN_FAILURES, key, Failures((), former.locked_until_ms))
 
 
 def follow_new_user(transaction: Transaction, key: bytes) -> None:

@@ -9,7 +9,7 @@ from cluster.state.settings.records import Rules
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.attempts import locked_apart_until_ms, locked_until_ms
 from cluster.state.sign_in.authentication import is_due
-from cluster.state.sign_in.records import BYPASSES, FAILURES, PINS, RECOVERY_CODES
+from cluster.state.sign_in.records import BYPASSES, MAIN_FAILURES, PINS, RECOVERY_CODES
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, User, UserDetails
 from factors.lockout import Lockout, decayed
 
@@ -108,7 +108,7 @@ def user_count(state: State) -> int:
 
 
 def _user_view(state: State, user_id: str, user: User, now_ms: int) -> UserView:
-    failures = state.read(FAILURES, user_id.encode())
+    failures = state.read(MAIN_FAILURES, user_id.encode())
     lockout = Lockout() if failures is None else Lockout(failures.failures_ms, failures.locked_until_ms)
     now_ms = max(now_ms, state.position.stamp_ms)
     left = decayed(lockout, now_ms, Rules.from_settings(state.settings).lockout)
