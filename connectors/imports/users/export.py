@@ -5,13 +5,13 @@ import io
 from collections.abc import Iterable
 
 from connectors.imports.tables.cells import marked
-from connectors.imports.users.fields import FIELDS, METHOD_NAMES, language_cell
+from connectors.imports.users.fields import FIELDS, LOCAL_GROUPS, METHOD_NAMES, language_cell
 from watchword.v1.administration_pb2 import USER_STATE_ENABLED, User
 
 
 def header() -> str:
     """Return the first line, with the byte-order mark that Excel needs to recognize UTF-8."""
-    return "\ufeff" + _lines([FIELDS])
+    return "\ufeff" + _lines([(*FIELDS, LOCAL_GROUPS)])
 
 
 def lines_of(users: Iterable[User]) -> str:
@@ -29,8 +29,9 @@ def _cells(user: User) -> tuple[str, ...]:
         "pin_mode": _flag(person.pin_mode),
         "notify": _flag(person.notify),
         "enabled": _flag(user.state == USER_STATE_ENABLED),
+        LOCAL_GROUPS: "; ".join(name for name in user.local_groups if ";" not in name),  # `group` may list several
     }
-    return tuple((language_cell if name == "language" else marked)(found[name]) for name in FIELDS)
+    return tuple((language_cell if name == "language" else marked)(found[name]) for name in (*FIELDS, LOCAL_GROUPS))
 
 
 def _flag(value: bool) -> str:

@@ -29,6 +29,7 @@ from watchword.methods import API_VALUES, BY_SPELLING, NAMES, spellings_of
 from watchword.names import is_visible, normalised_name
 from watchword.v1 import people_pb2 as people
 
+LOCAL_GROUPS: Final = "local_groups"  # the last column of an export, which an import doesn't use
 # In the order of the columns in an export.
 FIELDS: Final = (
     "user",

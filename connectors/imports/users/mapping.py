@@ -17,7 +17,7 @@ from connectors.imports.tables.headings import Headings, folded, names_other_par
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tables.table import DETECTED, Layout, Table, read_table
 from connectors.imports.users.decisions import Decisions
-from connectors.imports.users.fields import FIELDS, STATUS_COLUMNS, STATUSES
+from connectors.imports.users.fields import FIELDS, LOCAL_GROUPS, STATUS_COLUMNS, STATUSES
 from connectors.imports.users.phones import is_mobile, without_label
 from connectors.imports.vocabulary import USER_HEADINGS, user_words
 from connectors.messages import worded
@@ -78,10 +78,14 @@ class UserTable:
 
     @property
     def is_our_export(self) -> bool:
-        return [*filter(None, self.table.headings)] in (
-            [*FIELDS],
-            [*FIELDS[: FIELDS.index("display_name")]],
-        )  # or of 0.2.0
+        return (
+            [*filter(None, self.table.headings)]
+            in (
+                [*FIELDS, LOCAL_GROUPS],
+                [*FIELDS],  # up to 0.8.0
+                [*FIELDS[: FIELDS.index("display_name")]],  # 0.2.0
+            )
+        )
 
 
 def read_users(file: SourceFile, mapping: UserMapping, answers: Answers = NO_ANSWERS) -> UserTable:

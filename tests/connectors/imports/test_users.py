@@ -518,3 +518,10 @@ def test_signs_before_an_address(cell: str, mail: str | None) -> None:
 def test_a_ditto_mark_is_refused(mark: str) -> None:
     _, ditto = read(f"user,phone\nanna,+493023125012\nberta,{mark}\n")
     assert "ditto mark" in ditto.what
+
+
+def test_an_export_has_all_local_groups_in_a_column_of_their_own() -> None:
+    user = administration.User(user_id="anna", person=people.Person(group="Sales"), local_groups=["Sales", "VPN"])
+    text = header() + lines_of([user])
+    (row,) = csv.DictReader(io.StringIO(text))
+    assert (row["group"], row["local_groups"], only(text).person.group) == ("Sales", "'Sales; VPN", "Sales")
