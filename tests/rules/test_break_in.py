@@ -39,13 +39,14 @@ from tests.support.services.certificates import client_uri
 from tests.support.services.site import reason
 from tests.support.state.site import needs_of
 from tools.cluster import break_in, break_in_view
+from tools.cluster.break_in_view import next_lines
 from tools.restore.break_in import new_keys
 from watchword.errors import FailedPrecondition, InvalidArgument, NotAllowed
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import console_pb2 as console
 from watchword.v1 import people_pb2 as people
 from watchword.v1 import self_service_pb2 as self_service
-from watchword.v1.break_in_pb2 import BreakInItem
+from watchword.v1.break_in_pb2 import BreakInItem, GetBreakInResponse
 from watchword.v1.rules_pb2 import RuleGroup
 from watchword.v1.settings_pb2 import Settings
 from watchword.v1.site_pb2 import RecoveryKit
@@ -556,3 +557,8 @@ async def test_bad_input_changes_nothing(case, org):
 def test_the_command_line_has_words_for_every_option_and_outcome():
     assert [*break_in.Also] == [*Also]
     assert {*break_in_view.CHANGES, *break_in_view._LEFT_ALONE, "nothing"} == {*Outcome, "possible-member"}
+
+
+@pytest.mark.parametrize(("keys_ms", "is_live"), [(5, False), (9, True)])
+def test_the_last_verdict_of_a_live_recovery_says_that_machines_keep_their_keys(keys_ms, is_live):
+    assert ("--after-break-in" in "".join(next_lines(GetBreakInResponse(recorded_ms=5, keys_ms=keys_ms)))) == is_live

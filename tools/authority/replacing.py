@@ -27,6 +27,7 @@ from datastore.private_files import replace_file
 from tools.authority import after_break_in
 from tools.authority.following import follow
 from tools.authority.view import described, kind_of, show, state_of
+from tools.cluster.break_in_view import KEPT_KEYS
 from tools.output import ExitCode
 from tools.prompt import confirmed, is_interactive
 from tools.session import Session
@@ -70,6 +71,8 @@ async def replace_authority(session: Session, asked: Asked) -> ExitCode:
     key_file = asked.key_file or session.profile().key_file.with_name(KEY_FILE)
     async with session.client() as client:
         before = await client.get_authority(with_holders=True)
+        for line in KEPT_KEYS:
+            session.output.note(line)
         is_again = before.step == DONE and not key_file.exists()
         is_wanted = not is_again or confirmed("The last replacement is complete. Begin another one?", asked.yes)
         if is_wanted and before.after_break_in:

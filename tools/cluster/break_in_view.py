@@ -13,6 +13,11 @@ if TYPE_CHECKING:
     from watchword.v1.break_in_pb2 import BreakInItem, ExposedOwner, GetBreakInResponse
 
 NAMES_SHOWN: Final = 20
+KEPT_KEYS: Final = (
+    "Replacing the authority leaves the remaining machines their private keys.",
+    "If the thief has a copy of one of them, such as a snapshot, that is not enough:",
+    "use `watchword restore --after-break-in` (docs/ransomware.md).",
+)
 FORGED: Final = (
     "An intruder with root can forge the dates of passkeys, apps and roles. Only a restore with --at, to a time before"
     " the break-in, undoes that."
@@ -66,7 +71,8 @@ def _next(found: "GetBreakInResponse") -> str | None:
 
 
 def next_lines(found: "GetBreakInResponse") -> list[str]:
-    return ["Next, run:", f"  {command}"] if (command := _next(found)) else ["Nothing is left to do."]
+    kept = KEPT_KEYS if found.keys_ms != found.recorded_ms else ()  # a restore records both at once
+    return ["Next, run:", f"  {command}"] if (command := _next(found)) else ["Nothing is left to do.", *kept]
 
 
 def report_lines(found: "GetBreakInResponse") -> list[str]:
