@@ -90,6 +90,7 @@ nav:
   - Users and rules:
       - Helpdesk:
           - everyday.md
+          - lockouts.md
           - console.md
       - Users:
           - directory.md

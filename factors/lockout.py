@@ -8,6 +8,13 @@ each counted failure is stored with a fingerprint of its passcode. The caller mu
 has become valid: otherwise an attacker could repeat one guess until it matches.
 
 That limits only the rate of guesses. A `Streak` limits their number: its failures never expire, and its locks double.
+With the default policy, wrong codes in a row have these effects:
+
+    failure        5th      10th     15th     20th     25th     ...  85th
+    ordinary lock  15 min   15 min   15 min   15 min   15 min        15 min
+    long lock                        30 min   1 hour   2 hours       341 days
+
+A word such as `Winter2026!` counts only in the first row, since it could not have been right.
 """
 
 from dataclasses import dataclass
@@ -34,11 +41,15 @@ class Lockout(NamedTuple):
     """The times of failures that may still count, oldest first, and the end of the lock (0: not locked).
 
     `passcodes`: the fingerprints of their passcodes. The earliest failures may have none, and an unknown one is empty.
+    `after_password`: how many of the latest failures in a row have followed the password.
+    `spares_passwords`: a stranger may have caused the lock. None if that was not recorded.
     """
 
     failures_ms: tuple[int, ...] = ()
     locked_until_ms: int = 0
     passcodes: tuple[bytes, ...] = ()
+    after_password: int = 0
+    spares_passwords: bool | None = None
 
 
 CLEAR = Lockout()
@@ -79,6 +90,17 @@ def record_failure(lockout: Lockout, now_ms: int, policy: LockoutPolicy, passcod
     return Lockout((), now_ms + policy.duration_ms)
 
 
+def with_cause(before: Lockout, after: Lockout, policy: LockoutPolicy, *, after_password: bool) -> Lockout:
+    """Add to the result of `record_failure` whom its lock spares.
+
+    A lock stops sign-ins after a password only if all of its failures have followed the password.
+    """
+    in_a_row = before.after_password + 1 if after_password else 0
+    if after.failures_ms:
+        return after._replace(after_password=in_a_row, spares_passwords=before.spares_passwords)
+    return after._replace(spares_passwords=in_a_row < policy.failures_max)
+
+
 class Guess(NamedTuple):
     """A failure in a streak. `passcode` is its fingerprint, as in Lockout."""
 
@@ -88,21 +110,29 @@ class Guess(NamedTuple):
 
 
 class Streak(NamedTuple):
-    """The failures since the last accepted code, and the end of the latest long lock that they have caused."""
+    """The failures since the last accepted code, and the end of the latest long lock that they have caused.
+
+    `spares_passwords` keeps a stranger's lock from turning against the user when failures are taken back.
+    """
 
     guesses: tuple[Guess, ...] = ()
     locked_until_ms: int = 0
+    spares_passwords: bool = False
 
     def has(self, passcode: bytes) -> bool:
         return bool(passcode) and any(each.passcode == passcode for each in self.guesses)
 
     def is_locked(self, now_ms: int, *, after_password: bool = False) -> bool:
         """A stranger's failures alone don't lock out a user who has given the password."""
-        return now_ms < self.locked_until_ms and (not after_password or self._suggests_stolen_password)
+        return now_ms < self.locked_until_ms and (not after_password or not self.with_cause().spares_passwords)
+
+    def with_cause(self) -> "Streak":
+        """Record whom the lock spares. That holds until the next failure."""
+        return self._replace(spares_passwords=self.spares_passwords or not self._suggests_stolen_password)
 
     @property
-    def spares_passwords(self) -> bool:
-        """Whether a stranger may have caused the ordinary lock, which then spares sign-ins after a password too."""
+    def suggests_stranger(self) -> bool:
+        """Whether a stranger may have caused an ordinary lock that doesn't record its cause."""
         return not (all(each.after_password for each in self.guesses) or self._suggests_stolen_password)
 
     @property

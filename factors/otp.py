@@ -180,6 +180,11 @@ def _matches(otp: Otp, code: str, first: int, last: int) -> list[int]:
     ]
 
 
+def is_short_code(passcode: str) -> bool:
+    """Whether a normalized passcode has the form of any token's code."""
+    return len(passcode) in DIGITS and is_code(passcode, len(passcode))
+
+
 def _number(otp: Otp, code: str) -> int:
     """Convert a code to an integer. Malformed input gives -1, which matches nothing but takes the same time."""
     return int(code) if is_code(code, otp.digits) else -1

@@ -138,8 +138,10 @@ class TokenCalls(Calls):
 
     async def resync_token(
         self, token_id: str, first_code: str, second_code: str, *, request_id: str | None = None
-    ) -> None:
+    ) -> int | None:
         """Resynchronize a token's counter or clock drift from two consecutive codes.
+
+        If the token's user is still locked out, returns until when, in milliseconds since 1970.
 
         Raises:
             FailedPrecondition: the codes were not found near the expected position.
@@ -150,7 +152,7 @@ class TokenCalls(Calls):
             first_code=text("first_code", first_code),
             second_code=text("second_code", second_code),
         )
-        await self._call(lambda stubs: stubs.administration.ResyncToken, request)
+        return (await self._call(lambda stubs: stubs.administration.ResyncToken, request)).locked_until_ms or None
 
     async def enable_token(self, token_id: str, *, request_id: str | None = None) -> None:
         request = administration.EnableTokenRequest(

@@ -412,7 +412,7 @@ class _Work:
             failures_ms=tuple(max(0, at_ms + self._shift_ms) for at_ms in failures.failures_ms),
             locked_until_ms=max(0, failures.locked_until_ms + self._shift_ms) if failures.locked_until_ms else 0,
         )
-        yield table.name, key, _encode(shifted) if self._shift_ms else packed
+        yield table.name, key, table.encode(shifted) if self._shift_ms else packed
 
     def _streaks(self, key: bytes, packed: bytes) -> Iterator[Record]:
         streaks = STREAKS.decode(packed)
@@ -420,7 +420,7 @@ class _Work:
             (name, each._replace(locked_until_ms=max(0, each.locked_until_ms + self._shift_ms)))
             for name, each in streaks.by_lockout
         )
-        yield STREAKS.name, key, _encode(replace(streaks, by_lockout=shifted))
+        yield STREAKS.name, key, _encode(streaks.of(streaks.epoch, shifted))
 
     def _pin(self, key: bytes, packed: bytes) -> Iterator[Record]:
         pin = PINS.decode(packed)

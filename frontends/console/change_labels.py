@@ -74,6 +74,7 @@ KINDS: Final = {
         "token_resynchronised": said("Token resynchronized"),
         "token_assigned": said("Token assigned"),
         "token_unassigned": said("Token unassigned"),
+        "many_tokens_deleted": said("Many tokens deleted or reported lost"),
         "token_numbered": said("Serial number set"),
         "tokens_exported": said("Tokens exported"),
         "password_changed": said("Expired password changed"),

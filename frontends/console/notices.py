@@ -25,6 +25,7 @@ DONE: Final[Mapping[str, str]] = {
     "token_taken_back": said("The token was unassigned, and is back in stock."),
     "device_enabled": said("The device was enabled."),
     "device_disabled": said("The device was disabled."),
+    "in_step_but_locked": said("The device was resynchronized, but the user is still locked out. Select Unlock."),
     "device_in_step": said("The device was resynchronized. Its next code will work."),
     "device_confirmed": said("The device was confirmed."),
     "device_given": said("The token was assigned to this user."),

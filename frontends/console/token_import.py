@@ -18,7 +18,7 @@ from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.proposals import Answers, Unconfirmed
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tokens.assignments import Assignments
-from connectors.imports.tokens.import_run import ADDED, ASSIGNED, THERE, TokenImport
+from connectors.imports.tokens.import_run import ADDED, ADVANCED, ASSIGNED, THERE, TokenImport
 from connectors.imports.tokens.model import (
     FoundToken,
     TokenDefaults,
@@ -38,7 +38,12 @@ from frontends.web.languages import said
 TOKEN_IMPORT: Final = f"{TOKENS}/import"
 TOKENS_MAX: Final = 2_000  # an import must end before a proxy gives up on the request
 UPLOAD_S: Final = 600
-EFFECTS: Final = {ADDED: said("added"), ASSIGNED: said("assigned"), THERE: said("unchanged")}
+EFFECTS: Final = {
+    ADDED: said("added"),
+    ASSIGNED: said("assigned"),
+    ADVANCED: said("counter advanced"),
+    THERE: said("unchanged"),
+}
 # The label and the choices for each field of TokenDefaults.
 DEFAULTS: Final = {
     "type": (said("Type"), ("totp", "hotp")),

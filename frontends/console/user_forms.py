@@ -179,7 +179,8 @@ class UserForms:
         try:
             match name:
                 case "resync":
-                    await client.resync_token(token, typed["first"], typed["second"], request_id=request_id)
+                    if await client.resync_token(token, typed["first"], typed["second"], request_id=request_id):
+                        return self.to_user(staff, user, "in_step_but_locked")
                 case "confirm":
                     await client.confirm_token(token, typed["code"], request_id=request_id)
                 case "give-token":

@@ -1,10 +1,12 @@
 """The order of a sign-in after the password, for front ends without a browser: RADIUS, the LDAP proxy and plug-ins."""
 
+import asyncio
 from contextlib import suppress
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final, assert_never
 
+from frontends.errors import NoDecision
 from frontends.password.results import RightPassword
 from frontends.sign_in.sign_in import Proved, SignIn, StepOutcome, exempted
 from frontends.sign_in.steps import (
@@ -12,6 +14,7 @@ from frontends.sign_in.steps import (
     Ask,
     BeginByPhone,
     Choose,
+    Obstacle,
     Poll,
     Reject,
     RepeatReason,
@@ -25,6 +28,7 @@ from watchword.access import Requirement
 from watchword.challenge import Challenge
 from watchword.methods import BY_PHONE, CODE, TEXT
 
+EXPLAIN_S: Final = 1.0  # how long a rejection waits for its reason
 ASK_FOR_CODE: Final = StepOutcome(Ask(Stage.CODE))
 NOT_POSSIBLE: Final = frozenset(
     {"OTHER_METHOD", "ASK_PIN"}
@@ -75,15 +79,15 @@ class SignInDialog:
     async def second_factor(self, passcode: str | None, method: str) -> StepOutcome:
         """Verify the passcode, or start the named method and never another one, or else ask."""
         if passcode is not None:
-            return await self._verify(VerifyFactor(passcode, self.change_pin))
+            return await self._explained(await self._verify(VerifyFactor(passcode, self.change_pin)))
         if self.choice and not self.choice.requirement.disputed and (accepted := await self._exempt()):
             return accepted
         if self.phones is PhoneOffer.HOLD:
-            return await self._ring(method)
+            return await self._explained(await self._ring(method))
         if self.phones is PhoneOffer.START or (
             self.phones is PhoneOffer.ASK and method and method in await self.offers()
         ):
-            return await self._begin(BeginByPhone(method))
+            return await self._explained(await self._begin(BeginByPhone(method)))
         return StepOutcome(Ask(Stage.CODE, RepeatReason.UNANSWERED)) if method else ASK_FOR_CODE
 
     async def go_on(
@@ -92,10 +96,10 @@ class SignInDialog:
         """Take the step that follows the user's answer to a prompt. `challenge_id` is that of the open challenge."""
         match step:
             case VerifyFactor():
-                return await self._verify(step)
+                return await self._explained(await self._verify(step))
             case BeginByPhone():
                 await self.sign_in.cancel(challenge_id)
-                return await self._begin(step)
+                return await self._explained(await self._begin(step))
             case Poll():
                 return await self.sign_in.poll(challenge_id, wait_s)
             case SendNewPin():
@@ -112,6 +116,19 @@ class SignInDialog:
         """The user's methods other than codes that work now, the preferred one first."""
         listed = self.choice.requirement.others if self.choice else None
         return await self.sign_in.phone_methods() if listed is None else listed
+
+    async def _explained(self, outcome: StepOutcome) -> StepOutcome:
+        """Tell a rejected user who has proved the password of a lock. Until then, a recovery code may still work."""
+        if not isinstance(outcome.step, Reject) or self.sign_in.proved is not Proved.PASSWORD:
+            return outcome
+        required = self.choice.requirement if self.choice else None
+        if required is None:
+            with suppress(errors.WatchwordError, NoDecision, TimeoutError):  # the rejection stands
+                async with asyncio.timeout(EXPLAIN_S):
+                    required = await self.sign_in.without_exemptions().assess(RightPassword(), after_failure=True)
+        if required is not None and required.locked_until_ms:
+            return StepOutcome(Tell(Obstacle.LOCKED, required.locked_until_ms), "locked")
+        return outcome
 
     async def _verify(self, step: VerifyFactor) -> StepOutcome:
         return await self.sign_in.take(step)

@@ -2,10 +2,11 @@
 
 from cluster.services.rules import applications
 from cluster.services.sign_in.sign_ins import SignIns
+from cluster.state.break_in import new_keys
 from cluster.state.challenges import jobs
 from cluster.state.disconnects import queue
 from cluster.state.mail import new_methods
-from cluster.state.sign_in import attempts, authentication, retries
+from cluster.state.sign_in import attempts, authentication, failures, retries
 from cluster.state.tokens import lifecycle
 from factors.lockout import Streak
 from frontends.sign_in.binds import Binds
@@ -21,7 +22,7 @@ MUTANTS = (
     *_of(ENDS, f"{_CALLS}a_year_allows_at_most_100_guesses[slowly-verify-False]",
          ("guess-codes", authentication._examine, "is_long and typed.lettered is None", "False", _ENDLESS)),
     *_of(ENDS, f"{_CALLS}a_year_allows_at_most_100_guesses[slowly-confirm_pin-False]",
-         ("guess-pins", attempts.refuses_guesses, "or streak", "or False and streak", _ENDLESS)),
+         ("guess-pins", attempts.lock_of, "if is_long else", "if False else", _ENDLESS)),
     *_of(ENDS, f"{_LOCKS}a_repeated_passcode_counts_once_across_locks_and_stays_refused",
          ("guess-repeated", authentication._examine, " or streak.has(passcode)", "", "a repeated guess")),
     *_of(ENDS, f"{_LOCKS}a_strangers_long_lock_spares_sign_ins_with_a_password",
@@ -43,7 +44,12 @@ MUTANTS = (
     *_of(BLIND, f"{_CALLS}a_locked_user_gets_the_same_answers_for_right_and_wrong[long-resync_token-False]",
          ("guess-resync", lifecycle._check_lock, "if is_locked and", "if False and", _TOLD)),
     *_of(ENDS, f"{_CALLS}a_stranger_at_a_gateway_without_passwords_keeps_nobody_out_elsewhere[ordinary-begin]",
-         ("guess-shared-lock", attempts.has_ordinary_lock, "(after_password and", "(False and", "kept out")),
+         ("guess-shared-lock", attempts.lock_of, "and after_password:", "and False:", "kept out")),
+    *_of("honest users meet no long lock", f"{_CALLS}a_year_of_sprayed_words_causes_no_long_lock[passcode_only-True]",
+         ("guess-words", failures.count_failure, "extends_streak and ", "", "locked out")),
+    *_of("a key that was handed out is not new",
+         "recovery/test_break_ins.py::test_a_thief_who_accepts_and_records_the_break_in_gains_nothing[rotate-0]",
+         ("key-off-the-record", new_keys.note_known_kek, "if result.events", "if False", "issuing key")),
     *_of("users are told of new methods", "rules/test_new_method_notices.py::test_the_user_is_told_once",
          ("notice-none", new_methods.follow, "not _is_notice_handled", "_is_notice_handled", "not told once")),
     *_of(REVIEW, "sign_in/test_review.py::test_the_review_predicts_real_sign_ins[radius relay hold-no-pin]",

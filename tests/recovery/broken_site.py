@@ -162,6 +162,7 @@ class Intruder(FolderReader):
 
     def __init__(self, site):
         self.site, self.is_operator, self.may_rotate = site, True, site.chance.random() < 0.5
+        self.trick = ""  # with the record of the break-in, once
         super().__init__(site.share, [site.ring.kek, site.recovery_key])
         self.links, self.sessions, self.bypasses, self.api_keys, self.staff = [], [], [], [], ["admin"]
         self.act()
@@ -210,7 +211,9 @@ class Intruder(FolderReader):
     def _plant(self):
         site, chance = self.site, self.site.chance
         what = chance.choice(("recipient", "link", "link", "key", "role", "secret"))
-        if self.may_rotate and site.ring.kek != self.keys[0]:
+        if self.trick and site.ring.kek != self.keys[0] and chance.random() < 0.3:
+            self._change_the_record()
+        elif self.may_rotate and site.ring.kek != self.keys[0]:
             self.may_rotate = False
             site.rotate_to(self.keys[0])
         elif what == "recipient":
@@ -226,6 +229,18 @@ class Intruder(FolderReader):
             site.commit(SetUserRole("ben", Role.OPERATOR))
         else:
             site.set_secret(site.random(16).hex().encode())
+
+    def _change_the_record(self):
+        """Accept the break-in, take the new key as a joining node would, and perhaps hide that."""
+        site, kek, trick, self.trick = self.site, self.site.ring.kek, self.trick, ""
+        site.commit(ChangeBreakIn(break_in.Step.ACCEPT))
+        self.keys.append(kek)
+        if trick == "rotate":
+            site.rotate_to(self.keys[0])
+        if trick != "accept":
+            site.commit(ChangeBreakIn(break_in.Step.RECORD))
+        if trick == "rotate":
+            site.rotate_to(kek)
 
     def gains(self, accepted, later):
         """Yield what still works. `accepted` has the names on the list that the operator has accepted."""
@@ -284,7 +299,12 @@ class Recovery:
         return at_once(remaining.of_site(state, found)) + at_once(remaining.list_items_of_owners(state, found, owners))
 
     def _rotate_while_listed(self):
-        while any(each.kind == Kind.KEK for each in self.left()):
+        """The page's checks: the break-in must be on record, and the key must count as new."""
+        while not (is_open := exposure.open_break_in(self.site.state)) or any(
+            it.kind == Kind.KEK for it in self.left()
+        ):
+            if not is_open:
+                self.site.commit(ChangeBreakIn(break_in.Step.RECORD))
             kek = new_kek(self.site.random)
             self.stored = Keys(OpeningKeys((kek, *self.stored.opening.keys)))
             self.site.rotate_to(kek)
@@ -302,6 +322,7 @@ class Recovery:
             site.by_nodes(report := ReportHolder(new.root_certificate, Step.RETIRE, ()))
             site.commit(report, SERVICES)
         self.intruder.is_operator = False
+        self._rotate_while_listed()
         site.back_up()
         self.stored = Keys(OpeningKeys((site.ring.kek,)))
         site.by_nodes(break_in.ReportNoRecipients(new.root_certificate))

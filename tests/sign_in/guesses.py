@@ -211,7 +211,7 @@ class Calls:
     async def resync_token(self) -> Target:
         (token, otp), call = await self._new_token(pending=False), self._org.role("helpdesk").resync_token
         first, second = code_at(otp, 50), code_at(otp, 51)
-        return Target(second, lambda text, id_: call(token, first, text, request_id=id_), lambda e: e is None)
+        return Target(second, lambda text, id_: call(token, first, text, request_id=id_), lambda _: True)
 
 
 _BOTH = ("verify", "passcode_only", "without_password", "stream", "identify", "portal", "console", "caller")

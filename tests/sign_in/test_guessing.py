@@ -5,13 +5,17 @@ from hashlib import sha256
 from importlib import import_module
 from pkgutil import iter_modules
 from random import Random
+from string import ascii_lowercase
 
 import pytest
 
+from cluster.services.staff import user_index
 from cluster.state.handlers import CURRENT
 from cluster.state.sign_in import retries
 from cluster.state.sign_in.commands import Verify
+from cluster.state.tokens.records import TOKENS
 from factors import pin
+from factors.otp import code_at
 from tests.sign_in.guesses import CASES, GUESSED, NEW_PIN, NOT_GUESSED, PIN, VPN, CountingNode, set_up
 from tests.support.long import long_except
 from tests.support.rules.organization import DAY_MS, organization
@@ -19,6 +23,7 @@ from watchword import v1
 from watchword.access import AccessContext
 from watchword.calls import PINS_S_MAX
 from watchword.methods import CALL
+from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP
 from watchword.v1.settings_pb2 import Settings
 
 ENDLESS, TOLD = "guessing doesn't end", "the answer tells the right secret"
@@ -70,6 +75,111 @@ async def test_the_calls_of_one_lockout_share_its_guesses(org, names):
     calls = await set_up(org, "", pins=True)
     await guess(org, [getattr(calls, each) for each in names.split()], Random(names))
     assert 75 <= org.node.examined <= 100, ENDLESS
+
+
+def word(random):
+    year = random.randrange(1000, 10_000)
+    return random.choice(
+        (f"Winter{year}!", f"Pass{year}", f"{year}abcd", f"pw{year}", "".join(random.sample(ascii_lowercase, 8)))
+    )
+
+
+@pytest.mark.parametrize(
+    ("name", "pins"),
+    long_except(
+        (
+            each
+            for each in CASES
+            if each[0] in {"passcode_only", "verify", "portal", "begin_at_portal", "confirm_pin", "set_pin"}
+        ),
+        ("passcode_only", False),
+        ("passcode_only", True),
+    ),
+)
+async def test_a_year_of_sprayed_words_causes_no_long_lock(org, name, pins):
+    call, random = getattr(await set_up(org, name, pins=pins), name), Random(name)
+    for _ in range(6):
+        waits_ms = set()
+        for _ in range(25):
+            assert not await (await call()).accepts(word(random))
+            waits_ms.add(max(0, await lock_end(org) - org.node.now_ms))
+            org.node.now_ms += 3_600_000
+        assert waits_ms == {0, 15 * 60_000}, "locked out"
+        org.node.now_ms += 60 * DAY_MS
+    target = await call()
+    assert await target.accepts(target.right), "locked out"
+
+
+DISGUISES = (
+    " ".join,
+    "-".join,
+    "\u00a0{}\t".format,
+    "{:>100}".format,
+    "00{}".format,
+    "{}00".format,
+    "{}x".format,
+    "x{}".format,
+    lambda text: f"{text[:-6]}cccccccccccb{text[-6:]}",  # a YubiKey's identifier
+    lambda text: "".join(chr(0xFF10 + int(each)) for each in text),
+    lambda text: text.translate(str.maketrans("1234567890", "&é\"'(-è_çà")),
+)
+
+
+@pytest.mark.parametrize(
+    ("name", "pins"),
+    long_except(
+        (each for each in CASES if each[0] in {"verify", "portal", "confirm_pin"}), ("verify", False), ("verify", True)
+    ),
+)
+async def test_every_disguise_that_signs_in_counts_as_a_guess(org, name, pins):
+    call, random, working = getattr(await set_up(org, name, pins=pins), name), Random(name), []
+    for disguise in DISGUISES:
+        target = await call()
+        working += [disguise] * await target.accepts(disguise(target.right))
+        await org.operator.unlock_user("anna")
+    assert len(working) >= 4
+    guesses, end_ms = 0, org.node.now_ms + 365 * DAY_MS
+    while org.node.now_ms < end_ms and guesses <= 100:
+        for is_guess in (True, False):  # the words in between must not restart the count
+            target, before = await call(), org.node.examined
+            await target.answer(random.choice(working)(target.wrong(random)) if is_guess else word(random))
+            guesses += is_guess and org.node.examined > before
+            org.node.now_ms = max(org.node.now_ms, await lock_end(org))
+    assert 75 <= guesses <= 90, ENDLESS
+
+
+@pytest.mark.parametrize(("typos", "failures"), [(0, 5), (5, 20)], ids=["ordinary", "long"])
+async def test_the_owners_right_pin_does_not_turn_a_strangers_lock(org, typos, failures):
+    calls = await set_up(org, "", pins=True)
+    for number in range(typos):
+        await (await calls.verify()).answer(f"{PIN}{number:06}")
+    await guess(org, [calls.passcode_only], Random(0), most=failures)
+    for call in (calls.begin, calls.verify):
+        target = await call()
+        assert await target.accepts(target.right), "kept out"
+
+
+async def test_the_helpdesk_sees_the_cause_of_a_long_lock_and_that_it_remains(org, capsys):
+    calls = await set_up(org, "", pins=False)
+    token_id = (await org.operator.add_token("anna", TOKEN_TYPE_HOTP)).token_id
+    await guess(org, [calls.verify], Random(0), pause_ms=DAY_MS, most=15)
+    for attempts in (0, 12):
+        for _ in range(attempts):
+            assert await org.verify("anna", "vpn") == "LOCKED"
+        await org.command("user", "show", "anna")
+        assert "out of sync" in capsys.readouterr().out
+    otp = org.node.state.read(TOKENS, token_id.encode()).otp
+    await org.command("token", "resync", token_id, code_at(otp, 50), code_at(otp, 51))
+    assert "still locked out until" in capsys.readouterr().err
+    await org.operator.disable_user("anna")
+    assert "long_locks" not in {each.name for each in await org.operator.list_problems()}
+
+
+@pytest.mark.parametrize("name", ["verify", "portal", "confirm_pin"])
+async def test_the_consoles_filter_finds_a_user_at_each_lockout(org, name):
+    await guess(org, [getattr(await set_up(org, name, pins=False), name)], Random(0), most=5)
+    found = user_index._scan_small_table(org.node.state, [user_index.LOCKED], org.node.now_ms)
+    assert [key for keys in found for key in keys] == [b"anna"]
 
 
 async def test_no_command_with_a_secret_is_left_out(tmp_path, org):

@@ -19,6 +19,7 @@ from watchword.access import AccessContext
 from watchword.browser_calls import SignInDescription
 from watchword.client import Client
 from watchword.methods import APP, CODE, PASSKEY
+from watchword.v1.settings_pb2 import Settings
 
 PROMPTS = PluginPrompts()
 
@@ -206,3 +207,18 @@ async def test_passkeys_are_listed_only_after_the_password_and_where_they_work(f
         assert "result" not in begun.answer
     await permit(org, {})  # a site file without the origins
     assert not await begun.send_passkey(attempt.signed(begun.passkey_options, ORIGINS["windows"]))
+
+
+async def test_a_long_lock_is_named_after_a_refused_code_and_a_recovery_code_works(firm):
+    attempt, _ = await at_windows(firm)
+    org, user = firm.org, attempt.person.user
+    await org.operator.set_settings(Settings(long_locks=True, lockout_failures=20))
+    for number in range(15):
+        await org.frontend.verify(user, f"{number:06}", access=AccessContext("windows", password_checked=True))
+    told, real = [], requests.refusal
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(requests, "refusal", lambda attempt, text: told.append(text) or real(attempt, text))
+        assert await (await asked("windows", attempt)).send(attempt.passcode()) is not True
+    assert told[0].startswith(PROMPTS.locked.partition("{")[0])
+    code, *_ = await org.operator.issue_recovery_codes(user)
+    assert await (await asked("windows", attempt)).send(code) is True

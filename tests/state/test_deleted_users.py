@@ -54,7 +54,7 @@ from tests.support.state.site import Site
 CONNECTOR = CLIENTS[Role.CONNECTOR]
 # Besides the user's records that are DISCARDED: what those point to, and the traces of the deletion.
 ENDED = {"sessions", "links", "activations", "challenges", "mails", "notice_mails", "awaited_mails"}
-TRACES = {"deleted_tokens", "deletions"}
+TRACES = {"deleted_tokens", "used_codes", "deletions"}
 NEVER_RESTORED = {"own_access", "browsers", "user_challenges", "bypasses", "staff"}
 
 

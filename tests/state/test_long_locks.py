@@ -149,3 +149,9 @@ def test_a_long_lock_without_a_password_leaves_the_daily_warning(site):
     site.guess(6, VerifyApart)
     site.guess(5)
     assert sent() == [("without_password",), ()]
+
+
+def test_a_lock_from_words_spares_sign_ins_with_a_password_even_if_the_streaks_end(site):
+    assert {site.enter(f"word{number}", password=False) for number in range(5)} == {Reason.WRONG}
+    site.ok(SetSettings((("long_locks", 0),)))
+    assert [site.enter(site.code("anna"), password=each) for each in (False, True)] == [Reason.LOCKED, Reason.ACCEPTED]

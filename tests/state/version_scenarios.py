@@ -37,7 +37,8 @@ from cluster.state.site.records import (
     LaterFileFacts,
     Program,
 )
-from cluster.state.tokens.commands import DeleteToken, ResyncToken
+from cluster.state.tokens.commands import DeleteToken, PutToken, ResyncToken
+from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import (
     AccountState,
     DeleteUser,
@@ -412,6 +413,21 @@ def a_break_in_is_accepted(site):
     site.ok(ChangeBreakIn(Step.ACCEPT))
 
 
+def a_stranger_sprays_words(site):
+    site.ok(SetSettings((("long_locks", 1), ("lockout_failures", 20))))
+    site.user("anna")
+    for number in range(15):
+        site.run(Verify("anna", f"word{number}"), client=FRONTEND)
+
+
+def a_used_token_is_imported_again_and_deleted(site):
+    site.add_user("anna")
+    token_id = site.add_hotp("anna", bytes(20))
+    site.run(Verify("anna", site.code("anna")), client=FRONTEND)
+    site.ok(PutToken("anna", TokenType.HOTP, period_s=0, counter=50, secret=bytes(20)))
+    site.ok(DeleteToken(token_id))
+
+
 SCENARIOS = {  # by the version of the cluster in which they run
     7: (
         a_machine_without_services_takes_the_turn,
@@ -466,6 +482,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         users_leave_the_permitted_groups,
         staff_resynchronize_with_wrong_codes,
     ),
+    12: (a_stranger_sprays_words, a_used_token_is_imported_again_and_deleted),
 }
 
 

@@ -40,7 +40,7 @@ _IRRELEVANT_BECAUSE: Final = {
         group_names last_backup last_drill last_offsite_drill leases lockout_policies machine_reports reviewed_groups
         backup_folders backup_request watched_accounts""",
     "they follow from users, devices and rules": """bound_names bound_users deleted_tokens passkeys rule_entries
-        serial_numbers""",
+        serial_numbers used_codes""",
     "`revocations` compares the site file itself, and who may enter": """access_changed application_index
         permitted_groups revision_bindings site_head site_kept_secrets site_parts site_programs site_revisions
         site_uploads""",

@@ -10,7 +10,7 @@ from tools.completion import user_names
 from tools.output import ExitCode, is_terminal
 from tools.prompt import STANDARD_INPUT, secret_argument
 from tools.session import Session, command, group
-from tools.times import seconds_option
+from tools.times import moment, seconds_option
 from tools.users.token_view import COLUMNS, CORE, token_document, token_row
 from tools.users.typed_secret import typed_secret
 from tools.users.users import UserArgument
@@ -298,8 +298,12 @@ async def resync(
     first = secret_argument(code1, "first code")
     second = secret_argument(code2, "second code")
     async with session.client() as client:
-        await client.resync_token(token_id, first, second)
+        locked_until_ms = await client.resync_token(token_id, first, second)
     session.output.answer({"token_id": token_id, "resynchronised": True}, f"resynchronised {token_id}")
+    if locked_until_ms:
+        session.output.note(
+            f"its user is still locked out until {moment(locked_until_ms)}: run `watchword user unlock USER`"
+        )
     return ExitCode.OK
 
 

@@ -26,14 +26,14 @@ from cluster.services.sign_in import hashing
 from cluster.services.sign_in.authentication import access_of, origin_of
 from cluster.services.sign_in.hashing import HashPool
 from cluster.services.sign_in.programs import confine
-from cluster.services.sign_in.sign_ins import Origin, repeat_while_stale, version
+from cluster.services.sign_in.sign_ins import Origin, findings_of, repeat_while_stale, version
 from cluster.services.views import enrollment_status
 from cluster.state.challenges import reads as challenges
 from cluster.state.challenges.challenges import ID_BYTES, is_portal
 from cluster.state.challenges.commands import Asked, BeginChallenge, BeginFacts, CancelChallenge
 from cluster.state.challenges.first_method import Screen, first_method
 from cluster.state.challenges.records import PROOF_OF, RANDOM_BYTES, SESSION_BYTES, Challenge, Expected
-from cluster.state.core.records import AccessContext, Role
+from cluster.state.core.records import AccessContext, PinFinding, Role
 from cluster.state.core.results import Decision, Reason, Result
 from cluster.state.rules import enforcement
 from cluster.state.rules.enforcement import place_of
@@ -107,13 +107,13 @@ class Beginner:
 
         return await repeat_while_stale(self._gateway, user_id, decide)
 
-    async def is_pin(self, typed: str, current: PinHash | None, origin: Origin) -> bool:
+    async def is_pin(self, typed: str, current: PinHash | None, origin: Origin) -> PinFinding:
         """Return whether the text is the PIN. It takes the same time if the user has no PIN."""
         split = Split(typed, "", LETTERED)
         checked = await self._hashes.run(
             lambda: hashing.check_splits([split], current), 1, origin.client, origin.deadline
         )
-        return checked.right[0]
+        return findings_of(self._gateway.state, [split], checked)[0]
 
 
 class ChallengesService(BrowserCalls, DisconnectCalls):

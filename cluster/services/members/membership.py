@@ -22,8 +22,10 @@ from cluster.services.site import session_cookie
 from cluster.services.site.agents import services_in
 from cluster.services.site.node_names import file_with_names, site_names_in
 from cluster.state.apply import State
+from cluster.state.break_in.new_keys import may_hand_out_kek
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.certificates import node_operator_name, serial_of
+from cluster.state.core import features
 from cluster.state.core.commands import Command
 from cluster.state.core.results import Code, Result
 from cluster.state.members import join_codes, joining
@@ -170,7 +172,8 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         result = await self._change(command, request.request_id, context, generated)
         site_names = await asyncio.to_thread(site_names_in, file_with_names(self._gateway.state))
         state, member_id = self._gateway.state, Join.ANSWER.of(result)
-        if member_id not in member_reads.members(state):
+        is_guarded = request.wants_kek and state.identity.command_version >= features.HANDED_OUT_KEYS
+        if member_id not in member_reads.members(state) or (is_guarded and not may_hand_out_kek(state)):
             raise CallError(ErrorKind.INVITATION_SPENT)
         chain = self._hosting.authority.sign_node(
             client_reads.issuing_key(state),

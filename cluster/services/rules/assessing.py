@@ -24,6 +24,7 @@ from cluster.state.rules.records import OWN_APPLICATIONS, Rule
 from cluster.state.rules.requirements import ANY_FACTOR, Outcome, Requirement
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import long_locks
+from cluster.state.sign_in.attempts import refused_methods
 from cluster.state.sign_in.proofs import method_used
 from cluster.state.sign_in.records import ATTEMPTS
 from cluster.state.users import blocks
@@ -107,7 +108,7 @@ def with_long_lock(
     A user without such a method is told only after a refused code, since a remembered browser, a gateway's exemption or
     a recovery code may still admit the user.
     """
-    refused = long_locks.refused_methods(state, key, now_ms)
+    refused = refused_methods(state, key, now_ms)
     if required is ANY_FACTOR or not refused or required.outcome not in {Outcome.SECOND_FACTOR, Outcome.LOCKED}:
         return required
     left, until_ms = required.methods - refused, long_locks.streak_of(state, key).locked_until_ms

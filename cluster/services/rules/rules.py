@@ -49,7 +49,7 @@ from cluster.state.rules.records import (
     GroupReport,
 )
 from cluster.state.rules.sourced_groups import SourcedGroup
-from cluster.state.sign_in import long_locks
+from cluster.state.sign_in.attempts import refused_methods
 from cluster.state.site.contents import content_of, split
 from cluster.state.site.records import (
     CONTENT_BYTES_MAX,
@@ -280,7 +280,7 @@ def explain_sign_in(
     verdict = enforcement.verdict_at(state, index, place, user_id, now_ms)
     application, is_own = application_of(state, place.key, options), place.key in OWN_APPLICATIONS
     required = with_long_lock(state, predict(state, application, verdict.rule, user_id, now_ms), key, now_ms)
-    if refused := long_locks.refused_methods(state, key, now_ms):
+    if refused := refused_methods(state, key, now_ms):
         required = required._replace(methods=required.methods - refused)
     action = verdict.rule.action if verdict.rule else Action.REQUIRE
     user, is_excluded = state.read(USERS, key), isinstance(verdict.rule, permitted.Exclusion)

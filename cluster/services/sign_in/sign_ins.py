@@ -39,7 +39,7 @@ from cluster.services.sign_in.pin_memory import KEY_BYTES, PinMemory
 from cluster.state.apply import State
 from cluster.state.core import features
 from cluster.state.core.commands import Command
-from cluster.state.core.records import NO_ACCESS, AccessContext
+from cluster.state.core.records import NO_ACCESS, AccessContext, PinFinding
 from cluster.state.core.results import Code, Decision, Result
 from cluster.state.sessions.commands import (
     ConfirmByPin,
@@ -79,7 +79,7 @@ from cluster.state.users.reads import get_details
 from factors import pin as pins
 from factors import recovery
 from factors.ms_chap import Exchange
-from factors.otp import DIGITS
+from factors.otp import DIGITS, is_short_code
 from factors.passcode import LETTERED, Split, normalise, splits
 
 T = TypeVar("T")
@@ -218,7 +218,7 @@ class SignIns:
         self, command: Verify, pin_splits: Sequence[Split], checked: Checked, current: PinHash | None, origin: Origin
     ) -> Result:
         kind = _WITH_PIN[type(command)]
-        split = loggable_splits(pin_splits, checked.right)
+        split = loggable_splits(pin_splits, findings_of(self._gateway.state, pin_splits, checked))
         made = kind(command.user_id, split, command.token_id, command.application, command.address)
         state, generated = self._gateway.state, PinGenerated(version(current))
         generated = add_passcode_facts(state, generated, checked.whole, command.user_id, pin_splits[0].code)
@@ -277,7 +277,7 @@ class SignIns:
             )
             recent = recent or self._is_of_phone(change.new_pin, change.user_id)
             lengths = pin_state.code_lengths(state, change.user_id, "")
-            pin_splits = loggable_code(change.code, lengths, checked.right[0])
+            pin_splits = loggable_code(change.code, lengths, findings_of(state, [split], checked)[0])
             command = ChangePin(change.user_id, pin_splits, "", change.application, change.address)
             generated = add_passcode_facts(
                 state, PinGenerated(version(current), made, recent), checked.whole, change.user_id, change.code
@@ -320,7 +320,8 @@ class SignIns:
                 self._is_among(normalise(new), before, number, origin),
                 self._hash(lambda: hashing.new_hash(normalise(new), salt), 1, origin),
             )
-            facts = OwnPinFacts(version(current), checked.right[0], recent, made)
+            (finding,) = findings_of(self._gateway.state, [split], checked)
+            facts = OwnPinFacts(version(current), finding, recent, made)
             return await self._answer(SetOwnPin(session), origin, _encode(facts))
 
         try:
@@ -337,9 +338,8 @@ class SignIns:
         async def decide(_: Pin | None, current: PinHash | None) -> Result:
             split = Split(normalise(typed), "", LETTERED)
             checked = await self._check_splits([split], current, origin)
-            return await self._answer(
-                ConfirmByPin(session), origin, _encode(PinCheck(version(current), checked.right[0]))
-            )
+            (finding,) = findings_of(self._gateway.state, [split], checked)
+            return await self._answer(ConfirmByPin(session), origin, _encode(PinCheck(version(current), finding)))
 
         return await repeat_while_stale(self._gateway, user_id, decide)
 
@@ -421,7 +421,15 @@ def candidates(pin: Pin | None, now_ms: int) -> Iterator[PinHash]:
         yield from pin.earlier[:1]
 
 
-def loggable_splits(pin_splits: Sequence[Split], right: Sequence[bool]) -> tuple[PinSplit, ...]:
+def findings_of(state: State, pin_splits: Sequence[Split], checked: Checked) -> tuple[PinFinding, ...]:
+    """What the log says about each split. A text is a possible guess if any split has a PIN's or a code's form."""
+    is_possible = any(pins.has_shape(each.pin) or is_short_code(each.code) for each in pin_splits)
+    if is_possible or state.identity.command_version < features.POSSIBLE_GUESSES:
+        return checked.right
+    return (None,) * len(pin_splits)
+
+
+def loggable_splits(pin_splits: Sequence[Split], right: Sequence[PinFinding]) -> tuple[PinSplit, ...]:
     """Return the splits in a form safe to log. After a wrong PIN the code is omitted: it may hold part of the PIN."""
     return tuple(
         PinSplit(split.length, is_right, split.code if is_right else "")
@@ -429,14 +437,14 @@ def loggable_splits(pin_splits: Sequence[Split], right: Sequence[bool]) -> tuple
     )
 
 
-def loggable_code(code: str, lengths: frozenset[int], right: bool) -> tuple[PinSplit, ...]:
+def loggable_code(code: str, lengths: frozenset[int], right: PinFinding) -> tuple[PinSplit, ...]:
     """Return the splits of a code that was sent in a separate field, in a form safe to log (see `loggable_splits`)."""
     if recovery.has_letter(code):
         return (_loggable_split(LETTERED, code, right and len(code) == recovery.CHARACTERS),)
     return tuple(_loggable_split(length, code, right and len(code) == length) for length in sorted(lengths))
 
 
-def _loggable_split(length: int, code: str, right: bool) -> PinSplit:
+def _loggable_split(length: int, code: str, right: PinFinding) -> PinSplit:
     return PinSplit(length, right, code if right else "")
 
 

@@ -32,7 +32,15 @@ from cluster.state.rules.sourced_groups import LOCAL
 from cluster.state.sessions.records import LINKS, OWN_ACCESS
 from cluster.state.settings.records import OathPin
 from cluster.state.sign_in import attempts, working_factors
-from cluster.state.sign_in.records import ATTEMPTS, MAIN_FAILURES, PINS, RECOVERY_CODES, STREAKS
+from cluster.state.sign_in.records import (
+    ATTEMPTS,
+    FAILURES_WITHOUT_PASSWORD,
+    MAIN_FAILURES,
+    PINS,
+    RECOVERY_CODES,
+    SECOND_PROOF_FAILURES,
+    STREAKS,
+)
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens.records import ADDED_WITH, TOKENS, TokenStatus
 from cluster.state.users import blocks, former_users
@@ -77,7 +85,10 @@ STATES: Final[tuple[int, ...]] = (
 # Few users are in these states. Each has its own tables, but a row there does not always mean that the user is in the
 # state, so a predicate decides.
 _IS_IN: Final[Mapping[int, tuple[tuple[Table[Any], ...], Callable[[State, bytes, int], bool]]]] = {
-    LOCKED: ((MAIN_FAILURES, STREAKS), lambda state, key, now_ms: attempts.locked_until_ms(state, key, now_ms) > 0),
+    LOCKED: (
+        (MAIN_FAILURES, FAILURES_WITHOUT_PASSWORD, SECOND_PROOF_FAILURES, STREAKS),
+        lambda state, key, now_ms: attempts.locked_anywhere_until_ms(state, key, now_ms) > 0,
+    ),
     BLOCKED: ((BLOCKS,), blocks.is_blocked),
     IS_STAFF: ((STAFF,), lambda state, key, _now_ms: state.packed(STAFF, key) is not None),
 }

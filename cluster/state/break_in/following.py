@@ -28,6 +28,7 @@ from cluster.state.users.records import NOBODY, USER_DETAILS
 
 def follow(before: Reads, transaction: Transaction, command: Command, result: Result, context: Context) -> Result:
     """`before` is the state before the command. It has the refusals of `callers.check` and `new_keys.follow`."""
+    new_keys.note_known_kek(transaction, command, result, context)
     if (break_in := before.read(BREAK_IN, SINGLE)) is None:
         return result
     is_trusted = callers.check(before, transaction, command, context)

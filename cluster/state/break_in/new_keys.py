@@ -18,11 +18,13 @@ from cluster.state.challenges.records import USER_CHALLENGES
 from cluster.state.clients import authority
 from cluster.state.clients.records import HOLDERS, ISSUING_KEY, Step
 from cluster.state.core import features
+from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.members import key_rotation
+from cluster.state.members.commands import FinishKeyExchange, Join
 from cluster.state.members.membership import own_member
 from cluster.state.sessions import sessions
 from cluster.state.sign_in.records import BYPASSES
@@ -80,6 +82,23 @@ def finish_new_keys(transaction: Transaction, command: FinishNewKeys, context: C
             transaction.write(USER_CHALLENGES, key, replace(own, accepted_ms=0, accepted_at=b""))
     _note_new_keys(transaction, replace(break_in, limits_recipients=True, needs_kit=needs_kit), context)
     return result
+
+
+def note_known_kek(transaction: Transaction, command: Command, result: Result, context: Context) -> None:
+    """Note a key-encryption key that was retired or handed out, so that it never counts as new.
+
+    This doesn't depend on the record of a break-in, which the thief can end and begin again.
+    """
+    if isinstance(command, (Join, FinishKeyExchange)) and context.command_version >= features.HANDED_OUT_KEYS:
+        rotation = key_rotation.rotation(transaction)
+        if result.events and (known := rotation.kek_id if isinstance(command, Join) else rotation.retired_kek_id):
+            site_secrets.note_value(transaction, known.encode())
+
+
+def may_hand_out_kek(reads: Reads) -> bool:
+    """Whether a node that has joined may get the key. Repeating an earlier join must not yield one that is new."""
+    break_in, kek_id = reads.read(BREAK_IN, SINGLE), key_rotation.rotation(reads).kek_id
+    return break_in is None or break_in.keys_ms > 0 or not kek_id or site_secrets.is_noted(reads, kek_id.encode())
 
 
 def follow(transaction: Transaction, break_in: BreakIn, result: Result, context: Context) -> None:

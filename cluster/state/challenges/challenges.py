@@ -12,6 +12,7 @@ cluster has checked the PIN, a portal's challenge is `apart`: it requires the nu
 limits, and yields to any other challenge.
 """
 
+from functools import partial
 from typing import Final, NamedTuple
 
 import msgspec
@@ -390,9 +391,9 @@ def _check_pin(
     at_portal, counted = _is_of_portal(command, context), _choose_failure_table(command.application, context)
     has_password = context.now_ms < sessions.access_of(transaction, command.user_id).password_ms + PASSWORD_MS
     after_password = has_password if at_portal else context.access.password
-    is_long_locked = long_locks.streak_of(transaction, key, counted).is_locked(
-        context.now_ms, after_password=after_password
-    )
+    is_long_locked = attempts.lock_of(
+        transaction, key, context.now_ms, counted, after_password=after_password
+    ).long_until_ms
     if isinstance(command, BeginByLink):
         if links.usable_for_pin(transaction, command.link, command.browser, command.user_id, context) is None:
             raise Rejected(Reason.NO_PIN)
@@ -419,12 +420,13 @@ def _check_pin(
     ):
         raise Rejected(Reason.LOCKED)
     if not facts.pin_right:
+        count = partial(count_failure, transaction, command.user_id, is_possible=facts.pin_right is not None)
         if at_portal:  # a sign-in with a code does not clear these: see `sessions.second_proof`
-            count_failure(transaction, command.user_id, SECOND_PROOF_FAILURES, Guess(is_pin=True), context)
+            count(SECOND_PROOF_FAILURES, Guess(is_pin=True), context)
         latest = Attempt(context.now_ms, Reason.WRONG, "", context.client_short, command.application, command.address)
         attempts.remember(transaction, key, latest)
         guess = Guess(is_pin=True, after_password=after_password)
-        raise Rejected(Reason.WRONG, *count_failure(transaction, command.user_id, counted, guess, context))
+        raise Rejected(Reason.WRONG, *count(counted, guess, context))
     long_locks.take_back_pins(transaction, key, counted)
     if at_portal:
         transaction.delete(SECOND_PROOF_FAILURES, key)

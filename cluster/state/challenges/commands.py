@@ -3,7 +3,7 @@
 from cluster.state.clients.commands import UnderLease
 from cluster.state.core import answers
 from cluster.state.core.commands import Command, Effect, Passkey, allow
-from cluster.state.core.records import Record, Role
+from cluster.state.core.records import PinFinding, Record, Role
 from cluster.state.core.results import Next
 from cluster.state.users.records import Method
 from factors.challenge import Outcome
@@ -85,7 +85,7 @@ class BeginFacts(Record, frozen=True):
     random: bytes
     countries: tuple[tuple[str, str], ...]
     pin_version: bytes = b""
-    pin_right: bool = False
+    pin_right: PinFinding = False
 
 
 class CancelChallenge(Command, frozen=True):
@@ -123,7 +123,7 @@ class ReportFacts(Record, frozen=True):
 
     answer_right: bool = False
     pin_version: bytes = b""
-    pin_right: bool = False
+    pin_right: PinFinding = False
 
 
 class ReturnLease(Command, frozen=True):

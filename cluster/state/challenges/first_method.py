@@ -11,7 +11,8 @@ from cluster.state.rules import devices, enforcement, requirements
 from cluster.state.rules.records import Rule
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import SETTINGS
-from cluster.state.sign_in import long_locks, working_factors
+from cluster.state.sign_in import working_factors
+from cluster.state.sign_in.attempts import refused_methods
 from cluster.state.site.records import PLUGIN_ORIGINS
 from cluster.state.users.records import NOBODY, USER_DETAILS, Method
 
@@ -43,7 +44,7 @@ def first_method(
     if not looks:
         return method
     usable = requirements.usable_methods(reads, rule, key, now_ms) - _find_impossible_methods(reads, screen)
-    usable -= long_locks.refused_methods(reads, key, now_ms)
+    usable -= refused_methods(reads, key, now_ms)
     if PROOF_OF[method or Method.OATH_TOKEN] in usable:
         return method
     working = working_factors.choices(reads, key, now_ms)

@@ -141,7 +141,11 @@ def _apply_step(
     is_code = before.state is State.TEXTED or (before.pin and not facts.pin_right)
     if Effect.FAILURE in effect and is_code:  # a wrong digit is a typing error, not a guess
         guess = Guess(is_pin=before.pin and not facts.pin_right, after_password=before.place.password)
-        if locked := count_failure(transaction, before.user_id, _choose_failure_table(before), guess, context):
+        counted, is_possible = (
+            _choose_failure_table(before),
+            before.state is State.TEXTED or facts.pin_right is not None,
+        )
+        if locked := count_failure(transaction, before.user_id, counted, guess, context, is_possible=is_possible):
             events += locked
             after = replace(after, state=State.REFUSED)
     if not after.state.is_open:

@@ -69,6 +69,7 @@ EVENT_KINDS: Final[Mapping[str, Kind]] = {
     "token_deleted": Kind(NO_ALERT, own=True),
     "token_assigned": Kind(NO_ALERT),
     "token_unassigned": Kind(NO_ALERT, own=True),
+    "many_tokens_deleted": Kind("Many tokens deleted or reported lost"),
     "token_numbered": Kind(NO_ALERT),
     "pin_set": Kind(NO_ALERT, own=True),
     "password_changed": Kind(NO_ALERT, own=True),

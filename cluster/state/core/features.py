@@ -120,3 +120,9 @@ HASHED_DIGESTS: Final = 12  # a node's status has only a hash of the running dig
 
 # Version 13, release 0.9.0
 SITE_OPTIONS_AFTER_0_8: Final = 13  # the site file may have options that release 0.8.0 doesn't know
+POSSIBLE_GUESSES: Final = 13  # only what could have been a short code or a PIN extends a long lock
+SPARING_LOCKS: Final = 13  # a lock records whether it spares sign-ins after a password
+HANDED_OUT_KEYS: Final = 13  # retired and handed-out key-encryption keys are noted even without an open break-in
+COUNTED_TOKEN_DELETIONS: Final = 13  # many deleted tokens or reported losses within an hour cause an event
+USED_CODES: Final = 13  # a token's used codes stay used when it is imported again
+ADVANCED_COUNTERS: Final = 13  # an import advances the counter of a token that is there already

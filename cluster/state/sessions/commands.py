@@ -4,7 +4,7 @@ from enum import IntEnum
 
 from cluster.state.core import answers
 from cluster.state.core.commands import Command, Effect, Passkey, allow
-from cluster.state.core.records import Record, Role
+from cluster.state.core.records import PinFinding, Record, Role
 from cluster.state.sign_in.commands import VerifyApart, VerifyPasskey, VerifyPinApart
 from cluster.state.sign_in.records import PinHash
 from cluster.state.users.records import Method
@@ -170,7 +170,7 @@ class OwnPinFacts(Record, frozen=True):
     """The service's checks for SetOwnPin. `version` is that of the PIN it compared with; empty if there was none."""
 
     version: bytes
-    right: bool
+    right: PinFinding
     recent: bool
     hash: PinHash
 
@@ -238,7 +238,7 @@ class PinCheck(Record, frozen=True):
     """Whether the typed PIN was right, and the version of the PIN with which the service compared it."""
 
     version: bytes
-    right: bool
+    right: PinFinding
 
 
 class MailConfirmation(OfSession, frozen=True):

@@ -67,7 +67,9 @@ def set_own_pin(transaction: Transaction, command: SetOwnPin, context: Context) 
         if attempts.refuses_guesses(transaction, key, counted, context.now_ms):
             return Result(Code.OK, Reason.LOCKED)
         if not facts.right:
-            locked = count_failure(transaction, session.user_id, counted, Guess(is_pin=True), context)
+            locked = count_failure(
+                transaction, session.user_id, counted, Guess(is_pin=True), context, is_possible=facts.right is not None
+            )
             return Result(Code.OK, Reason.WRONG, events=locked)
         long_locks.take_back_pins(transaction, key, counted)
     if facts.recent:

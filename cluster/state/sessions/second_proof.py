@@ -16,6 +16,7 @@ import msgspec
 
 from cluster.state.break_in import exposure
 from cluster.state.core.context import Context, Reads
+from cluster.state.core.records import PinFinding
 from cluster.state.core.results import Code, Reason, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
@@ -114,14 +115,22 @@ def confirm_by_mail(transaction: Transaction, command: ConfirmByMail, context: C
 
 
 def _decide_proof(
-    transaction: Transaction, key: bytes, session: Session, proof: SecondProof, context: Context, *, is_right: bool
+    transaction: Transaction,
+    key: bytes,
+    session: Session,
+    proof: SecondProof,
+    context: Context,
+    *,
+    is_right: PinFinding,
 ) -> Result:
     user_key = session.user_id.encode()
     if attempts.refuses_guesses(transaction, user_key, SECOND_PROOF_FAILURES, context.now_ms):
         return Result(Code.OK, Reason.LOCKED)
     if not is_right:
         guess = Guess(is_pin=proof is SecondProof.PIN)
-        locked = count_failure(transaction, session.user_id, SECOND_PROOF_FAILURES, guess, context)
+        locked = count_failure(
+            transaction, session.user_id, SECOND_PROOF_FAILURES, guess, context, is_possible=is_right is not None
+        )
         return Result(Code.OK, Reason.WRONG, events=locked)
     long_locks.restart(transaction, user_key, SECOND_PROOF_FAILURES)
     transaction.delete(SECOND_PROOF_FAILURES, user_key)

@@ -837,7 +837,7 @@ class Settings(Record, frozen=True):
         Group.LOCKOUT,
         Needs.PASSKEY,
         said("Longer locks after many failed attempts in a row"),
-        meaning="Whether every fifth failure in a row, from the 15th on, starts a [long lock](everyday.md#long-locks)"
+        meaning="Whether every fifth wrong code or PIN in a row, from the 15th on, starts a [long lock](lockouts.md)"
         " of codes and PINs that lasts twice as long as the last. Turning it off ends these locks at once.",
         since=12,
         initial=1,

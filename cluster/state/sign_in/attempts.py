@@ -1,6 +1,6 @@
 """Records a user's recent sign-in attempts, and the failures that lock the user out."""
 
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec.structs import astuple
@@ -8,7 +8,9 @@ from msgspec.structs import astuple
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ACCEPTANCES
-from cluster.state.core.store import Table, Transaction
+from cluster.state.core.store import SINGLE, Table, Transaction
+from cluster.state.sessions.records import Proof
+from cluster.state.settings.records import SETTINGS, OathPin
 from cluster.state.sign_in import long_locks, spraying
 from cluster.state.sign_in.records import (
     ATTEMPTS,
@@ -21,6 +23,7 @@ from cluster.state.sign_in.records import (
     Attempt,
     Failures,
 )
+from cluster.state.users.records import NOBODY, USER_DETAILS
 from factors.lockout import CLEAR, Lockout, is_locked
 
 _encode: Final = msgspec.msgpack.Encoder().encode
@@ -49,11 +52,28 @@ def lockout_of(reads: Reads, key: bytes, counted: Table[Failures] = MAIN_FAILURE
     return CLEAR if failures is None else Lockout(*astuple(failures))
 
 
+class Lock(NamedTuple):
+    """The ends of the locks that apply to a sign-in, or 0. A long lock refuses only short codes and PINs."""
+
+    ordinary_until_ms: int
+    long_until_ms: int
+
+
+def lock_of(
+    reads: Reads, key: bytes, now_ms: int, counted: Table[Failures] = MAIN_FAILURES, *, after_password: bool
+) -> Lock:
+    """Decide which locks apply to a sign-in. Those that a stranger may have caused spare it `after_password`."""
+    lockout, streak = lockout_of(reads, key, counted), long_locks.streak_of(reads, key, counted)
+    is_ordinary = is_locked(lockout, now_ms)
+    if is_ordinary and after_password:
+        is_ordinary = not (streak.suggests_stranger if lockout.spares_passwords is None else lockout.spares_passwords)
+    is_long = streak.is_locked(now_ms, after_password=after_password)
+    return Lock(lockout.locked_until_ms if is_ordinary else 0, streak.locked_until_ms if is_long else 0)
+
+
 def locked_until_ms(reads: Reads, key: bytes, now_ms: int, counted: Table[Failures] = MAIN_FAILURES) -> int:
     """Until when this lockout refuses codes and PINs, with a long lock or an ordinary one; 0 if it doesn't."""
-    lockout, streak = lockout_of(reads, key, counted), long_locks.streak_of(reads, key, counted)
-    until_ms = max(lockout.locked_until_ms, streak.locked_until_ms)
-    return until_ms if now_ms < until_ms else 0
+    return max(lock_of(reads, key, now_ms, counted, after_password=False))
 
 
 def locked_apart_until_ms(reads: Reads, key: bytes, now_ms: int) -> int:
@@ -71,16 +91,22 @@ def locked_anywhere_until_ms(reads: Reads, key: bytes, now_ms: int) -> int:
 def has_ordinary_lock(
     reads: Reads, key: bytes, now_ms: int, counted: Table[Failures] = MAIN_FAILURES, *, after_password: bool
 ) -> bool:
-    """Whether the ordinary lock applies. Gateways without a password share their count with sign-ins that check one."""
-    if not is_locked(lockout_of(reads, key, counted), now_ms):
-        return False
-    return not (after_password and long_locks.streak_of(reads, key, counted).spares_passwords)
+    return lock_of(reads, key, now_ms, counted, after_password=after_password).ordinary_until_ms > 0
 
 
 def refuses_guesses(
     reads: Reads, key: bytes, counted: Table[Failures], now_ms: int, *, after_password: bool = False
 ) -> bool:
     """Whether a short code or a PIN must be refused without being examined."""
-    streak = long_locks.streak_of(reads, key, counted)
-    is_short = has_ordinary_lock(reads, key, now_ms, counted, after_password=after_password)
-    return is_short or streak.is_locked(now_ms, after_password=after_password)
+    return any(lock_of(reads, key, now_ms, counted, after_password=after_password))
+
+
+def refused_methods(reads: Reads, key: bytes, now_ms: int) -> frozenset[Proof]:
+    """The methods that a long lock keeps from this user after the password."""
+    if not lock_of(reads, key, now_ms, after_password=True).long_until_ms:
+        return frozenset()
+    settings = reads.read(SETTINGS, SINGLE)
+    assert settings is not None, "every state has settings"
+    if settings.oath_pin == OathPin.REQUIRED or (reads.read(USER_DETAILS, key) or NOBODY).pin_mode:
+        return frozenset({Proof.CODE, Proof.TEXT_MESSAGE, Proof.PHONE_CALL, Proof.APP})
+    return frozenset({Proof.CODE, Proof.TEXT_MESSAGE})

@@ -62,12 +62,12 @@ from cluster.state.sign_in.records import (
     Pin,
 )
 from cluster.state.site.programs import lacks_password
-from cluster.state.tokens import code_search
+from cluster.state.tokens import code_search, used_codes
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users import blocks
 from cluster.state.users.records import USERS, User, existing_user
-from factors.lockout import CLEAR, Guess, is_locked, is_repeated
-from factors.otp import DIGITS, Algorithm, Verdict
+from factors.lockout import CLEAR, Guess, is_repeated
+from factors.otp import DIGITS, Algorithm, Verdict, is_short_code
 from factors.passcode import PasscodeTooLong, normalise
 from factors.pin import SALT_BYTES
 from factors.recovery import CHARACTERS, canonical, has_letter
@@ -100,6 +100,7 @@ class TypedPasscode(Record, frozen=True):
     pin_missing: bool = False  # PINs are required, and the user has none
     whole: bytes = b""  # identifies the whole passcode, to detect repeats; empty if unknown
     has_issued_code: bool = False  # as in LetteredGenerated
+    is_possible: bool = True  # a short code or a well-formed PIN can be read from it
 
     @property
     def code(self) -> str:
@@ -136,7 +137,10 @@ def verify_code(transaction: Transaction, command: Verify, context: Context) -> 
         raise Refused(Code.INVALID_ARGUMENT, "passcode") from None
     lettered = canonical(passcode) if len(passcode) == CHARACTERS and has_letter(passcode) else None
     typed = TypedPasscode(
-        dict.fromkeys(DIGITS, passcode), lettered, whole=(lettered or passcode).encode() or context.generated
+        dict.fromkeys(DIGITS, passcode),
+        lettered,
+        whole=(lettered or passcode).encode() or context.generated,
+        is_possible=isinstance(command, VerifyHidden) or is_short_code(passcode),
     )
     return _attempt(transaction, command, context, typed)
 
@@ -212,8 +216,9 @@ def _examine(
     """
     key, now_ms = command.user_id.encode(), context.now_ms
     lockout, streak = attempts.lockout_of(transaction, key, counted), long_locks.streak_of(transaction, key, counted)
-    is_long = streak.is_locked(now_ms, after_password=context.access.password)
-    is_short = is_locked(lockout, now_ms) and not (context.access.password and streak.spares_passwords)
+    is_short, is_long = map(
+        bool, attempts.lock_of(transaction, key, now_ms, counted, after_password=context.access.password)
+    )
     locked = is_short or (is_long and typed.lettered is None)
     if guards_pin := is_long and not locked and typed.pin is not None:
         locked = attempts.refuses_guesses(transaction, key, SECOND_PROOF_FAILURES, now_ms)
@@ -244,9 +249,18 @@ def _examine(
         return found, ()
     of_pin: tuple[Event, ...] = ()
     if guards_pin and typed.has_issued_code:
-        of_pin = count_failure(transaction, command.user_id, SECOND_PROOF_FAILURES, Guess(is_pin=True), context)
+        of_pin = count_failure(
+            transaction,
+            command.user_id,
+            SECOND_PROOF_FAILURES,
+            Guess(is_pin=True),
+            context,
+            is_possible=typed.is_possible,
+        )
     guess = Guess(passcode, typed.has_wrong_pin, context.access.password)
-    return found, count_failure(transaction, command.user_id, counted, guess, context) or of_pin
+    return found, count_failure(
+        transaction, command.user_id, counted, guess, context, is_possible=typed.is_possible
+    ) or of_pin
 
 
 def _reveals_valid_code(found: _Found, context: Context) -> bool:
@@ -280,6 +294,7 @@ def _spend(
     used = code_search.used_hidden if isinstance(command, VerifyHidden) else code_search.used
     for token_id, token, position in found.accepted:
         transaction.write(TOKENS, token_id.encode(), used(token, position, context.now_ms))
+        used_codes.note_if_ahead(transaction, token, position, context)
     if not found.accepted and found.token_id != TEXT_MESSAGE:  # `end_by_code` uses up a code that was sent by SMS
         assert typed.lettered, "something accepted"
         one_time_codes.spend(transaction, command.user_id.encode(), typed.lettered, found.token_id)

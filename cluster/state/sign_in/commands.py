@@ -2,7 +2,7 @@
 
 from cluster.state.core import answers
 from cluster.state.core.commands import Command, Effect, Passkey, allow
-from cluster.state.core.records import Record, Role
+from cluster.state.core.records import PinFinding, Record, Role
 from cluster.state.sign_in.records import PinHash
 
 
@@ -45,7 +45,7 @@ class PinSplit(Record, frozen=True):
     """
 
     length: int
-    right: bool = False
+    right: PinFinding = False
     code: str = ""
 
 

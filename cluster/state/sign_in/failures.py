@@ -1,23 +1,37 @@
 """Counts a wrong code or PIN. Every handler that examines one comes here, so that none escapes a limit."""
 
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Event
 from cluster.state.core.store import Table, Transaction
 from cluster.state.mail import lockouts as notices
 from cluster.state.sign_in import attempts, long_locks
 from cluster.state.sign_in.records import Failures
-from factors.lockout import Guess, record_failure
+from factors.lockout import Guess, record_failure, with_cause
 
 
 def count_failure(
-    transaction: Transaction, user_id: str, counted: Table[Failures], guess: Guess, context: Context
+    transaction: Transaction,
+    user_id: str,
+    counted: Table[Failures],
+    guess: Guess,
+    context: Context,
+    *,
+    is_possible: bool = True,
 ) -> tuple[Event, ...]:
-    """Count a failure toward one lockout. If a lock begins, notify the user and return its event."""
+    """Count a failure toward one lockout. If a lock begins, notify the user and return its event.
+
+    `is_possible` is False for a text that could be neither a short code nor a PIN. It leads to no long lock.
+    """
     key = user_id.encode()
     before = attempts.lockout_of(transaction, key, counted)
     after = record_failure(before, context.now_ms, context.rules.lockout, guess.passcode)
+    # Without long locks, nothing else would limit the further guesses that a sparing lock allows.
+    if context.rules.long_locks and context.command_version >= features.SPARING_LOCKS:
+        after = with_cause(before, after, context.rules.lockout, after_password=guess.after_password)
     transaction.write(counted, key, Failures(*after))
-    is_long = long_locks.count(transaction, key, counted, guess, context)
+    extends_streak = is_possible or context.command_version < features.POSSIBLE_GUESSES
+    is_long = extends_streak and long_locks.count(transaction, key, counted, guess, context)
     is_short = attempts.has_ordinary_lock(
         transaction, key, context.now_ms, counted, after_password=guess.after_password
     )

@@ -5,12 +5,10 @@ A long lock refuses only what can be guessed: short codes and PINs. Everything e
 
 from typing import Final
 
-from cluster.state.core.context import Context, Reads
+from cluster.state.core import features
+from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.store import SINGLE, Table, Transaction
-from cluster.state.sessions.records import Proof
-from cluster.state.settings.records import SETTINGS, OathPin
 from cluster.state.sign_in.records import MAIN_FAILURES, STREAK_EPOCH, STREAKS, Failures, Streaks
-from cluster.state.users.records import NOBODY, USER_DETAILS
 from factors.lockout import Guess, Streak, extend_streak, without_pins
 
 _NO_STREAK: Final = Streak()
@@ -25,24 +23,13 @@ def streak_of(reads: Reads, key: bytes, counted: Table[Failures] = MAIN_FAILURES
     return streaks_of(reads, key).get(counted.name, _NO_STREAK)
 
 
-def refused_methods(reads: Reads, key: bytes, now_ms: int) -> frozenset[Proof]:
-    """The methods that a long lock keeps from this user after the password."""
-    if not streak_of(reads, key).is_locked(now_ms, after_password=True):
-        return frozenset()
-    settings = reads.read(SETTINGS, SINGLE)
-    assert settings is not None, "every state has settings"
-    if settings.oath_pin == OathPin.REQUIRED or (reads.read(USER_DETAILS, key) or NOBODY).pin_mode:
-        return frozenset({Proof.CODE, Proof.TEXT_MESSAGE, Proof.PHONE_CALL, Proof.APP})
-    return frozenset({Proof.CODE, Proof.TEXT_MESSAGE})
-
-
 def count(transaction: Transaction, key: bytes, counted: Table[Failures], guess: Guess, context: Context) -> bool:
     """Add a failure to the streak. Returns whether a long lock begins with it."""
     if not context.rules.long_locks:
         return False
     before = streak_of(transaction, key, counted)
     after = extend_streak(before, guess, context.now_ms, context.rules.lockout)
-    _write(transaction, key, counted, after)
+    _write(transaction, key, counted, _with_cause(transaction, after))
     return after != before and after.is_locked(context.now_ms, after_password=guess.after_password)
 
 
@@ -51,7 +38,12 @@ def restart(transaction: Transaction, key: bytes, counted: Table[Failures]) -> N
 
 
 def take_back_pins(transaction: Transaction, key: bytes, counted: Table[Failures]) -> None:
-    _write(transaction, key, counted, without_pins(streak_of(transaction, key, counted)))
+    _write(transaction, key, counted, without_pins(_with_cause(transaction, streak_of(transaction, key, counted))))
+
+
+def _with_cause(reads: Reads, streak: Streak) -> Streak:
+    is_recorded = streak.locked_until_ms and command_version_of(reads) >= features.SPARING_LOCKS
+    return streak.with_cause() if is_recorded else streak
 
 
 def replace_fingerprint(transaction: Transaction, key: bytes, counted: Table[Failures], old: bytes, new: bytes) -> None:
@@ -74,6 +66,6 @@ def _write(transaction: Transaction, key: bytes, counted: Table[Failures], strea
         return
     streaks = streaks_of(transaction, key) | {counted.name: streak}
     if kept := tuple(sorted((name, each) for name, each in streaks.items() if each.guesses)):
-        transaction.write(STREAKS, key, Streaks(_epoch(transaction), kept))
+        transaction.write(STREAKS, key, Streaks.of(_epoch(transaction), kept))
     else:
         transaction.delete(STREAKS, key)

@@ -151,13 +151,14 @@ def _separate_pin(transaction: Transaction, command: WithPin, generated: Lettere
     if any(len(split.code) > CHARACTERS for split in command.splits):
         raise Refused(Code.INVALID_ARGUMENT, "splits")
     codes = {split.length: split.code if split.right and pin is not None else "" for split in command.splits}
+    is_possible = any(split.right is not None for split in command.splits)
     if LETTERED in codes:
         return TypedPasscode(
-            {}, canonical(codes[LETTERED]), pin, pin is None, generated.whole, generated.has_issued_code
+            {}, canonical(codes[LETTERED]), pin, pin is None, generated.whole, generated.has_issued_code, is_possible
         )
     if not code_lengths(transaction, command.user_id, command.token_id) <= codes.keys():
         raise Refused(Code.STALE, "token_id")
-    return TypedPasscode(codes, None, pin, pin is None, generated.whole)
+    return TypedPasscode(codes, None, pin, pin is None, generated.whole, is_possible=is_possible)
 
 
 def write(transaction: Transaction, user_id: str, hashed: PinHash, context: Context, *, must_change: bool) -> None:

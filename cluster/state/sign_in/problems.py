@@ -9,6 +9,8 @@ from collections.abc import Callable, Iterator
 from enum import IntEnum
 from typing import Final, NamedTuple
 
+from msgspec import structs
+
 from cluster.state.apply import State
 from cluster.state.break_in import exposure
 from cluster.state.break_in.records import Kind as Work
@@ -25,6 +27,7 @@ from cluster.state.sessions import links, sessions
 from cluster.state.sessions.records import LINKS
 from cluster.state.settings.records import Rules
 from cluster.state.sign_in import attempts, long_locks, one_time_codes, refusals, working_factors
+from cluster.state.sign_in.attempts import refused_methods
 from cluster.state.sign_in.authentication import is_due
 from cluster.state.sign_in.records import (
     ATTEMPTS,
@@ -216,7 +219,7 @@ def explain(
     of_methods = tuple(_of_methods(case, works))
     if not works and not _has_passkey(case):
         of_methods = tuple(map(_as_cause, of_methods))
-    locked = long_locks.refused_methods(state, key, now_ms)
+    locked = refused_methods(state, key, now_ms)
     works = tuple(each for each in works if PROOF_OF[each] not in locked)
     long = _find_long_locks(case, is_total=not works and not _has_passkey(case))
     tried_ms, refused = case.tries[0].at_ms if case.tries else 0, tuple(_of_refusals(case))
@@ -282,7 +285,7 @@ def _find_long_locks(case: _Case, *, is_total: bool) -> Iterator[Problem]:
     streaks = long_locks.streaks_of(case.state, case.key)
     wrong = next((each for each in case.failed if each.reason in {*_GUESSES, Reason.LOCKED}), None)
     lock = Problem(Kind.LONG_LOCK, (Remedy.UNLOCK,), wrong.at_ms if wrong else 0, at=wrong)
-    if long_locks.refused_methods(case.state, case.key, case.now_ms):
+    if refused_methods(case.state, case.key, case.now_ms):
         own = streaks.pop(MAIN_FAILURES.name)
         yield lock._replace(until_ms=own.locked_until_ms, times=len(own.guesses), total=is_total)
     other = max(streaks.values(), key=lambda each: each.locked_until_ms, default=None)
@@ -510,14 +513,27 @@ def _recent(case: _Case) -> Iterator[Problem]:
     ahead = tuple(_of_clocks_ahead(case))
     yield from ahead
     is_explained = ahead and case.failed[0].reason in {Reason.WRONG, Reason.TOO_OLD}
-    if case.failed and not is_explained and not attempts.locked_until_ms(case.state, case.key, case.now_ms):
-        yield from _of_latest(case, case.failed)
+    if case.failed and not is_explained:
+        if not attempts.locked_until_ms(case.state, case.key, case.now_ms):
+            yield from _of_latest(case, case.failed)
+        yield from _of_long_lock(case)
     reported = [each for each in case.tries if each.note == REPORTED]
     if reported:
         remedies = (Remedy.CHANGE_DIRECTORY, Remedy.BLOCK)
         yield Problem(Kind.REPORTED, remedies, reported[0].at_ms, times=len(reported), at=reported[0])
     if case.tries and (ended := _ended_client(case, case.tries[0].client)):
         yield ended
+
+
+def _of_long_lock(case: _Case) -> Iterator[Problem]:
+    """Yield a token that may have caused a long lock by being out of sync. Unlocking alone would not help its user."""
+    streaks = long_locks.streaks_of(case.state, case.key)
+    streaks.pop(SECOND_PROOF_FAILURES.name, None)
+    if any(each.is_locked(case.now_ms) and not each.guesses[-1].is_pin for each in streaks.values()):
+        wrong = tuple(each for each in case.failed if each.reason in _GUESSES)
+        if len(wrong) <= 1:  # the attempts during the lock have displaced the others
+            wrong = tuple(structs.replace(each, reason=Reason.WRONG) for each in case.failed)
+        yield from (each for each in _of_latest(case, wrong) if Remedy.RESYNC_TOKEN in each.remedies)
 
 
 def _of_clocks_ahead(case: _Case) -> Iterator[Problem]:

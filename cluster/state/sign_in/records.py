@@ -1,7 +1,8 @@
 """The records and tables of sign-ins. The rules in `core.records` apply."""
 
 import re
-from typing import Final
+from collections.abc import Iterable
+from typing import Final, cast
 
 from cluster.state.core.records import Record
 from cluster.state.core.store import DISCARDED, ERASED, ERASED_IF_LOST, KEPT, RESTORED, Table
@@ -29,6 +30,8 @@ class Failures(Record, frozen=True):
     failures_ms: tuple[int, ...]
     locked_until_ms: int
     passcodes: tuple[bytes, ...] = ()  # since command version 6
+    after_password: int = 0  # these two since command version 13
+    spares_passwords: bool | None = None
 
 
 class Streaks(Record, frozen=True):
@@ -36,6 +39,11 @@ class Streaks(Record, frozen=True):
 
     epoch: int
     by_lockout: tuple[tuple[str, Streak], ...]
+
+    @classmethod
+    def of(cls, epoch: int, streaks: Iterable[tuple[str, Streak]]) -> "Streaks":
+        """A streak's last field is left out while it has its default, as before command version 13."""
+        return cls(epoch, tuple((name, it if it.spares_passwords else cast("Streak", it[:-1])) for name, it in streaks))
 
 
 class Attempt(Record, frozen=True):
@@ -136,11 +144,10 @@ def _terms_of_streaks(_key: bytes, packed: bytes) -> list[bytes]:
     return [WAS_LOCKED] if any(each.locked_until_ms for _, each in STREAKS.decode(packed).by_lockout) else []
 
 
-MAIN_FAILURES: Final = Table("failures", Failures, later_fields=1, of_user=RESTORED, revoked=KEPT)
-# For VerifyApart.
-FAILURES_WITHOUT_PASSWORD: Final = Table("failures_apart", Failures, later_fields=1, of_user=RESTORED, revoked=KEPT)
-# See `second_proof`.
-SECOND_PROOF_FAILURES: Final = Table("failed_confirmations", Failures, of_user=RESTORED, revoked=KEPT)
+# The three lockouts of docs/lockouts.md.
+MAIN_FAILURES: Final = Table("failures", Failures, later_fields=3, of_user=RESTORED, revoked=KEPT)
+FAILURES_WITHOUT_PASSWORD: Final = Table("failures_apart", Failures, later_fields=3, of_user=RESTORED, revoked=KEPT)
+SECOND_PROOF_FAILURES: Final = Table("failed_confirmations", Failures, later_fields=2, of_user=RESTORED, revoked=KEPT)
 WAS_LOCKED: Final = b"locked"
 # See `long_locks`.
 STREAKS: Final[Table[Streaks]] = Table(

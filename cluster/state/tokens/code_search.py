@@ -11,7 +11,7 @@ from factors.otp import DIGITS, Outcome, Verdict, code_at, is_one_of, resynchron
 from factors.secret import SECRET_BYTES_MAX, SECRET_BYTES_MIN
 
 CLOSED_SEARCHED_MAX: Final = 100  # counters that a restore closed, from the first one on
-HIDDEN_KEPT: Final = 8  # positions in `Token.hidden`
+HIDDEN_KEPT: Final = 8  # past positions in `Token.hidden`
 
 
 def out_of_range(token: Token | AddToken, secret: bytes, counter_max: int = COUNTER_MAX) -> str | None:
@@ -36,6 +36,11 @@ def search(token: Token, code: str, now_ms: int, rules: Rules) -> Outcome:
         return Outcome(Verdict.WRONG, 0)
     if token.type is TokenType.HOTP:
         return search_hotp(token.otp, code, token.counter, rules.hotp_window)
+    found = _search_steps(token, code, now_ms, rules)
+    return Outcome(Verdict.REPLAYED, -1) if found.position in token.hidden else found
+
+
+def _search_steps(token: Token, code: str, now_ms: int, rules: Rules) -> Outcome:
     now = step_at(now_ms, token.period_s)
     found = search_totp(token.otp, code, now + token.drift_steps, token.last_step, rules.totp_window)
     if not token.drift_steps or found.verdict in (Verdict.ACCEPTED, Verdict.REPLAYED):
@@ -94,7 +99,8 @@ def used(token: Token, position: int, now_ms: int) -> Token:
 
 def used_hidden(token: Token, position: int, now_ms: int) -> Token:
     """Return the token after it accepted a code hashed by MS-CHAPv2. The position is also recorded in `hidden`."""
-    return replace(used(token, position, now_ms), hidden=(*token.hidden, position)[-HIDDEN_KEPT:])
+    earlier, later = (it for it in token.hidden if it <= position), (it for it in token.hidden if it > position)
+    return replace(used(token, position, now_ms), hidden=(*(*earlier, position)[-HIDDEN_KEPT:], *later))
 
 
 def resynchronised(token: Token, pair: tuple[str, str], now_ms: int, rules: Rules) -> Token | None:

@@ -11,6 +11,7 @@ from cluster.state.break_in import exposure
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.store import Transaction
+from cluster.state.tokens import used_codes
 from cluster.state.tokens.records import DELETED_TOKENS, Token, TokenStatus
 
 REMEMBERED_MAX: Final = 1_000_000  # later deletions are not remembered
@@ -29,6 +30,7 @@ def remember(transaction: Transaction, token: Token, context: Context) -> None:
         break_in = exposure.open_break_in(transaction)
         record = True if break_in is None or exposure.is_old(break_in, token.created_ms) else break_in.stamp
         transaction.write(DELETED_TOKENS, key_of(token.secret), record)
+        used_codes.note(transaction, token, context)
 
 
 def was_deleted(reads: Reads, secret: bytes) -> bool:

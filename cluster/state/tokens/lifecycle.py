@@ -15,7 +15,7 @@ from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in import attempts, long_locks
 from cluster.state.sign_in.failures import count_failure
 from cluster.state.sign_in.records import SECOND_PROOF_FAILURES
-from cluster.state.tokens import code_search, deleted_tokens, device_trust
+from cluster.state.tokens import code_search, deleted_tokens, device_trust, used_codes
 from cluster.state.tokens.commands import (
     TOKEN_ID_RANDOM_BYTES,
     AddToken,
@@ -89,7 +89,7 @@ def new_token(transaction: Transaction, command: AddToken, context: Context) -> 
         last_step=used.last_step if used else STEP_NONE,
         drift_steps=used.drift_steps if used else 0,
     )
-    return token_id, token
+    return token_id, used_codes.continued(transaction, token, context.now_ms)
 
 
 def give(
@@ -160,6 +160,8 @@ def resync_token(transaction: Transaction, command: ResyncToken, context: Contex
         return _reject_guess(transaction, token, "first_code", context)
     _accept_guess(transaction, token, context)
     transaction.write(TOKENS, command.token_id.encode(), found)
+    last = used_codes.last_position(found)
+    used_codes.note(transaction, token, context, accepted=(last - 1, last))
     return context.done("token_resynchronised", token.user_id, command.token_id)
 
 
@@ -205,7 +207,9 @@ def delete_token(transaction: Transaction, command: DeleteToken, context: Contex
     token = existing_token(transaction, command.token_id)
     deleted_tokens.remember(transaction, token, context)
     remove_token(transaction, command.token_id, token)
-    return context.done("token_deleted", token.user_id, command.token_id)
+    result = context.done("token_deleted", token.user_id, command.token_id)
+    alert = () if token.status is TokenStatus.PENDING else deleted_users.count_token(transaction, context)
+    return replace(result, events=(*result.events, *alert))
 
 
 def remove_token(transaction: Transaction, token_id: str, token: Token) -> None:

@@ -36,6 +36,7 @@ def report_lost(transaction: Transaction, command: ReportLost, context: Context)
             deleted_tokens.remember(transaction, token, context)
             lifecycle.remove_token(transaction, token_id, token)
             events.append(context.event("token_deleted", command.user_id, token_id))
+    events += deleted_users.count_token(transaction, context)
     deleted_users.follow_lost_phone(transaction, command.user_id)
     details = transaction.read(USER_DETAILS, key) or NOBODY
     # The numbers that still count after a directory's change are barred too.

@@ -72,7 +72,8 @@ class Token(Record, frozen=True):
     # These two apply to a passkey, whose `secret` is its id and public key.
     domain: str = ""
     synced: bool = False  # the user's other devices have it, too
-    hidden: tuple[int, ...] = ()  # of a token with codes: its last positions used by MS-CHAPv2, oldest first
+    # Used positions, oldest first: the last ones of MS-CHAPv2, and steps of the future from `used_codes`.
+    hidden: tuple[int, ...] = ()
     added_by: AddedBy = AddedBy.UNKNOWN
     approved: bool = False  # by an operator's certificate, for the console and for access rules
     # A passkey that was added with weaker proofs while a rule limited its user to passkeys. Such rules refuse it.
@@ -89,10 +90,18 @@ class Token(Record, frozen=True):
         return Otp(self.secret, self.algorithm, self.digits)
 
 
+class UsedCodes(Record, frozen=True):
+    """See `used_codes`."""
+
+    positions: tuple[int, ...] = ()  # the last accepted counter or time step, and accepted steps of the future
+    imported: int = STEP_NONE  # the last used counter according to an import, which may be wrong
+
+
 TOKENS: Final = Table("tokens", Token, later_fields=13)  # by token id
 SERIAL_NUMBERS: Final = Table("serial_numbers", str, in_order=True)  # token ids, by `names.serial_key`
 # By a hash of the secret: see `deleted_tokens`.
 DELETED_TOKENS: Final[Table[bool | int]] = Table("deleted_tokens", cast("type[bool | int]", bool | int))
+USED_CODES: Final = Table("used_codes", UsedCodes)  # by a hash of the secret and the period
 PASSKEYS: Final = Table("passkeys", bool)  # the token ids of all passkeys
 # See `provenance.listed`.
 ADDED_WITH: Final = Table("added_with", tuple[tuple[str, Proofs], ...], of_user=RESTORED, revoked=KEPT)

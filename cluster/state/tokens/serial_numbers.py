@@ -8,33 +8,41 @@ from hmac import compare_digest
 
 from msgspec.structs import replace
 
+from cluster.state.core import features
 from cluster.state.core.context import Context
 from cluster.state.core.names import SERIAL_NUMBER, serial_key
 from cluster.state.core.records import Role
-from cluster.state.core.results import Code, Refused, Result
+from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in import one_time_codes
+from cluster.state.tokens import used_codes
 from cluster.state.tokens.commands import AddNumberedToken, AssignToken, ImportToken, PutToken, UnassignToken
 from cluster.state.tokens.lifecycle import check_last_use, give, new_token, take
-from cluster.state.tokens.records import NUMBERED_TOKENS_MAX, SERIAL_NUMBERS, TOKENS, Token, TokenType
+from cluster.state.tokens.records import COUNTER_MAX, NUMBERED_TOKENS_MAX, SERIAL_NUMBERS, TOKENS, Token, TokenType
 from cluster.state.users import deleted_users
 from cluster.state.users.records import USERS
 
 
 @handles(PutToken, ImportToken, AddNumberedToken)
 def put_token(transaction: Transaction, command: PutToken, context: Context) -> Result:
-    """Add a token, or its missing serial number or user. The result has an event only if something changed."""
+    """Add a token, or its missing serial number, user or progress. The result has events only for changes."""
     if command.type is TokenType.TOTP:
         check_last_use(command, context)
     if not (SERIAL_NUMBER.fullmatch(command.serial) if command.serial else command.user_id):
         raise Refused(Code.INVALID_ARGUMENT, "serial")
     stored = _stored(transaction, command)
     token_id, token = stored or new_token(transaction, command, context)
+    advanced: tuple[Event, ...] = ()
+    if stored and _is_ahead(command, token) and context.command_version >= features.ADVANCED_COUNTERS:
+        used_codes.note(transaction, token, context, imported=command.counter - 1)
+        token = replace(token, counter=command.counter, closed=0)
+        transaction.write(TOKENS, token_id.encode(), token)
+        advanced = (context.change("token_resynchronised", token.serial, token.user_id, token_id),)
     is_numbered = bool(token.serial) or not command.serial
     is_assigned = token.user_id == command.user_id or not command.user_id
     if stored and is_numbered and is_assigned:
-        return Result(Code.OK, value=token_id)
+        return Result(Code.OK, value=token_id, events=advanced)
     if token.user_id and not is_assigned:
         raise Refused(Code.FAILED_PRECONDITION, "token_assigned")
     if not is_numbered:
@@ -49,7 +57,16 @@ def put_token(transaction: Transaction, command: PutToken, context: Context) -> 
         give(transaction, command.user_id, token_id, token, context)
     kind = "token_added" if stored is None else "token_numbered" if is_assigned else "token_assigned"
     event = context.change(kind, command.serial, command.user_id or token.user_id, token_id)
-    return Result(Code.OK, value=token_id, events=(event,))
+    return Result(Code.OK, value=token_id, events=(event, *advanced))
+
+
+def _is_ahead(command: PutToken, token: Token) -> bool:
+    """Whether an import has the same counter-based token with a later counter."""
+    is_same = command.type is token.type is TokenType.HOTP and (command.algorithm, command.digits) == (
+        token.algorithm,
+        token.digits,
+    )
+    return is_same and token.counter < command.counter <= COUNTER_MAX and not isinstance(command, AddNumberedToken)
 
 
 def _stored(transaction: Transaction, command: PutToken) -> tuple[str, Token] | None:

@@ -143,12 +143,23 @@ def count(transaction: Transaction, context: Context) -> tuple[Event, ...]:
     """Count a deletion that no synchronization has made. Returns the event for an alert, at most once an hour."""
     if context.command_version < features.COUNTED_DELETIONS:
         return ()
-    before, now_ms = transaction.read(DELETIONS, SINGLE) or Deletions(), context.now_ms
+    return _count(transaction, SINGLE, "many_users_deleted", context)
+
+
+def count_token(transaction: Transaction, context: Context) -> tuple[Event, ...]:
+    """As `count`, for a token that staff have deleted, or a reported loss."""
+    if context.command_version < features.COUNTED_TOKEN_DELETIONS:
+        return ()
+    return _count(transaction, b"tokens", "many_tokens_deleted", context)
+
+
+def _count(transaction: Transaction, key: bytes, kind: str, context: Context) -> tuple[Event, ...]:
+    before, now_ms = transaction.read(DELETIONS, key) or Deletions(), context.now_ms
     recent = (*(each for each in before.times_ms if 0 <= now_ms - each < HOUR_MS), now_ms)
     is_due = len(recent) > QUIET_DELETIONS_MAX and not 0 <= now_ms - before.alerted_ms < HOUR_MS
     alerted_ms = now_ms if is_due else before.alerted_ms
-    transaction.write(DELETIONS, SINGLE, Deletions(recent[-QUIET_DELETIONS_MAX:], alerted_ms))
-    return (context.change("many_users_deleted", f"more than {QUIET_DELETIONS_MAX} in an hour"),) if is_due else ()
+    transaction.write(DELETIONS, key, Deletions(recent[-QUIET_DELETIONS_MAX:], alerted_ms))
+    return (context.change(kind, f"more than {QUIET_DELETIONS_MAX} in an hour"),) if is_due else ()
 
 
 def forget(store: Store, now_ms: int, kept_days: int) -> None:

@@ -308,7 +308,7 @@ FORMER_USERS: Final = Table("former_users", FormerUser, terms=_short_name)  # by
 FORMER_ACCOUNTS: Final = Table("former_accounts", FormerAccount, later_fields=4, terms=_name_of_former)
 FORMER_TIES: Final = Table("former_ties", FormerTies, of_user=RESTORED, revoked=KEPT)
 DELETED_USERS: Final = Table("deleted_users", DeletedUser, in_order=True, terms=_terms_of_deleted)
-DELETIONS: Final = Table("deletions", Deletions)  # at most one record
+DELETIONS: Final = Table("deletions", Deletions)  # one record for users, and one for tokens
 FORMER_NAMES: Final = Table("former_names", tuple[str, ...], of_user=RESTORED, revoked=KEPT, terms=_former_short_names)
 PERMANENT_IDS: Final = Table(
     "permanent_ids", bytes, of_user=RESTORED, revoked=KEPT

@@ -24,7 +24,8 @@ from watchword.token_calls import TOKENS_MAX, DeletedToken, StoredToken
 from watchword.v1.administration_pb2 import TOKEN_STATE_ACTIVE, TOKEN_TYPE_HOTP, AddTokenRequest, Token
 
 RUN_BYTES: Final = 12
-ADDED, ASSIGNED, THERE = "added", "assigned", "there already"  # values of "change" in the JSON output
+# The values of "change" in the JSON output.
+ADDED, ASSIGNED, ADVANCED, THERE = "added", "assigned", "counter advanced", "there already"
 RESTORES: Final = worded(
     "these tokens were deleted from the cluster, and this import adds them again; check that none is lost"
 )
@@ -125,7 +126,8 @@ class TokenImport:
                 self._report(Problem(token.line, worded("its user would have more than %(most)s tokens", most=most)))
                 continue
             is_free = token.user and stored.settings and not stored.settings.user_id
-            change = ASSIGNED if is_free else THERE if stored.token_id else ADDED
+            is_ahead = token.type == TOKEN_TYPE_HOTP and stored.settings and token.counter > stored.settings.counter
+            change = ASSIGNED if is_free else ADVANCED if is_ahead else THERE if stored.token_id else ADDED
             if isinstance(stored, DeletedToken):
                 self.plan.warn(token.line, RESTORES)
             kind = "added again after deletion" if isinstance(stored, DeletedToken) else change
@@ -241,7 +243,7 @@ def _other_settings(other: str) -> str:
 
 
 def _differences(token: FoundToken, stored: Token) -> Iterator[str]:
-    """Yield the stored settings with which the cluster would reject the token's codes. Its counter may be ahead."""
+    """Yield the stored settings with which the cluster would reject the token's codes."""
     if token.type != stored.type:
         yield worded(
             "type %(stored)s instead of %(given)s",
@@ -259,8 +261,6 @@ def _differences(token: FoundToken, stored: Token) -> Iterator[str]:
             stored=_name_of(stored.algorithm, ALGORITHMS),
             given=_name_of(token.algorithm, ALGORITHMS),
         )
-    if token.counter > stored.counter:
-        yield worded("counter %(stored)s instead of %(given)s", stored=stored.counter, given=token.counter)
 
 
 def _name_of(number: int, names: Mapping[str, int]) -> str:
