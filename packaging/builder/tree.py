@@ -122,6 +122,7 @@ def add_documents(folder: Path, source: Path) -> None:
     run(*mkdocs, f"--site-dir={folder / 'manual'}", cwd=CHECKOUT, NO_MKDOCS_2_WARNING="1")
     shutil.copytree(source / "docs", folder / "docs")  # the files that error messages name
     shutil.copytree(source / "proto", folder / "proto")
+    shutil.copytree(source / "clients", folder / "clients")  # the examples for Go and Node need them
     write(folder / "changelog.gz", (source / "CHANGELOG.md").read_text())
 
 
