@@ -166,7 +166,8 @@ def test_the_package_for_arm64_signs_a_user_in(lab: Lab) -> None:
     package = packages.build("deb", "--fast", "--arch=arm64")
     for each in (package, packages.voice(package)):
         shutil.copy(each, lab.share)
-    machine.run("dpkg --install --force-depends /share/watchword*_arm64.deb", seconds=1200)
+    # The packages are not configured, since the emulator would compile all of their byte code.
+    machine.run("dpkg --unpack /share/watchword*_arm64.deb; systemd-sysusers; systemd-tmpfiles --create watchword.conf")
     assert machine.run(f"{PYTHON} -c 'import baresip, platform; print(platform.machine())'") == "aarch64\n"
     serve = "watchword serve --config /var/lib/watchword/node/watchword.toml"
     machine.run(f"{INIT}; systemd-run --uid watchword -p LoadCredential=watchword.kek:/etc/watchword/kek.key {serve}")
