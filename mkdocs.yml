@@ -129,6 +129,7 @@ nav:
           - keys-and-certificates.md
           - locations.md
           - containers.md
+          - kubernetes.md
           - by-hand.md
       - Migrate:
           - moving/azure-mfa-server.md

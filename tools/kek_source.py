@@ -5,13 +5,16 @@ key-encryption key file, a private recovery key (`watchword key recovery-pair`),
 key-encryption key (`credential:NAME`).
 """
 
+import filecmp
 import os
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from agent.machine.host import this_host
 from tools.prompt import read_secret
 from tools.session import Session
 from watchword.errors import InvalidArgument, ProfileError
@@ -46,7 +49,7 @@ def required_keys(session: Session, given: Sequence[Path] | None) -> "OpeningKey
     Raises:
         InvalidArgument: there is no source, or it cannot be used.
     """
-    keys = found_keys(session, given)
+    keys = found_keys(session, sources(given, os.environ, session) or container_keys())
     if keys is None:
         raise InvalidArgument(
             "no key was given to open the file with",
@@ -64,10 +67,19 @@ def found_keys(session: Session, given: Sequence[Path] | None) -> "OpeningKeys |
     return OpeningKeys(tuple(_load(path) for path in paths)) if paths else None
 
 
+def container_keys() -> list[Path]:
+    """The container's private copies of its keys. The files that the platform mounts are readable by a group."""
+    layout = this_host().container
+    return [each for each in (layout.kek, layout.next_kek) if os.path.exists(each)] if layout else []
+
+
 def sources(given: Sequence[Path] | None, environment: Mapping[str, str], session: Session) -> list[Path]:
     if given:
         return list(given)
     if named := environment.get(KEK_VARIABLE):
+        with suppress(OSError):
+            if (own := container_keys()) and filecmp.cmp(named, own[0], shallow=False):
+                return own
         return [Path(named)]
     try:
         kek_file = session.profile().kek_file

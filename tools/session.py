@@ -163,6 +163,9 @@ class Session:
         from watchword.lookups import lookups
 
         path, host = self.named_profile() or _checked_owner(_default_profile()), this_host()
+        if host.container and path == host.profile and not os.path.exists(path):
+            advice = "the container's log says what it is waiting for"
+            raise ProfileError("there is no profile, because this container's node has not served yet", advice=advice)
         for directory in (path.parent, host.node, host.agent):
             lookups.load(directory)
         if (

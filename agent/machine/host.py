@@ -11,13 +11,16 @@ import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, ClassVar, Final
 
 from agent.machine.interrupts import interruptible
 from agent.machine.volumes import is_new_volume
 from cluster.node.progress import read_progress
 from datastore.private_files import replace_file
-from watchword.errors import FailedPrecondition, NotAllowed
+from watchword.errors import FailedPrecondition, InvalidArgument, NotAllowed
+
+if TYPE_CHECKING:
+    from agent.machine.container import Layout
 
 NODE: Final = "watchword.service"
 AGENT: Final = "watchword-agent.service"
@@ -25,6 +28,8 @@ WEB_PROXY: Final = "watchword-haproxy.service"
 DRILL: Final = "watchword-drill.service"
 DRILL_TIMER: Final = "watchword-drill.timer"
 USER: Final = "watchword"
+CONTAINER_DATA: Final = Path("/data")
+CONTAINER_RUNTIME: Final = Path("/dev/shm/watchword")  # noqa: S108 - a container has its own
 SYSTEMCTL_S: Final = 420.0  # a node may take 90 s to stop, and minutes to start
 
 
@@ -34,6 +39,11 @@ class Host:
 
     root: Path = Path("/")
     port: int = 7400
+    lock_wait_s: ClassVar[float] = 0.0
+
+    @property
+    def container(self) -> "Layout | None":
+        return None
 
     @property
     def node(self) -> Path:
@@ -131,13 +141,33 @@ class Host:
     def changing(self) -> Iterator[None]:
         """Check the installation, and keep other commands from changing it at the same time."""
         self.check_installed()
+        deadline = time.monotonic() + self.lock_wait_s
+        while True:
+            with self.trying_lock() as is_free:
+                if is_free:
+                    yield
+                    return
+            if time.monotonic() >= deadline:
+                raise FailedPrecondition(
+                    "another command is changing this machine", advice="wait until it has finished"
+                )
+            with interruptible():
+                time.sleep(0.1)
+
+    @contextlib.contextmanager
+    def trying_lock(self) -> Iterator[bool]:
         with (self.memory / "lock").open("w") as lock:
-            try:
+            is_free = False
+            with contextlib.suppress(BlockingIOError):
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:
-                advice = "wait until it has finished"
-                raise FailedPrecondition("another command is changing this machine", advice=advice) from None
-            yield
+                is_free = True
+            yield is_free
+
+    def use_scratch(self) -> None:
+        """Put this process's temporary files on a disk with room for a backup. On a machine, TMPDIR decides."""
+
+    def log_advice(self, unit: str) -> str:
+        return f"for the cause, run: journalctl -e -u {unit}"
 
     def check_free_for(self, command: str) -> None:
         """Raises FailedPrecondition if the machine has a cluster, unless `command` was interrupted while making it."""
@@ -214,7 +244,7 @@ class Host:
             raise FailedPrecondition(
                 f"`systemctl {' '.join(words)}` has failed",
                 reason="UNIT_FAILED",
-                advice=f"for the cause, run: journalctl -e -u {words[-1]}",
+                advice=self.log_advice(words[-1]),
             )
 
     def start(self, unit: str) -> None:
@@ -238,6 +268,11 @@ def _systemctl(*words: str) -> "subprocess.CompletedProcess[bytes]":
 
 
 def this_host() -> Host:
+    if os.environ.get("WATCHWORD_PEERS"):
+        from agent.machine.container import ContainerHost, layout_in
+
+        with contextlib.suppress(InvalidArgument):  # another container may have the same variables
+            return ContainerHost.of(layout_in(os.environ))
     return Host()
 
 

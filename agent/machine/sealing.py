@@ -25,8 +25,14 @@ class TpmFailed(Exception):
     """The message is systemd's, which never contains the key."""
 
 
+def source_of(host: Host) -> str:
+    return f"file:{host.container.kek}" if host.container else SOURCE
+
+
 def store(host: Host, text: bytes) -> bool:
     """Store a key that is new on this machine, and keep any other one beside it. Returns whether it is sealed."""
+    if host.container:
+        return False  # the platform has its key
     for name in (PLAIN, SEALED):
         set_aside(host.etc / name)
     with suppress(TpmFailed):

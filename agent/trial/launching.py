@@ -9,6 +9,7 @@ from typing import Final
 
 import msgspec
 
+from agent.machine.host import this_host
 from agent.plans import Plan
 from agent.processes import Launch, Launcher
 from agent.program_files import OPTIONS_FILE
@@ -53,7 +54,7 @@ class Guarded:
 
 
 def confined(plan: Plan, networks: Sequence[str]) -> Plan:
-    """The plan as a rehearsal runs it. It is pure. Raises PermissionError."""
+    """The plan as a rehearsal runs it. Raises PermissionError."""
     if plan.command not in COMMANDS or not IN_TRIAL.issuperset(plan.services):
         raise PermissionError(errno.EACCES, f"a rehearsal does not run {plan.name}")
     options = {
@@ -67,9 +68,21 @@ def confined(plan: Plan, networks: Sequence[str]) -> Plan:
     ]
     for each in directories:
         each["change_passwords"] = False
+    if this_host().container:
+        options, plan = _on_loopback(options), replace(plan, listen=tuple(map(_loopback, plan.listen)))
     limits = Limits((*LOOPBACK, *networks), tuple(_directory_servers(directories)), tuple(_upstream_servers(options)))
     files = {OPTIONS_FILE: msgspec.json.encode(options), LIMITS_FILE: msgspec.json.encode(limits)}
     return replace(plan, files=plan.files | files)
+
+
+def _on_loopback(options: Tables) -> Tables:
+    """`hosts` has the entrances of HAProxy."""
+    listening = {name: [*map(_loopback, options[name])] for name in ("listen", "http_listen") if name in options}
+    return options | listening | ({"hosts": [*map(_on_loopback, options["hosts"])]} if "http_listen" in options else {})
+
+
+def _loopback(listen: str) -> str:
+    return listen.replace("0.0.0.0:", "127.0.0.1:") if listen.startswith("0.0.0.0:") else listen
 
 
 def _directory_servers(directories: Sequence[Tables]) -> Iterator[Server]:

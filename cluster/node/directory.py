@@ -23,6 +23,7 @@ RECEIVED = f"{DATA_FILE}.received"
 RECOVERING = ".recovering"
 # Exists after the other nodes have refused this node's data as an older copy.
 OLDER_COPY = "older-copy"
+READY = "ready"  # in RECOVERING, once the new files are complete
 FENCED = "fenced"
 FREE_SPACE = "free-space.json"
 # Damaged files are renamed: this, and the time, are added to their names.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Sequence
 from typing import Final
 
@@ -160,6 +161,7 @@ class ClusterViews:
             serving=self.serving,
             events_failing=bool(consensus.observation.events.trouble),
             heard_ms_ago=0,
+            in_container=bool(os.environ.get("WATCHWORD_PEERS")),
             command_version=consensus.state.vocabulary.version,
             archive=_archive(self.archiving, self.offsite(), state, consensus.clock.monotonic() - self._started_s),
             problems=map(_problem, consensus.observation.problems.all()),

@@ -1,23 +1,62 @@
-# Three nodes with their services. docs/containers.md says how to create the secret `watchword`.
+# Generated from the Helm chart by `make chart`. Replace the image with the name in your registry.
+---
+# Source: watchword/templates/disruptionbudget.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: watchword
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: "watchword"}
+
+---
+# Source: watchword/templates/backups.yaml
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: watchword-backups
+  annotations: {helm.sh/resource-policy: keep}
+spec:
+  accessModes: [ReadWriteMany] # with Azure Files, mount with dir_mode=0750,file_mode=0640,uid=10001
+  resources:
+    requests: {storage: 20Gi}
+
+---
+# Source: watchword/templates/services.yaml
 apiVersion: v1
 kind: Service
-metadata: {name: watchword}
+metadata:
+  name: watchword
 spec:
   clusterIP: None
   publishNotReadyAddresses: true # the containers must find each other before any of them is ready
-  selector: {app.kubernetes.io/name: watchword}
+  selector: {app.kubernetes.io/name: "watchword"}
   ports:
     - {name: clients, port: 7400}
     - {name: nodes, port: 7401}
     - {name: containers, port: 7404}
 ---
+# Source: watchword/templates/services.yaml
+# For your own front ends. Don't put an Ingress before it that ends TLS; see docs/load-balancer.md.
 apiVersion: v1
 kind: Service
-metadata: {name: watchword-sign-in}
+metadata:
+  name: watchword-grpc
+spec:
+  selector: {app.kubernetes.io/name: "watchword"}
+  ports:
+    - {name: tls-grpc, port: 7400}
+---
+# Source: watchword/templates/services.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: watchword-sign-in
 spec:
   type: LoadBalancer
   externalTrafficPolicy: Local # RADIUS identifies a gateway by its source address
-  selector: {app.kubernetes.io/name: watchword}
+  selector: {app.kubernetes.io/name: "watchword"}
   ports:
     - {name: radius, port: 1812, protocol: UDP}
     - {name: accounting, port: 1813, protocol: UDP}
@@ -25,47 +64,23 @@ spec:
     - {name: ldap, port: 389}
     - {name: https, port: 443}
     - {name: http, port: 80} # for ACME
+
 ---
-# Your own front ends call gRPC at watchword-grpc.NAMESPACE.svc:7400, which leads to a ready node. List that name in
-# nodes.certificate_names of the site file. For front ends outside Kubernetes, add `type: LoadBalancer`, and list its
-# address too. Don't use an Ingress that ends TLS. See docs/load-balancer.md.
-apiVersion: v1
-kind: Service
-metadata: {name: watchword-grpc}
-spec:
-  selector: {app.kubernetes.io/name: watchword}
-  ports:
-    - {name: tls-grpc, port: 7400}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {name: watchword}
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {app.kubernetes.io/name: watchword}
----
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata: {name: watchword-backups}
-spec:
-  accessModes: [ReadWriteMany] # with Azure Files, mount with dir_mode=0700,file_mode=0600,uid=10001
-  resources:
-    requests: {storage: 20Gi}
----
+# Source: watchword/templates/statefulset.yaml
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: watchword}
+metadata:
+  name: watchword
 spec:
   serviceName: watchword
   replicas: 3
-  podManagementPolicy: Parallel # no pod gets ready before all three answer
+  podManagementPolicy: Parallel # no pod gets ready before all of them answer
   minReadySeconds: 15 # during an update, gives a pod's services time to start before the next pod stops
   selector:
-    matchLabels: {app.kubernetes.io/name: watchword}
+    matchLabels: {app.kubernetes.io/name: "watchword"}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: watchword}
+      labels: {app.kubernetes.io/name: "watchword"}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # they would add variables that begin with WATCHWORD_
@@ -77,7 +92,7 @@ spec:
               podAffinityTerm:
                 topologyKey: kubernetes.io/hostname
                 labelSelector:
-                  matchLabels: {app.kubernetes.io/name: watchword}
+                  matchLabels: {app.kubernetes.io/name: "watchword"}
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -89,15 +104,22 @@ spec:
           - {name: net.ipv4.ip_unprivileged_port_start, value: "0"}
       containers:
         - name: watchword
-          image: watchword:latest # replace it with the name in your registry
+          image: "watchword:latest"
           env:
             - name: WATCHWORD_PEERS
               value: watchword-0.watchword,watchword-1.watchword,watchword-2.watchword
             - {name: WATCHWORD_BACKUPS, value: /backups}
+            - {name: WATCHWORD_CREATE_CLUSTER, value: "true"}
+            - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - name: WATCHWORD_CERTIFICATE_NAMES
+              value: watchword-grpc,watchword-grpc.$(NAMESPACE),watchword-grpc.$(NAMESPACE).svc,watchword-grpc.$(NAMESPACE).svc.cluster.local
+            - {name: TZ, value: "UTC"}
           ports:
             - {name: metrics, containerPort: 7402}
           resources:
-            requests: {cpu: 250m, memory: 1Gi}
+            requests:
+              cpu: 250m
+              memory: 1Gi
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
@@ -119,9 +141,9 @@ spec:
             - {name: secrets, mountPath: /run/secrets/watchword, readOnly: true}
       volumes:
         - name: backups
-          persistentVolumeClaim: {claimName: watchword-backups}
+          persistentVolumeClaim: {claimName: "watchword-backups"}
         - name: secrets
-          secret: {secretName: watchword, defaultMode: 0440}
+          secret: {secretName: "watchword", defaultMode: 0440}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

@@ -7,6 +7,7 @@ import subprocess
 import tempfile
 from collections.abc import Iterator
 from contextlib import suppress
+from datetime import UTC, datetime
 from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
@@ -15,7 +16,9 @@ import psutil
 import pytest
 
 from datastore.keys import key_text, new_kek
-from tests.support.end_to_end.running import COMMAND, WAIT_S, Process, free_ports, wait_for
+from tests.support.end_to_end.running import COMMAND, Process, free_ports, wait_for
+
+pytestmark = pytest.mark.timeout(1200)
 
 
 class Containers:
@@ -24,27 +27,66 @@ class Containers:
     def __init__(self, directory: Path, memory: Path) -> None:
         self.directory, self.memory, self.port, self.count = directory, memory, free_ports(), 3
         self.processes: dict[int, Process] = {}
-        for name, text in (("kek", key_text(new_kek(os.urandom))), ("secret", os.urandom(32).hex())):
-            (directory / name).write_text(text)
-            (directory / name).chmod(0o440)
-        (directory / "backups").mkdir()
+        self.variables: dict[str, str] = {}
+        self.store("secret", os.urandom(32).hex())
+        self.new_key()
+        self.folder = directory / "backups/watchword"
+        self.folder.parent.mkdir()
+
+    def store(self, name: str, text: str) -> None:
+        (self.directory / name).unlink(missing_ok=True)
+        (self.directory / name).write_text(text)
+        (self.directory / name).chmod(0o440)
+
+    def new_key(self) -> None:
+        self.store("kek", key_text(new_kek(os.urandom)))
 
     def start(self, number: int) -> Process:
         volume = self.directory / f"volume-{number}"
         (volume / "lost+found").mkdir(parents=True, exist_ok=True)
         for path in (volume, *volume.rglob("*")):
             path.chmod(0o2770 if path.is_dir() else 0o660)
-        environment = {
+        self.processes[number] = Process("container", environment=self.environment(number))
+        return self.processes[number]
+
+    def environment(self, number: int) -> dict[str, str]:
+        return {
+            "TMPDIR": "/dev/shm",
+            "WATCHWORD_PROFILE": str(self.memory / f"{number}/operator/client.toml"),
             "WATCHWORD_PEERS": ",".join(f"127.0.0.{each}:{self.port}" for each in range(1, self.count + 1)),
             "WATCHWORD_HOST": f"127.0.0.{number}",
             "WATCHWORD_KEK_FILE": str(self.directory / "kek"),
             "WATCHWORD_SECRET_FILE": str(self.directory / "secret"),
-            "WATCHWORD_DATA": str(volume),
+            "WATCHWORD_DATA": str(self.directory / f"volume-{number}"),
             "WATCHWORD_BACKUPS": str(self.directory / "backups"),
             "WATCHWORD_RUNTIME": str(self.memory / str(number)),
-        }
-        self.processes[number] = Process("container", environment=environment)
-        return self.processes[number]
+        } | self.variables
+
+    def restart(self, number: int) -> Process:
+        self.stop(number)
+        shutil.rmtree(self.memory / str(number))
+        return self.start(number)
+
+    def inside(self, number: int, *arguments: object, stdin: str = "") -> dict[str, Any]:
+        """As `kubectl exec`. Returns the answer, or the error."""
+        command, environment = [*COMMAND, *map(str, arguments), "--json"], os.environ | self.environment(number)
+        done = subprocess.run(command, env=environment, input=stdin, capture_output=True, text=True, check=False)
+        print(arguments, done.stdout[:600], done.stderr)  # noqa: T201 - pytest shows it after a failure
+        return json.loads(done.stdout or done.stderr.splitlines()[-1])
+
+    def start_with_backups(self, count: int) -> None:
+        self.count = count
+        for number in range(1, count + 1):
+            self.start(number)
+        self.until_whole()
+        self.inside(1, "user", "add", "alice")
+        wait_for(lambda: any(self.folder.glob("*.backup")), "the first backup")
+
+    def leave(self, number: int = 1) -> None:
+        assert self.inside(number, "leave", "--force", "--yes")["kept"]
+
+    def problems(self) -> set[str]:
+        return {each["name"] for each in self.run(1, "status", "--check")["problems"]}
 
     def stop(self, number: int) -> None:
         assert self.processes[number].end() == 0, self.processes[number].output
@@ -73,14 +115,15 @@ class Containers:
     def run(self, number: int, *arguments: str) -> dict[str, Any]:
         profile = self.memory / f"{number}/operator/client.toml"
         wait_for(profile.exists, f"the profile of container {number}")
-        command = [*COMMAND, *arguments, "--json", "--profile", str(profile)]
-        return json.loads(subprocess.run(command, capture_output=True, timeout=WAIT_S, check=False).stdout or "{}")
+        return self.inside(number, *arguments)
 
     def until_whole(self) -> dict[str, str]:
         """Returns the member ids."""
 
         def voters() -> dict[str, str]:
-            return {each["id"]: each["member_id"] for each in self.run(1, "node", "list")["nodes"] if each["voter"]}
+            return {
+                each["id"]: each["member_id"] for each in self.run(1, "node", "list").get("nodes", ()) if each["voter"]
+            }
 
         wait_for(lambda: all(self.probe(each, "/readyz") == 200 for each in self.processes), "all to be ready")
         wait_for(lambda: len(voters()) == self.count, "all to vote")
@@ -137,3 +180,83 @@ def test_the_first_container_rejoins_after_the_loss_of_its_volume(containers: Co
     assert "cluster_created" not in containers.processes[1].output
     assert "alice" in str(containers.run(1, "user", "list"))
     wait_for(lambda: sum(each["online"] for each in containers.run(1, "machine", "list")["machines"]) == 3, "agents")
+
+
+def test_a_container_makes_backups_drills_at_night_and_restores_without_an_option(containers: Containers) -> None:
+    containers.start_with_backups(1)
+    home = containers.directory / "volume-1/watchword"
+    os.utime(home / "agent/last-drill", (0, 0))
+    containers.processes[1].says("drill_ended")
+    assert '"ok": true, "recovery_point' in containers.processes[1].output
+    containers.leave()
+    containers.processes[1].says("has left its cluster")
+    assert (containers.probe(1, "/healthz"), containers.probe(1, "/readyz")) == (200, 503)
+    refused = containers.inside(1, "restore", containers.folder, "--dir", home / "node", "--address", "other:7400")
+    assert (f"must be 127.0.0.1:{containers.port}" in refused["message"], (home / "node").exists()) == (True, False)
+
+    report = containers.inside(1, "restore", containers.folder)
+
+    assert (report["users"], report["services"], report["warnings"]) == (1, ["backups"], [])
+    assert containers.probe(1, "/readyz") == 200
+
+
+@pytest.mark.long
+def test_the_last_volume_fails_over_and_unlisted_members_are_named(containers: Containers) -> None:
+    containers.start_with_backups(2)
+    containers.destroy(2)
+    containers.count, containers.variables = 1, {"WATCHWORD_CREATE_CLUSTER": "false"}
+    containers.restart(1).says("members_not_listed")
+    containers.count = 2
+    containers.restart(1)
+    containers.start(2).says("does not serve")
+    assert containers.inside(1, "failover", "--yes")["users"] == 1
+    containers.until_whole()
+
+
+@pytest.mark.long
+def test_founding_can_be_forbidden_and_a_site_without_backups_is_warned(containers: Containers) -> None:
+    containers.count, containers.variables = 1, {"WATCHWORD_CREATE_CLUSTER": "false"}
+    containers.start(1).says("WATCHWORD_CREATE_CLUSTER is false")
+    containers.variables = {"WATCHWORD_BACKUPS": ""}
+    containers.restart(1)
+    assert "backups_off" in containers.problems()
+
+
+@pytest.mark.long
+def test_the_kit_reads_and_the_containers_key_seals(containers: Containers, tmp_path: Path) -> None:
+    containers.start_with_backups(1)
+    made, first_key = containers.inside(1, "kit", "create"), (tmp_path / "kek").read_text()
+    kit, folder = shutil.copy(made["file"], tmp_path / "kit"), containers.folder
+    containers.leave()
+    assert made["passphrase"] not in containers.processes[1].output
+    at = ("--at", datetime.now(UTC).isoformat())
+
+    def restore(*words: str) -> dict[str, Any]:
+        return containers.inside(1, "restore", folder, "--kit", kit, *at, *words, stdin=made["passphrase"])
+
+    def files() -> dict[Path, int]:
+        return {each: each.stat().st_ctime_ns for each in folder.parent.rglob("*")}
+
+    assert [restore(each)["error"] for each in ("--trial", "--after-break-in")] == ["KEY_NOT_NEW"] * 2
+    containers.new_key()
+    containers.restart(1)
+    before = files()
+    assert restore("--trial")["trial"]["ok"]
+    containers.restart(1)
+    assert "alice" in str(containers.run(1, "user", "list"))
+    assert (containers.probe(1, "/healthz"), containers.probe(1, "/readyz"), files()) == (200, 503, before)
+    assert containers.inside(1, "leave", "--yes")["kept"] == []
+
+    assert restore()["incarnation"] == 2
+    assert "kit_outdated" in containers.problems()
+    containers.leave()
+    assert restore("--after-break-in")["error"] == "KEY_NOT_NEW", "the restored site has had this key"
+    containers.store("kek", first_key)
+    containers.restart(1)
+    assert (restore()["error"], (tmp_path / "volume-1/watchword/node").exists()) == ("KEY_RETIRED", False)
+
+    containers.new_key()
+    containers.restart(1)
+    for number in (3, 4):
+        assert restore("--after-break-in")["incarnation"] == number
+        containers.leave()

@@ -5,8 +5,8 @@ import pytest
 
 from tests.install.machines import Lab
 
-# `make test-site` runs these, by naming their folder.
-collect_ignore = ["site"]
+# `make test-site` and `make test-kubernetes` run these, by naming their folders.
+collect_ignore = ["site", "kubernetes"]
 
 
 @pytest.fixture(scope="module")

@@ -5,6 +5,7 @@ Podman runs them with the options of compose.yaml, and with volumes and secrets 
 
 import json
 import os
+import shlex
 import shutil
 import subprocess
 import threading
@@ -17,9 +18,10 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.install import image
+from tests.install import image, packages
 from tests.install.bases import ROOT, call
 from tests.install.machines import Lab, wait_for
+from tests.install.terminal import from_manual
 from tests.support.debian_packages import program
 from tests.support.end_to_end.running import SECRET, code
 
@@ -68,13 +70,15 @@ class Containers:
         volume.chmod(0o2775)
         return volume
 
+    def follow(self, block: str) -> str:
+        """Types a block of the manual, with Podman in the place of Docker."""
+        podman, script = shlex.join(self.podman), from_manual("containers.md", block).replace(" -T ", " ")
+        script = script.replace("docker run", f"{podman} run --network=none {' '.join(LIMITS)}")
+        return call("env", "-C", self.folder, "sh", "-ec", script.replace("docker compose exec", f"{podman} exec -i"))
+
     def create_secrets(self) -> None:
-        script = "watchword key new /dev/shm/kek >/dev/null && cat /dev/shm/kek"
-        kek = call(*self.podman, "run", "--rm", "--network=none", *LIMITS, "--entrypoint=sh", image.NAME, "-c", script)
-        folder = self.new_volume("secrets")
-        for name, text in (("kek", kek), ("join-secret", os.urandom(32).hex())):
-            (folder / name).write_text(text)
-            (folder / name).chmod(0o440)
+        self.follow("secrets")
+        (self.folder / "secrets").chmod(0o755)  # Compose mounts each file by itself
 
     def start(self, name: str) -> None:
         service, volume = SERVICES[name], self.folder / name
@@ -159,7 +163,7 @@ class Gateway:
 def containers(lab: Lab) -> Iterator[Containers]:
     made = Containers(lab)
     try:
-        image.build(image.import_base(made.buildah), made.buildah)
+        image.build(image.import_base(made.buildah), made.buildah, packages.built(), image.CONTAINERFILE)
         made.create_secrets()
         for name in (*SERVICES, "backups"):
             made.new_volume(name)
@@ -211,6 +215,7 @@ def test_containers_survive_the_loss_of_one_volume_and_are_restored_after_the_lo
     assert containers.until_whole() == after
 
     wait_for(lambda: list((containers.folder / "backups/watchword").glob("*backup*")), "a backup")
+    assert "a user signed in" in containers.follow("commands")
     containers.kill(*SERVICES)
     for name in SERVICES:
         containers.new_volume(name)
@@ -220,4 +225,14 @@ def test_containers_survive_the_loss_of_one_volume_and_are_restored_after_the_lo
     containers.watchword(FIRST, "restore", "/backups/watchword", *node)
     containers.until_whole()
     gateway.until_answering(THIRD)
-    assert (gateway.ask(THIRD, 0), gateway.ask(THIRD, next(gateway.counters) + 20)) == ("Reject", "Accept")
+    used = next(gateway.counters) + 20
+    assert (gateway.ask(THIRD, 0), gateway.ask(THIRD, used)) == ("Reject", "Accept")
+
+    for name in reversed(SERVICES):
+        containers.watchword(name, "leave", "--force", "--yes")
+    containers.follow("restore")
+    for name in (SECOND, THIRD):
+        call(*containers.podman, "stop", name)
+        containers.start(name)
+    containers.until_whole()
+    assert (gateway.ask(FIRST, used), gateway.ask(FIRST, used + 21)) == ("Reject", "Accept")

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from tools.container.layout import Layout, peers_in
+from agent.machine.container import Layout, peers_in
 
 PEERS = peers_in("a.example, b.example,c.example:7400")
 LAYOUT = Layout(PEERS, PEERS[0], Path("data"), Path("runtime"), None)

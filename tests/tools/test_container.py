@@ -2,13 +2,17 @@
 
 import asyncio
 import socket
+import tempfile
 from dataclasses import replace
+from datetime import datetime
 from itertools import product
 from pathlib import Path
 
 import msgspec
 import pytest
 
+from agent.machine.container import PEERS_PORT_OFFSET, own_peer, peers_in
+from agent.machine.host import this_host
 from cluster.node.line_server import LineServer, exchange, tls_context
 from cluster.state.core.commands import VERSION
 from cluster.state.core.names import Address
@@ -16,8 +20,10 @@ from datastore.keys import KeyEncryptionKey
 from tests.tools.container import LAYOUT, PEERS
 from tools.container import layout as files
 from tools.container.admitting import listed_peer, member_to_replace
-from tools.container.layout import PEERS_PORT_OFFSET, own_peer, peers_in
+from tools.container.duties import is_drill_due
 from tools.container.peers import Answer, Question, Step, ask, next_step, peer_context
+from tools.output import Output
+from tools.restore import memory
 from watchword.errors import FailedPrecondition, InvalidArgument, NoQuorum, Unavailable
 from watchword.v1 import cluster_pb2
 from watchword.v1.cluster_pb2 import GetStatusResponse, NodeStatus
@@ -121,3 +127,33 @@ def test_a_key_is_not_copied_to_a_disk_and_a_short_secret_is_refused(tmp_path: P
     (tmp_path / "secret").write_text("short" + " " * 40)
     with pytest.raises(InvalidArgument, match="must have 32 to"):
         files.read_secret(tmp_path / "secret", "VARIABLE")
+
+
+@pytest.mark.parametrize(
+    ("last", "now", "is_due"),
+    [
+        ("1T12:00", "2T03:29", False),
+        ("1T12:00", "2T03:30", True),
+        ("2T03:30", "2T23:00", False),
+        ("1T03:31", "3T01:00", True),
+        ("9T00:00", "2T12:00", True),
+    ],
+)
+def test_the_drill_is_due_once_each_night(last, now, is_due):
+    assert is_drill_due(*(datetime.fromisoformat(f"2027-01-0{each}Z") for each in (last, now))) == is_due
+
+
+def test_a_drill_uses_the_data_volume_and_is_skipped_if_that_is_too_small(tmp_path, monkeypatch):
+    for name, value in {
+        "WATCHWORD_PEERS": "a",
+        "WATCHWORD_HOST": "a",
+        "WATCHWORD_DATA": tmp_path,
+        "TMPDIR": "/dev/shm",
+    }.items():
+        monkeypatch.setenv(name, str(value))
+    monkeypatch.setattr(tempfile, "tempdir", None)
+    (tmp_path / "watchword/tmp").mkdir(parents=True)
+    this_host().use_scratch()
+    assert tempfile.gettempdir() == f"{tmp_path}/watchword/tmp"
+    with pytest.raises(FailedPrecondition, match="enlarge the container's data volume"):
+        memory.check(1 << 50, Output())

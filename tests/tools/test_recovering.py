@@ -7,13 +7,13 @@ import shutil
 from pathlib import Path
 
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
-from cluster.node.directory import RECOVERING
+from cluster.node.directory import READY, RECOVERING
 from cluster.node.errors import DataRefusedError
 from datastore.errors import DatastoreError
 from datastore.files import RealFile, RealFiles
 from datastore.keys import key_text, write_kek_file
 from tests.support.node.directories import FILES, KEK, advance, append, close, flip, make_cluster, opened, write
-from tools.nodes.recovery import READY, take_places
+from tools.nodes.recovery import take_places
 
 ASIDE = ".damaged-20261125T022750.000Z"
 

@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
+from agent.machine.host import this_host
 from datastore.backups.files import BackupFiles
 from datastore.errors import DatastoreError, NotFound, StorageFailed
 from datastore.recipients import OpeningKeys, load_recipient, recipient_text
@@ -126,6 +127,7 @@ async def _to_standard_output(
     client: Client, recipients: Sequence[str], keys: Opens | None, output: Output
 ) -> dict[str, Any]:
     """Like `create`. The backup is verified in a temporary folder first, so a reader gets no byte of a bad one."""
+    this_host().use_scratch()
     with tempfile.TemporaryDirectory(prefix="watchword-backup-") as folder:
         with exiting_if_stalled(output, ExitCode.UNEXPECTED):
             document = await create(client, Target(Path(folder), None), recipients, keys)

@@ -12,6 +12,6 @@ from watchword.profile import load_profile
 def note_nodes(host: Host, addresses: Sequence[str]) -> None:
     """Put all nodes into root's profile, so that commands work while this machine's node is down."""
     known = load_profile(host.profile).endpoints
-    if host.profile.read_text() == profile_text(known, "root") and set(known) != set(addresses):
+    if not host.container and host.profile.read_text() == profile_text(known, "root") and set(known) != set(addresses):
         with contextlib.suppress(OSError):
             replace_file(host.profile, profile_text(addresses, "root").encode())

@@ -9,10 +9,11 @@ from collections.abc import Iterable
 from typing import Final
 
 from agent.machine.client_files import PROFILE
+from agent.machine.container import Layout, name_of
 from cluster.node.clock import system_wall_ms
 from cluster.state.core.commands import VERSION
 from cluster.state.core.names import Address
-from tools.container.layout import Layout, name_of
+from tools.container.layout import node_options
 from tools.container.peers import Question
 from tools.nodes.joining import ask_to_join
 from watchword import join_token
@@ -79,7 +80,7 @@ class Admitting:
                 self._token = join_token.decode((await client.invite()).token)
             if former is not None:
                 await client.remove_member(former)
-            node = self._layout.node_options(peer).node
+            node = node_options(self._layout, peer).node
             try:
                 joined = await ask_to_join(self._token, node, question.csr, kek_id=self._kek_id)
             except (FailedPrecondition, NotFound) as error:

@@ -1,10 +1,12 @@
 """`watchword container`: the entry point of the image."""
 
+import os
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from agent.machine.host import CONTAINER_DATA, CONTAINER_RUNTIME
 from tools.session import Session, command
 
 
@@ -37,31 +39,42 @@ def container(
     next_kek_file: Annotated[
         Path | None, _option("WATCHWORD_NEXT_KEK_FILE", "FILE", "A second key-encryption key, during a rotation.")
     ] = None,
-    data: Annotated[Path, _option("WATCHWORD_DATA", "DIR", "This container's own volume.")] = Path("/data"),
-    backups: Annotated[Path | None, _option("WATCHWORD_BACKUPS", "DIR", "The volume for backups.")] = None,
+    data: Annotated[Path, _option("WATCHWORD_DATA", "DIR", "This container's own volume.")] = CONTAINER_DATA,
+    backups: Annotated[
+        Path | None, _option("WATCHWORD_BACKUPS", "DIR", "The volume for backups. A new cluster turns them on.")
+    ] = None,
     runtime: Annotated[
         Path, _option("WATCHWORD_RUNTIME", "DIR", "A directory in memory, for keys and the operator's profile.")
-    ] = Path("/dev/shm/watchword"),  # noqa: S108 - a container has its own
+    ] = CONTAINER_RUNTIME,
+    certificate_names: Annotated[
+        str, _option("WATCHWORD_CERTIFICATE_NAMES", "LIST", "Further names for the certificates of new nodes.")
+    ] = "",
+    create_cluster: Annotated[
+        bool, _option("WATCHWORD_CREATE_CLUSTER", "", "If false, empty containers only join, or wait for a restore.")
+    ] = True,
 ) -> int:
     """Run a node and its agent in a container, until SIGTERM.
 
     With an empty volume, the container joins the cluster of its peers, and replaces its own former node if that is
     offline. The first peer creates a cluster only if all peers answer that they are empty, and there are no backups.
-    docs/containers.md has more.
+    It also runs the nightly drill. docs/containers.md has more.
 
     Exit codes: those of `watchword serve`.
     """
     import asyncio
 
+    from agent.machine.container import layout_in
     from cluster.node.errors import NodeError
     from datastore.errors import DatastoreError
-    from tools.container.layout import Layout, own_peer, peers_in
     from tools.container.running import run
     from tools.nodes.errors import print_node_error
 
-    listed = peers_in(peers)
-    layout = Layout(listed, own_peer(listed, host), data.absolute(), runtime.absolute(), backups and backups.absolute())
+    given = {"PEERS": peers, "HOST": host, "DATA": data, "RUNTIME": runtime, "BACKUPS": backups or ""}
+    given["CERTIFICATE_NAMES"] = certificate_names
+    variables = {f"WATCHWORD_{name}": str(value) for name, value in given.items()}
+    layout = layout_in(variables)
+    os.environ.update(variables)  # its children must know their container too
     try:
-        return asyncio.run(run(layout, secret_file, kek_file, next_kek_file))
+        return asyncio.run(run(layout, secret_file, kek_file, next_kek_file, may_found=create_cluster))
     except (NodeError, DatastoreError) as error:
         return print_node_error(error, session.output)

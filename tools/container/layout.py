@@ -1,114 +1,31 @@
-"""A container's peers and files.
-
-DATA/watchword/node, DATA/watchword/agent    on the volume, which may have any mode and a lost+found
-RUNTIME/kek.key, RUNTIME/next-kek.key        private copies of the platform's secrets, which others may read
-RUNTIME/operator/client.toml                 the profile of root@NAME, made anew at each start
-"""
+"""Prepares a container's files. `agent.machine.container` says where they are."""
 
 import contextlib
 import os
 import shutil
-import socket
 import stat
 import tomllib
 from collections.abc import Mapping
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 import tomli_w
 
 from agent.directory import IN_MEMORY, OPTIONS_FILE, file_system_of
+from agent.machine.container import ContainerHost, Layout, name_of
 from agent.program_files import HAPROXY_PATH
-from cluster.node.bootstrap import CONFIGURATION_FILE
-from cluster.state.core.names import NODE_NAME, PORT_MAX, Address, is_ip_address, parse_address
-from cluster.state.members.records import MEMBERS_MAX
+from cluster.state.core.names import Address
 from datastore.files import RealFiles, write_file
 from datastore.private_files import replace_file
 from tools.nodes.joining import Options, options_of
 from watchword.errors import InvalidArgument
 
-CLIENT_PORT: Final = 7400
-PEERS_PORT_OFFSET: Final = 4  # containers ask each other at the port for clients plus this
 SECRET_FILE_BYTES_MAX: Final = 4096
 SECRET_CHARACTERS_MIN: Final = 32
 
 
-def name_of(peer: Address) -> str:
-    """The name of a peer's node and machine: the first label of its host name."""
-    return peer.host if is_ip_address(peer.host) else peer.host.partition(".")[0]
-
-
-def peers_in(text: str) -> tuple[Address, ...]:
-    """Raises InvalidArgument."""
-
-    def wrong(what: str) -> InvalidArgument:
-        return InvalidArgument(f"WATCHWORD_PEERS {what}", field="peers", advice="such as node-1,node-2,node-3")
-
-    try:
-        words = text.replace(",", " ").split()
-        peers = tuple(parse_address(each if ":" in each else f"{each}:{CLIENT_PORT}") for each in words)
-        for each in peers:
-            each.host.encode("idna")
-    except ValueError:
-        raise wrong("must list HOST or HOST:PORT") from None
-    if not 1 <= len(peers) <= MEMBERS_MAX:
-        raise wrong(f"must list 1 to {MEMBERS_MAX} containers")
-    names = {name_of(each) for each in peers}
-    if len(names) < len(peers) or not all(map(NODE_NAME.fullmatch, names)):
-        raise wrong("must list host names that differ before their first dot, in at most 64 characters")
-    if any(each.port + PEERS_PORT_OFFSET > PORT_MAX for each in peers):
-        raise wrong(f"must have ports up to {PORT_MAX - PEERS_PORT_OFFSET}")
-    return peers
-
-
-def own_peer(peers: tuple[Address, ...], host: str) -> Address:
-    """Raises InvalidArgument."""
-    wanted = host or socket.gethostname().partition(".")[0]
-    for peer in peers:
-        if wanted in (name_of(peer), peer.host, str(peer)):
-            return peer
-    advice = "add it there, or name this container's entry in WATCHWORD_HOST"
-    raise InvalidArgument(f"WATCHWORD_PEERS does not list {wanted}", field="host", advice=advice)
-
-
-@dataclass(frozen=True, slots=True)
-class Layout:
-    """`peers` are the nodes' addresses for clients, and `own` is one of them."""
-
-    peers: tuple[Address, ...]
-    own: Address
-    data: Path
-    runtime: Path
-    backups: Path | None
-
-    @property
-    def home(self) -> Path:
-        return self.data / "watchword"
-
-    @property
-    def config(self) -> Path:
-        """It exists once this container has a node."""
-        return self.home / "node" / CONFIGURATION_FILE
-
-    @property
-    def agent(self) -> Path:
-        return self.home / "agent"
-
-    @property
-    def kek(self) -> Path:
-        return self.runtime / "kek.key"
-
-    @property
-    def next_kek(self) -> Path:
-        return self.runtime / "next-kek.key"
-
-    @property
-    def operator(self) -> Path:
-        return self.runtime / "operator"
-
-    def node_options(self, peer: Address) -> Options:
-        return options_of(self.config.parent, str(peer), name_of(peer), None, None)
+def node_options(layout: Layout, peer: Address) -> Options:
+    return options_of(layout.config.parent, str(peer), name_of(peer), None, None, layout.names)
 
 
 def read_secret(file: Path, variable: str) -> bytes:
@@ -134,16 +51,18 @@ def prepare(layout: Layout, kek: bytes, next_kek: bytes | None) -> None:
         for directory in (layout.home, layout.runtime):
             directory.mkdir(mode=0o700, exist_ok=True)
             _make_private(directory)
-        layout.agent.mkdir(mode=0o700, exist_ok=True)
-        shutil.rmtree(layout.operator, ignore_errors=True)
+        for directory in (layout.control, layout.operator, layout.scratch):
+            shutil.rmtree(directory, ignore_errors=True)
         for file, contents in ((layout.kek, kek), (layout.next_kek, next_kek)):
             file.unlink(missing_ok=True)
             if contents is not None:
                 write_file(RealFiles(), file, contents)
+        for directory in (layout.agent, layout.scratch, layout.control):  # commands wait for the last one
+            directory.mkdir(mode=0o700, exist_ok=True)
     except OSError as error:
         advice = f"mount a volume that user {os.geteuid()} can write to"
         raise InvalidArgument(f"{error.filename} can't be used ({error.strerror})", advice=advice) from error
-    if layout.backups is not None:
+    if layout.backups is not None and not ContainerHost.of(layout).is_trial:
         with contextlib.suppress(OSError):  # `watchword status` names a folder that the node cannot use
             (layout.backups / "watchword").mkdir(mode=0o700, exist_ok=True)
         _remove_group_write(layout.backups)
@@ -185,6 +104,7 @@ def follow_environment(layout: Layout) -> None:
     _update(layout.config, {"kek": f"file:{layout.kek}", "next_kek": next_kek}, {})
     folders = [str(layout.backups)] if layout.backups else []
     defaults = {"host": layout.own.host, "haproxy": Path(HAPROXY_PATH).exists()}
+    layout.agent.mkdir(mode=0o700, exist_ok=True)
     _update(layout.agent / OPTIONS_FILE, {"backup_folders": folders}, defaults)
 
 

@@ -19,10 +19,10 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.x509.oid import NameOID
 from msgspec import Struct
 
+from agent.machine.container import PEERS_PORT_OFFSET
 from cluster.node.line_server import exchange, tls_context
 from cluster.state.core.names import Address
 from datastore.keys import KeyEncryptionKey
-from tools.container.layout import PEERS_PORT_OFFSET
 
 ANSWER_S: Final = 5.0
 
@@ -56,16 +56,24 @@ class Step(Enum):
     WAIT_FOR_RESTORE = (
         "the volume for backups is not empty, or can't be read; restore the cluster as docs/containers.md describes"
     )
+    MAY_NOT_FOUND = "WATCHWORD_CREATE_CLUSTER is false; restore the cluster as docs/containers.md describes"
 
 
 def next_step(
-    peers: Sequence[Address], own: Address, answers: Mapping[Address, Answer], *, may_have_backups: bool
+    peers: Sequence[Address],
+    own: Address,
+    answers: Mapping[Address, Answer],
+    *,
+    may_have_backups: bool,
+    may_found: bool = True,
 ) -> Step:
     """Decide from the answers of the other peers. One that is silent may have the cluster's data."""
     if any(answer.state == "member" for answer in answers.values()):
         return Step.JOIN
     if own != peers[0]:
         return Step.WAIT_FOR_FIRST
+    if not may_found:
+        return Step.MAY_NOT_FOUND
     if any(peer not in answers or answers[peer].state != "empty" for peer in peers if peer != own):
         return Step.WAIT_FOR_ANSWERS
     if any((answer.peer, answer.peers) != (str(peer), tuple(map(str, peers))) for peer, answer in answers.items()):

@@ -3,8 +3,8 @@
 import asyncio
 import contextlib
 import json
-import os
 import resource
+import shutil
 import sys
 from collections.abc import AsyncIterator
 from http import HTTPStatus
@@ -15,35 +15,31 @@ import msgspec
 from structlog.typing import FilteringBoundLogger
 
 from agent.machine.client_files import request_of
+from agent.machine.container import PEERS_PORT_OFFSET, ContainerHost, Layout
+from agent.machine.host import AGENT, NODE
 from cluster.node import bootstrap
 from cluster.node.certificates.listening import listen
-from cluster.node.directory import DirectoryLock
-from cluster.node.errors import EXIT_STOPPED, EXIT_UNEXPECTED, NodeError
+from cluster.node.directory import READY, RECOVERING, DirectoryLock
+from cluster.node.errors import EXIT_STOPPED, EXIT_UNEXPECTED
 from cluster.node.line_server import LineServer
 from cluster.node.logs import make_logger, take_standard_logs
 from cluster.node.metrics.responder import HttpResponder, Page
 from cluster.node.signals import handling_signals
 from cluster.state.core.commands import VERSION
 from cluster.state.core.names import Address
-from datastore.errors import DatastoreError
 from datastore.keys import KeyEncryptionKey, load_kek
 from tools.container import layout as files
 from tools.container.admitting import Admitting
-from tools.container.layout import PEERS_PORT_OFFSET, Layout
+from tools.container.duties import NEW_SITE, RETRY_S, Duties, run_unit
 from tools.container.peers import Answer, Question, Step, ask, next_step, peer_context
 from tools.nodes import joining
-from tools.nodes.node_operator import write_operator_profile
-from tools.output import reason_of
 from watchword.errors import WatchwordError
 from watchword.v1.members_pb2 import JoinResponse
 
-RETRY_S: Final = 1.0
 ADMISSION_S: Final = 120.0
-AGENT_RETRY_S: Final = 5.0
-_SOURCE: Final = str(Path(__file__).resolve().parents[2])
 
 
-async def run(layout: Layout, secret_file: Path, kek_file: Path, next_kek_file: Path | None) -> int:
+async def run(layout: Layout, secret_file: Path, kek_file: Path, next_kek_file: Path | None, *, may_found: bool) -> int:
     """Run until SIGTERM, or until the node ends. Returns the exit code."""
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))  # a core dump would expose the keys
     secret = files.read_secret(secret_file, "WATCHWORD_SECRET_FILE")
@@ -52,7 +48,9 @@ async def run(layout: Layout, secret_file: Path, kek_file: Path, next_kek_file: 
     lock = DirectoryLock.take(layout.home)
     log = make_logger(sys.stderr, "info")
     take_standard_logs(log)
-    working = asyncio.ensure_future(Container(layout, secret, load_kek(f"file:{layout.kek}"), log).run())
+    working = asyncio.ensure_future(
+        Container(layout, secret, load_kek(f"file:{layout.kek}"), log, may_found=may_found).run()
+    )
     with handling_signals(lambda: working.cancelling() or working.cancel(), log):
         await asyncio.wait({working})
     lock.release()
@@ -60,11 +58,13 @@ async def run(layout: Layout, secret_file: Path, kek_file: Path, next_kek_file: 
 
 
 class Container:
-    """Answers its peers from the first moment to the last, whether or not its node runs."""
+    """Answers its peers from the first moment to the last, whether or not its node runs. A rehearsal has none."""
 
-    def __init__(self, layout: Layout, secret: bytes, kek: KeyEncryptionKey, log: FilteringBoundLogger) -> None:
-        self._layout = layout
-        self._options = layout.node_options(layout.own)
+    def __init__(
+        self, layout: Layout, secret: bytes, kek: KeyEncryptionKey, log: FilteringBoundLogger, *, may_found: bool
+    ) -> None:
+        self._layout, self._host, self._may_found = layout, ContainerHost.of(layout), may_found
+        self._options = files.node_options(layout, layout.own)
         self._kek = kek
         self._log = log
         self._asking = peer_context(secret, kek, is_server=False)
@@ -74,12 +74,32 @@ class Container:
         self._waiting_for = "starting"
 
     async def run(self) -> int:
-        async with self._server.serving(listen(self._port(PEERS_PORT_OFFSET), "the port for other containers")):
-            if not self._layout.config.exists():
-                async with self._answering_probes():
-                    await self._get_node()
-            files.follow_environment(self._layout)
-            return await self._run_children()
+        async with contextlib.AsyncExitStack() as stack:
+            if len(self._layout.peers) > 1 and not self._host.is_trial:
+                port = listen(self._port(PEERS_PORT_OFFSET), "the port for other containers")
+                await stack.enter_async_context(self._server.serving(port))
+            self._end_stops()
+            stack.callback(asyncio.ensure_future(self._keep_ending_stops()).cancel)
+            while True:
+                if self._why_held() or not self._layout.config.exists():
+                    async with self._answering_probes():
+                        await self._get_node()
+                if (code := await self._run_node()) is not None:
+                    return code if code >= 0 else EXIT_UNEXPECTED
+
+    async def _keep_ending_stops(self) -> None:
+        while True:
+            await asyncio.sleep(RETRY_S)
+            self._end_stops()
+
+    def _end_stops(self) -> None:
+        """What a command has stopped starts again after it. After a break-in, services wait for the restore's end."""
+        with self._host.trying_lock() as is_free:
+            if is_free:
+                for unit in (NODE, AGENT):
+                    self._layout.stopped(unit).unlink(missing_ok=True)
+                if "break-in" in self._host.unfinished:
+                    self._layout.stopped(AGENT).touch()
 
     def _port(self, offset: int) -> Address:
         return Address(self._options.node.listen or self._layout.own.host, self._layout.own.port + offset)
@@ -88,7 +108,7 @@ class Container:
         # Any file of a node counts, so that the others do not found a cluster beside a damaged one.
         if self._options.directory.exists():
             return "member"
-        return "joining" if self._is_joining else "empty"
+        return "joining" if self._is_joining or self._layout.left.exists() else "empty"
 
     async def _answer(self, line: bytes, _host: str) -> bytes:
         joined, refusal = b"", ""
@@ -120,11 +140,25 @@ class Container:
 
     # Getting a node
 
+    def _why_held(self) -> str:
+        """Why the container may neither start a node nor get one by itself, or ""."""
+        if self._layout.stopped(NODE).exists():
+            return "a command has stopped the node"
+        if (self._host.node / RECOVERING / READY).exists():
+            return "`watchword failover` or `watchword rejoin` was interrupted; repeat it in this container"
+        if self._layout.config.exists():
+            return ""
+        if self._layout.left.exists():
+            return "this container has left its cluster; restore the cluster here, or restart the container to join"
+        return "a rehearsal was interrupted; repeat it, or run `watchword leave`" * self._host.is_trial
+
     async def _get_node(self) -> None:
-        """Return when there is a node: this container has joined or founded a cluster, or an operator restored one."""
+        """Return when a node may start: this container has joined or founded a cluster, or an operator restored one."""
         while True:
-            reason = await self._try_to_get_node()
-            if self._layout.config.exists():
+            if not (reason := self._why_held()) and not self._layout.config.exists():
+                with self._host.trying_lock() as is_free:
+                    reason = await self._try_to_get_node() if is_free else "a command is changing this container"
+            if self._layout.config.exists() and not self._why_held():
                 return
             if reason != self._waiting_for:
                 self._log.warning("waiting_for_cluster", reason=reason)
@@ -140,10 +174,12 @@ class Container:
         replies = await asyncio.gather(*(ask(each, self._asking, Question()) for each in others))
         answers = {peer: reply for peer, reply in zip(others, replies, strict=True) if isinstance(reply, Answer)}
         has_backups = layout.own == layout.peers[0] and await asyncio.to_thread(files.may_have_backups, layout)
-        step = next_step(layout.peers, layout.own, answers, may_have_backups=has_backups)
+        step = next_step(layout.peers, layout.own, answers, may_have_backups=has_backups, may_found=self._may_found)
         if step is Step.JOIN:
             return await self._join([peer for peer, answer in answers.items() if answer.state == "member"])
         if step is Step.FOUND and not self._options.directory.exists():
+            self._host.finish()
+            (layout.agent / NEW_SITE).touch()
             cluster = joining.create_first_node(self._options, layout.kek, with_profile=False)
             self._log.info("cluster_created", cluster=cluster.identity.cluster_id)
         return "; ".join([step.value, *(reply for reply in replies if isinstance(reply, str))])
@@ -159,6 +195,7 @@ class Container:
                 reply = await ask(member, self._asking, question, ADMISSION_S)
                 if isinstance(reply, Answer) and reply.joined:
                     joined = JoinResponse.FromString(reply.joined)
+                    self._host.finish()  # a restore may have been interrupted before it had a node
                     joining.write_joined(making, joined, self._options, self._kek, self._layout.kek)
                     self._log.info("cluster_joined", cluster=joined.cluster_id, member=joined.member_id)
                     break
@@ -169,52 +206,16 @@ class Container:
 
     # Running it
 
-    async def _run_children(self) -> int:
-        """Returns the node's exit code. The agent stops first, so that its services can finish their requests."""
+    async def _run_node(self) -> int | None:
+        """Returns as `run_unit`. The agent stops first, so that its services can finish their requests."""
+        layout, host = self._layout, self._host
+        files.follow_environment(layout)
+        self._admitting = Admitting(layout, self._kek.id)  # its invitation may be of a former incarnation
+        if host.outdated_mark.exists():
+            shutil.rmtree(layout.operator)
         if (root_key := self._options.directory / joining.ROOT_KEY_FILE).exists():
             self._log.warning("root_key_on_volume", file=str(root_key))
-        serve = ("serve", "--config", str(self._layout.config), "--repair")
-        async with _child(*serve) as node, asyncio.TaskGroup() as group:
-            tasks = group.create_task(self._keep_agent()), group.create_task(self._write_profile())
-            code = await node.wait()
-            for task in tasks:
-                task.cancel()
-        return code if code >= 0 else EXIT_UNEXPECTED
-
-    async def _keep_agent(self) -> None:
-        while True:
-            async with _child("agent", "--dir", str(self._layout.agent), "--node", str(self._layout.config)) as agent:
-                self._log.error("agent_ended", exit_code=await agent.wait())
-            await asyncio.sleep(AGENT_RETRY_S)
-
-    async def _write_profile(self) -> None:
-        """The profile names all peers, also those that have not joined yet."""
-        layout, reported = self._layout, ""
-        while True:
-            try:
-                await write_operator_profile(layout.config, layout.operator, [str(each) for each in layout.peers])
-            except (WatchwordError, NodeError, DatastoreError) as error:
-                if reason_of(error) != reported:
-                    self._log.warning("no_operator_profile", reason=str(error))
-                reported = reason_of(error)
-                await asyncio.sleep(RETRY_S)
-            else:
-                return
-
-
-@contextlib.asynccontextmanager
-async def _child(*arguments: str) -> AsyncIterator[asyncio.subprocess.Process]:
-    """Run a `watchword` command within the block. At its end, the process gets SIGTERM and is waited for."""
-    path = os.pathsep.join(filter(None, (_SOURCE, os.environ.get("PYTHONPATH"))))
-    process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-P", "-m", "tools.main", *arguments),
-        stdin=asyncio.subprocess.DEVNULL,
-        env={**os.environ, "PYTHONPATH": path},
-        start_new_session=True,  # Ctrl-C reaches only this process, which keeps the order
-    )
-    try:
-        yield process
-    finally:
-        with contextlib.suppress(ProcessLookupError):
-            process.terminate()
-        await process.wait()
+        self._waiting_for = "this is a rehearsal, which answers only on loopback" if host.is_trial else "starting"
+        async with self._answering_probes() if host.is_trial else contextlib.nullcontext():
+            serve = ("serve", "--config", str(layout.config), "--repair")
+            return await run_unit(layout, NODE, *serve, beside=Duties(host, self._log).run)

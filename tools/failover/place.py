@@ -18,7 +18,7 @@ from cluster.node import bootstrap
 from cluster.node.certificates.listening import listen
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
-from cluster.node.directory import DATA_FILE, FENCED, JOURNAL, RECOVERING, DirectoryLock, aside_suffix, holder_of
+from cluster.node.directory import DATA_FILE, FENCED, JOURNAL, READY, RECOVERING, DirectoryLock, aside_suffix, holder_of
 from cluster.node.errors import AddressError
 from cluster.node.events.earlier import KEPT_PREFIX, kept_name
 from cluster.node.events.trail import DIRECTORY as EVENTS
@@ -52,7 +52,7 @@ class Place:
 
     @property
     def is_interrupted(self) -> bool:
-        return (self.new_files / recovery.READY).exists()
+        return (self.new_files / READY).exists()
 
     def keks(self) -> list[KeyEncryptionKey]:
         with service.credentials():
@@ -87,7 +87,7 @@ class Place:
     def mark_complete(self, old: Identity) -> None:
         files, name = RealFiles(), kept_name(old.incarnation_counter, old.incarnation_id)
         write_file(files, self.new_files / "kept", name.encode())
-        write_file(files, self.new_files / recovery.READY, b"")
+        write_file(files, self.new_files / READY, b"")
         files.sync_directory(str(self.new_files))
         files.sync_directory(str(self.node.directory))
 

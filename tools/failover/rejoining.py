@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from agent.machine import sealing
 from agent.machine.client_files import request_of
-from agent.machine.host import NODE
+from agent.machine.host import NODE, this_host
 from agent.machine.ownership import handing_over
 from agent.machine.service import start_command
 from cluster.node import bootstrap, fence_files
@@ -152,6 +152,7 @@ async def _state_of(client: Client) -> State:
     """The new cluster's present state, from a backup that only this process can open."""
     key = new_recovery_key(os.urandom)
     keys = OpeningKeys((key,))
+    this_host().use_scratch()
     with tempfile.TemporaryDirectory(prefix="watchword-") as folder:
         await creation.create(client, target_of(f"{folder}/backup"), [recipient_text(key.recipient)], None)
         return check_backup(BackupFiles(), f"{folder}/backup", keys).state

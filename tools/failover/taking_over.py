@@ -200,6 +200,11 @@ def _next_steps(place: Place, document: dict[str, Any]) -> Iterator[str]:
         yield f"    {start_command(place.node.kek) or command_line('serve', '--config', str(place.node.path))}"
     else:
         yield "It is running, and so are this machine's services."
+    if place.host is not None and place.host.container:
+        yield "Empty containers join by themselves. In one that returns with its old data, run:"
+        yield "    watchword rejoin HOST CODE"
+        yield "`watchword machine code` prints HOST and CODE here."
+        return
     yield "The cluster tolerates no failure yet. On each of the other machines, when it can reach this one:"
     yield f"    {'watchword rejoin HOST CODE' if place.host else 'watchword rejoin --dir NODE_DIR'}"
     if place.host is not None:

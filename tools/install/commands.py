@@ -38,13 +38,16 @@ def register(app: typer.Typer) -> None:
 
 
 @contextlib.contextmanager
-def _changing() -> Iterator["Host"]:
+def _changing(*, fits_containers: bool = False) -> Iterator["Host"]:
     """This machine, for one command at a time. Errors of the node's files become errors of the command."""
     from agent.machine import host
     from cluster.node.errors import NodeError
     from datastore.errors import DatastoreError
 
     here = host.this_host()
+    if here.container and not fits_containers:
+        advice = "a container joins and starts by itself; see docs/containers.md"
+        raise FailedPrecondition("this command is for installed machines", reason="NOT_INSTALLED", advice=advice)
     try:
         with here.changing():
             yield here
@@ -217,7 +220,7 @@ async def leave(
 
     Its data and keys are renamed, not deleted. It can then join again, or set up another cluster. A rehearsal
     (`watchword restore --trial`) is ended, and its data and keys are erased. If the node has the last audit trail of a
-    period, the command warns before it asks.
+    period, the command warns before it asks. A container then waits for a restore, or joins at its next start.
 
     Exit codes: 1 if you did not confirm, or if the other nodes would have no majority; 3 if the cluster has no quorum.
 
@@ -225,7 +228,7 @@ async def leave(
     """
     from tools.install import maintenance
 
-    with _changing() as host:
+    with _changing(fits_containers=True) as host:
         question = f"Remove {host.name()} from its cluster? If it is the only node, all sign-ins stop."
         if host.is_trial:
             question = f"End the rehearsal on {host.name()}, and erase its data and keys?"
@@ -279,7 +282,7 @@ async def create(
     if offsite_secret and not offsite_account:
         return session.output.wrong_use("--offsite-secret needs an account", "add --offsite-account NAME")
     given = kit_offsite.Given(offsite_account, offsite_secret)
-    with _changing() as host:
+    with _changing(fits_containers=True) as host:
         host.check_not_trial()
         opened = kits.read(former, session.output) if former else None
         async with session.client() as client:

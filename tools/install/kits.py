@@ -77,7 +77,7 @@ async def create(client: Client, host: Host, former: Kit | None, reader: kit_off
     kek_id, files = (await client.get_keys()).kek_id, {KEK: _present_key(host)}
     if parse_kek(KEK, files[KEK]).id != kek_id:
         advice = "finish the rotation as docs/keys-and-certificates.md says"
-        raise FailedPrecondition("the key in /etc/watchword is not the cluster's present key", advice=advice)
+        raise FailedPrecondition("this machine's key is not the cluster's present key", advice=advice)
     replaced = (await client.get_authority()).replaced_roots
     present = (await client.list_machines()).kit.recipient
     # A kit from before the present authority may be stolen, unless its recovery key is still in use.

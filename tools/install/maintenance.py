@@ -127,7 +127,8 @@ async def leave(host: Host, output: Output, trail: LastTrail, *, force: bool) ->
     if host.is_trial:
         trial_machine.erase(host)
         lines = [
-            "The rehearsal has ended, and its data and keys are erased.",
+            f"The rehearsal has ended, and its {'data is' if host.container else 'data and keys are'} erased.",
+            *(["Delete its volume, and the secret with its key."] if host.container else []),
             "Delete any copy of the recovery kit here.",
         ]
         output.answer({"name": name, "removed": False, "kept": []}, *lines)
@@ -151,14 +152,17 @@ async def leave(host: Host, output: Output, trail: LastTrail, *, force: bool) ->
     kept = [str(moved) for each in (host.node, host.agent, host.profile.parent) if (moved := set_aside(each))]
     host.finish()
     lines = [f"{name} has left the cluster." if is_removed else f"Watchword is stopped on {name}."]
-    if not is_removed:
+    if host.container:
+        lines.append("This container now waits. Restore the cluster here, or restart the container to let it join.")
+    elif not is_removed:
         removal = f"  watchword machine remove {name}" + (" --with-node" if had_node else "")
         lines += ["If other machines of the cluster are left, run on one of them:", removal]
+    kept += [] if host.container else [str(host.etc)]
     lines += [
         "Data, keys and the audit trail are kept. Delete them when you no longer need them:",
-        *(f"  {e}" for e in (*kept, host.etc)),
+        *(f"  {e}" for e in kept),
     ]
-    output.answer({"name": name, "removed": is_removed, "kept": [*kept, str(host.etc)], **trail.document}, *lines)
+    output.answer({"name": name, "removed": is_removed, "kept": kept, **trail.document}, *lines)
     trail.advise(output, *kept[:1])
     return ExitCode.OK
 

@@ -8,7 +8,7 @@ from typing import Final, TypeVar
 import tomli_w
 
 from agent.directory import OPTIONS_FILE
-from agent.machine.host import AGENT, NODE, Host
+from agent.machine.host import AGENT, NODE, Host, this_host
 from agent.machine.own_profiles import repair_root_profile
 from cluster.node.configuration.options import load_configuration
 from cluster.node.progress import Patience
@@ -62,6 +62,8 @@ async def start_node(host: Host, name: str) -> None:
 
     async def serves() -> bool:
         if not host.profile.exists():
+            if host.container:
+                return False  # it writes the profile itself
             await write_operator_profile(host.config, host.profile.parent)
         await repair_root_profile(host)
         async with client_of(host) as client:
@@ -93,7 +95,7 @@ async def until_enrolled(host: Host, client: Client, name: str) -> None:
         machines = (await client.list_machines()).machines
         return (host.agent / "client").exists() and any(each.name == name and each.report.release for each in machines)
 
-    await until(has_reported, "the agent has not reported", f"for the cause, run: journalctl -e -u {AGENT}")
+    await until(has_reported, "the agent has not reported", host.log_advice(AGENT))
 
 
 async def services_here(client: Client, name: str, output: Output) -> list[str]:
@@ -104,7 +106,7 @@ async def services_here(client: Client, name: str, output: Output) -> list[str]:
         own = [each for each in services_of(found) if each["machine"] == name]
         return [own] if all(each["state"] in {"running", "failed"} for each in own) else []
 
-    (own,) = await until(settled, "the services have not started", f"for the cause, run: journalctl -e -u {AGENT}")
+    (own,) = await until(settled, "the services have not started", this_host().log_advice(AGENT))
     for each in own:
         if each["state"] == "failed":
             output.note(f"warning: {each['service']} does not run here: {each['problem'] or 'see `watchword status`'}")

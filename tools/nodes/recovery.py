@@ -35,6 +35,7 @@ from cluster.node.directory import (
     FENCED,
     JOURNAL,
     OLDER_COPY,
+    READY,
     RECOVERING,
     DirectoryLock,
     aside_suffix,
@@ -67,7 +68,6 @@ from watchword.errors import (
 )
 from watchword.profile import Profile
 
-READY: Final = "ready"
 INVITATION_S: Final = 600
 WAIT_S: Final = 30.0
 

@@ -47,8 +47,9 @@ class RestoreArguments:
     kit: Path | None = None
     own_key: bool = False
     dry_run: bool = False
+    in_container: bool = False
 
     @property
     def is_packaged(self) -> bool:
-        """Whether it sets up this machine with the package's directories and services."""
-        return self.kit is not None or self.own_key
+        """Whether it sets up this whole machine or container, with its services."""
+        return self.kit is not None or self.own_key or self.in_container

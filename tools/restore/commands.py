@@ -265,6 +265,8 @@ def restore(
     the other machines. With --dir, start the node yourself, and add the others with `watchword node invite`. Clients
     keep their certificates. The former nodes are refused, since the restored cluster is a new incarnation.
 
+    In a container, it needs no option. It works as with --kit, and the container's key seals the data.
+
     With --kit, it stops if the old site is still running. If the source has several histories, it lists them, and you
     choose one with --from-incarnation. If it was interrupted, the same command continues it.
 

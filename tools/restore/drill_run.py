@@ -19,6 +19,7 @@ from itertools import chain, repeat
 from pathlib import Path
 from typing import Any
 
+from agent.machine.host import this_host
 from cluster.node.backup.file_check import check_state
 from cluster.node.clock import system_wall_ms
 from cluster.node.directory import DATA_FILE
@@ -112,6 +113,7 @@ def drill_command(session: Session, asked: Asked) -> ExitCode:
     asks_cluster = asked.is_stored or asked.source is None
     steps = Steps([BACKUP, *names] if asks_cluster else names, time.monotonic, lambda name: _announce(name, session))
     findings = Findings()
+    this_host().use_scratch()
     # Another program fetches the off-site copies, with its own timeouts.
     limit = exiting_if_stalled(session.output) if asked.offsite_kit is None else contextlib.nullcontext()
     with limit, ended_in_order(), new_place() as place:
@@ -154,7 +156,7 @@ async def _record(session: Session, asked: Asked, document: dict[str, Any]) -> N
 
 
 def _lacked_memory(document: dict[str, Any]) -> bool:
-    return document.get("error") == memory.TooLittleMemory.reason
+    return document.get("error") in {memory.TooLittleMemory.reason, memory.NO_DISK}
 
 
 def _run_steps(session: Session, asked: Asked, place: Path, steps: Steps, findings: Findings) -> None:

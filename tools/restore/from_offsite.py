@@ -29,6 +29,7 @@ def fetch_to_folder(
         raise InvalidArgument("this kit has no account for off-site copies", advice=advice)
     url = reader.access.options.url
     output.note(f"Fetching the copies from {url}.")
+    host.use_scratch()
     with tempfile.TemporaryDirectory(prefix="watchword-restore-") as target:
         with kit_offsite.store_of(reader, host) as store:
             waiting = f"The storage is unavailable. Each request is repeated for {RESTORE_S:.0f} seconds."

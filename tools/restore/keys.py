@@ -2,7 +2,7 @@
 
 import os
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from agent.machine import host as hosts
@@ -17,7 +17,8 @@ from datastore.keys import parse_kek
 from datastore.recipients import OpeningKeys, parse_recovery_key
 from tools.install import kits
 from tools.install.kit_file import BYTES_MAX, CA, KEK, RECOVERY_KEY, Kit
-from tools.kek_source import required_keys, sources
+from tools.kek_source import container_keys, required_keys, sources
+from tools.restore.arguments import RestoreArguments
 from tools.session import Session
 from watchword.errors import FailedPrecondition
 
@@ -41,9 +42,20 @@ def of_kit(kit: Kit) -> Keys:
     return Keys(OpeningKeys(keys), kit.files[CA], kits.cluster_of(kit), kit)
 
 
+def of_restore(host: Host, asked: RestoreArguments, session: Session) -> Keys:
+    """The kit's or the machine's keys. A container's own keys come last, and open the data of an earlier attempt."""
+    keys = of_kit(kits.read(asked.kit, session.output)) if asked.kit else None
+    if not host.container:
+        return keys or of_machine(host)
+    host.check_installed()
+    own = required_keys(session, [*asked.keks, *filter(None, [asked.recovery_key]), *container_keys()])
+    return replace(keys, opening=OpeningKeys((*keys.opening.keys, *own.keys))) if keys else Keys(own)
+
+
 def of_command(session: Session, given: Sequence[Path] | None) -> Keys:
     """The keys that --kek, the environment or the profile names, or else those of an installed machine."""
-    if not sources(given, os.environ, session) and os.path.exists((host := hosts.this_host()).config):
+    host = hosts.this_host()
+    if not host.container and not sources(given, os.environ, session) and os.path.exists(host.config):
         return of_machine(host)
     return Keys(required_keys(session, given))
 

@@ -23,6 +23,7 @@ from cluster.node.restore.state_copy import Recovered, StateCopy
 from cluster.node.restore.traces import Replay, Trace, by_history
 from cluster.node.storage.replay import EVERYTHING
 from cluster.state.apply import State
+from cluster.state.break_in.exposure import open_break_in
 from cluster.state.codes_used_later import LaterUse
 from cluster.state.members import reads as member_reads
 from cluster.state.members.origins import origins_of
@@ -44,7 +45,10 @@ UNREAD_JUMPS_MAX: Final = 4  # so that the skipped codes are still recognized, a
 
 @dataclass(frozen=True, slots=True)
 class End:
-    """The last state of a later history, with the changes that the restore undoes, and where its site ran."""
+    """The last state of a later history, with the changes that the restore undoes, and where its site ran.
+
+    `is_rekeyed`: it is another incarnation, whose restore has replaced the keys after a break-in.
+    """
 
     incarnation: int
     stamp_ms: int
@@ -52,6 +56,7 @@ class End:
     undone: list[Change]
     folder: Path | None
     addresses: list[str]
+    is_rekeyed: bool
 
 
 @dataclass(slots=True)
@@ -162,9 +167,11 @@ class _Gathering:
         began = None if fork is None or fork is self._recovered.copy else _as_restored(fork.state, keeps_codes=False)
         parted_ms = min(self._at.stamp_ms, origin.last_ms) if origin and fork is None else self._at.stamp_ms
         undone = list_undone(state, self._restored, began, now_ms, parted_ms)
+        break_in, is_newer = open_break_in(state), history.counter > self._own.incarnation_counter
+        is_rekeyed = bool(is_newer and break_in and origin and break_in.keys_ms == origin.at_ms)
         addresses = [each.client_address for each in member_reads.members(state).values()]
         self._later.ends.append(
-            End(history.counter, stamp_ms, use is self._proven, undone, folder_of(state), addresses)
+            End(history.counter, stamp_ms, use is self._proven, undone, folder_of(state), addresses, is_rekeyed)
         )
         self.folders += former_folders(state)
 

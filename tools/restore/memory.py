@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shutil
 import tempfile
 from collections.abc import Iterator
 from contextlib import suppress
@@ -10,6 +11,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from agent.directory import IN_MEMORY, file_system_of
+from agent.machine.host import this_host
 from cluster.node.directory import DATA_FILE
 from cluster.node.restore.histories import Choice
 from cluster.node.storage.replay import EVERYTHING, Until
@@ -24,6 +26,8 @@ MIB: Final = 1 << 20
 # After its own start, a drill grew by 57, 122 and 353 MiB for backups of 0, 23 and 117 MiB. These add a margin.
 FIXED_BYTES: Final = 80 * MIB
 PER_BACKUP_BYTE: Final = 2.75
+DISK_RESERVE_BYTES: Final = 256 * MIB  # besides the backup, the restored copy, and the node's next data file
+NO_DISK: Final = "NOT_ENOUGH_DISK"
 
 
 class TooLittleMemory(FailedPrecondition):
@@ -91,6 +95,11 @@ def check_fits(needed: int, available: int) -> None:
 
 def check(size_bytes: int, output: Output, *, writes_node: bool = True) -> None:
     """Raises TooLittleMemory. Call it before a backup of this size is loaded for the first time."""
+    if writes_node and this_host().container:  # there, a drill shares the volume with the node
+        needed, free = DISK_RESERVE_BYTES + 3 * size_bytes, shutil.disk_usage(tempfile.gettempdir()).free
+        if needed > free:
+            problem = f"it needs about {needed // MIB:,} MiB of disk space, but only {free // MIB:,} MiB are free"
+            raise FailedPrecondition(problem, reason=NO_DISK, advice="enlarge the container's data volume")
     if (available := available_bytes()) is None:
         output.note("warning: the available memory is unknown, so the data may not fit into it")
     else:

@@ -1,7 +1,7 @@
 """Looks for the old site before `restore --kit` starts a second one beside it.
 
 Only a proof stops the restore: a node that shows this cluster's certificate, or a new file of this cluster in the
-backup folder. A fenced node does not listen for clients, so it gives no such proof. Silence proves nothing.
+backup folder or off site. A fenced node does not listen for clients, so it gives no such proof. Silence proves nothing.
 """
 
 import asyncio
@@ -17,17 +17,23 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+from agent.machine.host import Host
+from agent.offsite.access import StoreFailed
+from agent.offsite.names import described_by
 from cluster.node.certificates.tls_files import node_of_certificate
 from cluster.node.restore.archive_source import ARCHIVE
+from cluster.state.clients.reads import issuing_key
 from cluster.state.core.names import parse_address
 from cluster.state.members import reads as member_reads
 from datastore.backups.files import BackupFiles
 from datastore.errors import DatastoreError
 from datastore.header import header_of
-from tools.install import kits
+from tools.install import kit_offsite, kits
+from tools.restore.addresses import site_file_of
 from tools.restore.keys import Keys
 from tools.restore.preparation import Prepared
-from tools.restore.site_folder import folder_of
+from tools.restore.site_folder import backups_table, folder_of
+from tools.times import moment
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, WatchwordError
 from watchword.profile import Profile, load_profile
@@ -35,37 +41,44 @@ from watchword.v1.cluster_pb2 import GetStatusResponse
 
 OPTION: Final = "--although-running"
 LOOK_S: Final = 6.0  # a busy cluster adds an archive file every two seconds
+RECENT_S: Final = 300.0  # allows for the clock of the off-site storage
+LISTING_S: Final = 60.0
 STATUS_S: Final = 3.0
 POLL_S: Final = 0.25
 
 
 @dataclass(frozen=True, slots=True)
 class Checked:
-    """Where no running site was found. `folder` is None if the backup folder could not be watched."""
+    """Where no running site was found. `folder` is None if the backup folder could not be watched.
+
+    `offsite` says what was seen in the off-site storage, or why nothing was.
+    """
 
     addresses: tuple[str, ...]
     folder: Path | None
+    offsite: str = ""
 
     def document(self) -> dict[str, Any]:
-        return {"addresses": list(self.addresses), "folder": self.folder and str(self.folder)}
+        return {"addresses": list(self.addresses), "folder": self.folder and str(self.folder), "offsite": self.offsite}
 
     def line(self) -> str:
         watched = "the backup folder could not be watched"
         if self.folder is not None:
             watched = f"the cluster added no file to {self.folder} within {LOOK_S:.0f} s"
         return (
-            f"No node answered at {', '.join(self.addresses)}, and {watched}. This does not prove that the old site"
-            " has stopped: it may be cut off from this machine, or start again."
+            f"No node answered at {', '.join(self.addresses)}, and {watched}. {self.offsite}".rstrip()
+            + " This does not prove that the old site has stopped: it may be cut off from this machine, or start again."
         )
 
 
-def check_stopped(keys: Keys, prepared: Prepared, source: Path | None, memory: Path) -> Checked:
-    """Raises FailedPrecondition if the old site runs. `memory` is a private folder for the kit's certificate."""
+def check_stopped(keys: Keys, prepared: Prepared, source: Path | None, host: Host) -> Checked:
+    """Raises FailedPrecondition if the old site runs."""
     recovered, ends = prepared.recovered, [each for each in prepared.later.ends if each.is_proven]
     folder = ends[-1].folder if ends else folder_of(recovered.state)
     folder = source if source is not None and recovered.kind == ARCHIVE else folder
     cluster_id = recovered.identity.cluster_id
-    with tempfile.TemporaryDirectory(dir=memory) as temporary:
+    keys = replace(keys, roots=keys.roots or issuing_key(recovered.state).root_certificate)
+    with tempfile.TemporaryDirectory(dir=host.memory) as temporary:
         profile = None
         if keys.kit is not None:
             kits.unpack(keys.kit, Path(temporary, "kit"))
@@ -81,7 +94,34 @@ def check_stopped(keys: Keys, prepared: Prepared, source: Path | None, memory: P
             raise _still_runs(f"its node at {answered[0]} answers", has_quorum=has_quorum)
     if watch.added:
         raise _still_runs(f"it has just written {watch.added}", has_quorum=True)
-    return Checked(addresses, folder if watch.is_listed else None)
+    # In another namespace, neither the names nor the folder lead to the old site.
+    looks_off_site = source is None or (host.container and "offsite" in backups_table(site_file_of(recovered.state)))
+    return Checked(addresses, folder if watch.is_listed else None, _check_offsite(keys, host) if looks_off_site else "")
+
+
+def _check_offsite(keys: Keys, host: Host) -> str:
+    """Raises FailedPrecondition if a file of the cluster arrives. It waits only if the last one is recent."""
+    if (reader := kit_offsite.reader_in(keys.kit)) is None:
+        return "The off-site storage was not checked, because only a kit with an account can read it."
+    url, wait_s, last = reader.access.options.url, reader.access.options.interval_s + 2 * LOOK_S, list[int]()
+
+    def find_last() -> int:
+        named = ((each.stored_s, described_by(each.name)) for each in store.versions())
+        return max((at_s for at_s, said in named if said and reader.cluster_id.startswith(said.cluster)), default=0)
+
+    def look() -> None:
+        with suppress(StoreFailed, OSError, WatchwordError):
+            if is_recent := (first := find_last()) > time.time() - RECENT_S:
+                time.sleep(wait_s)
+            last.extend((first, find_last() if is_recent else first))
+
+    with kit_offsite.store_of(reader, host) as store:
+        _run_for(wait_s + LISTING_S, [look], until=lambda: False)
+    if not last:
+        return f"{url} was not checked, because it could not be listed in time."
+    if last[1] > last[0]:
+        raise _still_runs(f"it has just stored a copy in {url}", has_quorum=True)
+    return f"No copy has arrived in {url} since {moment(1000 * last[0]) or 'its creation'}; an idle site stores few."
 
 
 def _still_runs(proof: str, *, has_quorum: bool | None) -> FailedPrecondition:

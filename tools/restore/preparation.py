@@ -22,8 +22,10 @@ from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.records import ROLES
 from cluster.state.core.names import client_name
+from cluster.state.members.origins import origins_of
 from datastore.backups.files import BackupFiles
 from datastore.folder_owner import is_folder
+from datastore.header import incarnation_name
 from tools.install.kits import CLIENT_PREFIX
 from tools.long_work import exiting_if_stalled
 from tools.output import Output
@@ -148,10 +150,13 @@ def read_period(
 def _check_authority(state: State, file: str, keys: Keys) -> None:
     root, roots = client_reads.issuing_key(state).root_certificate, keys.roots
     if roots is not None and not (_certificates(root) and _certificates(root) <= _certificates(roots)):
+        origin = origins_of(state).get(state.identity.incarnation_counter)
+        former = origin and incarnation_name(origin.from_counter, origin.from_incarnation)
         raise DataRefusedError(
             f"{file} is not from the cluster of this {'kit' if keys.kit else 'machine'}, or has"
             " another certificate authority; name that cluster's backups, and after `watchword authority replace` use"
             " the kit of the time that you restore"
+            + (f"; to repeat a restore after a break-in, add --from-incarnation {former}" if former else "")
         )
 
 

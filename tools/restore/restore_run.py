@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from agent.machine import host as hosts
 from agent.machine import service
 from agent.machine.ownership import hand_over
 from cluster.node.bootstrap import NewNode
@@ -27,7 +28,7 @@ from tools.kek_source import CREDENTIAL, KEK_VARIABLE, required_keys, sources
 from tools.nodes import development_layout
 from tools.nodes.errors import print_node_error
 from tools.nodes.joining import check_kek_place, checked_hosts, checked_location, options_of
-from tools.restore import addresses, steps
+from tools.restore import addresses, in_container, steps
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.keys import Keys
 from tools.restore.report import lines_of, print_warnings
@@ -62,14 +63,16 @@ def restore_exit_code_of(error: NodeError | DatastoreError) -> RestoreExit:
 
 def restore_command(session: Session, asked: RestoreArguments) -> int:
     """Restore, and return the exit code."""
+    if layout := hosts.this_host().container:
+        asked = in_container.complete_arguments(layout, asked)
     if conflict := _conflict_in_real_restore(asked) or _conflict_in_rehearsal(asked) or _conflict_in(asked):
         return session.output.wrong_use(*conflict)
     checked_location(asked.location)
     try:
-        if asked.kit is not None and asked.trial:
+        if asked.trial:
             from tools.restore.trial import rehearse
 
-            return rehearse(session, asked, asked.kit)
+            return rehearse(session, asked)
         if asked.is_packaged:
             from tools.restore.whole_machine import restore_machine
 
@@ -103,7 +106,9 @@ def _conflict_in(asked: RestoreArguments) -> tuple[str, str] | None:
         return "SOURCE is missing", "name a backup, or a directory of backups"
     if asked.source and asked.stored_before_ms is not None:
         return "an option for off-site copies is given with SOURCE", "leave out one of them"
-    if asked.is_packaged and (asked.directory or asked.keks or asked.recovery_key or asked.write_kek or asked.operator):
+    if (asked.kit or asked.own_key) and (
+        asked.directory or asked.keks or asked.recovery_key or asked.write_kek or asked.operator
+    ):
         advice = "leave out --dir, --kek, --recovery-key, --write-kek and --operator"
         return f"{'--own-key' if asked.own_key else '--kit'} has the keys, and uses the package's directories", advice
     return None

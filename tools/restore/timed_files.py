@@ -11,6 +11,7 @@ from typing import Final, TypeVar
 from datastore.backups.files import BackupFiles
 from datastore.errors import StorageFailed
 from datastore.files import RealFile, Stamp
+from tools.long_work import note_progress
 
 T = TypeVar("T")
 ANSWER_S: Final = 15.0
@@ -28,6 +29,7 @@ class TimedFiles(BackupFiles):
         def work() -> None:
             try:
                 answer.set_result(call())
+                note_progress()
             except Exception as error:  # noqa: BLE001 - the caller gets it
                 answer.set_exception(StorageFailed(path, "read", error) if isinstance(error, OSError) else error)
 

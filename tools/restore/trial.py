@@ -11,50 +11,52 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from ipaddress import ip_network
-from pathlib import Path
 from typing import Final
 
 from agent.machine import host as hosts
 from agent.machine import sealing
+from agent.machine.container import PEERS_PORT_OFFSET
 from agent.machine.host import Host
 from agent.machine.ownership import hand_over
 from agent.trial import machine
+from cluster.node.bootstrap import NewNode
 from cluster.node.clock import system_wall_ms
 from cluster.node.restore.plan import Plan
 from cluster.state.members.records import Trial
 from datastore.keys import key_text, new_kek
 from frontends.addresses import parse_network
 from frontends.errors import ConfigurationError
-from tools.install import kits, nodes, starting
+from tools.install import nodes, starting
+from tools.nodes.joining import options_of
 from tools.output import Output
-from tools.restore import steps, trial_record
+from tools.restore import in_container, steps, trial_record
 from tools.restore.arguments import RestoreArguments, RestoreExit
-from tools.restore.keys import of_kit
+from tools.restore.keys import of_restore
 from tools.restore.report import print_warnings
 from tools.session import Session
 from tools.site.check import checked
 from watchword.errors import InvalidArgument
 
 COMMAND: Final = "restore --trial"
+LOOPBACK: Final = "127.0.0.1"
 NETWORKS_MAX: Final = 16  # they become one line of HAProxy's configuration
 
 
-def rehearse(session: Session, asked: RestoreArguments, kit_file: Path) -> int:
+def rehearse(session: Session, asked: RestoreArguments) -> int:
     """Raises NodeError and DatastoreError as `restore` does."""
     host, output, networks = hosts.this_host(), session.output, networks_in(asked.allowed)
     with host.changing():
         host.check_free_for(COMMAND)
-        kit = kits.read(kit_file, output)
+        keys = of_restore(host, asked, session)
         if host.is_trial:  # an interrupted trial starts over, so that its record is complete
             machine.erase(host)
         trial, began_s = Trial(system_wall_ms(), networks), time.monotonic()
-        node = nodes.planned(host, asked.name or host.name(), "127.0.0.1", asked.location)
-        prepared = steps.read_source(asked, of_kit(kit), host.node, output, trial.began_ms)
+        node = _plan_node(host, asked)
+        prepared = steps.read_source(asked, keys, host.node, output, trial.began_ms)
         # With a key of its own, the rehearsal's disk opens none of the live site's files.
         options = replace(steps.options_in(asked), trial=trial)
-        plan = Plan(
-            host.node, node, new_kek(os.urandom), sealing.SOURCE, incarnation=asked.incarnation, options=options
-        )
+        kek = in_container.sealing_key(host.container, asked, keys, prepared) if host.container else new_kek(os.urandom)
+        plan = Plan(host.node, node, kek, sealing.source_of(host), incarnation=asked.incarnation, options=options)
         now_ms = system_wall_ms()
         made, document = steps.build_incarnation(prepared, plan, output, now_ms)
         host.begin(COMMAND)
@@ -69,11 +71,21 @@ def rehearse(session: Session, asked: RestoreArguments, kit_file: Path) -> int:
         observed = asyncio.run(_start(host, node.name, began_s, output))
         host.finish()
     record = trial_record.record_of(trial, document, made.state, observed, prepared.failures)
-    to_do = trial_record.next_steps(observed, document, _address_towards(networks[0]) if networks else None)
+    to_do = trial_record.next_steps(
+        observed, document, _address_towards(networks[0]) if networks else None, in_container=bool(host.container)
+    )
     lines = (*trial_record.lines_of(record), "", *to_do)
     output.answer(document | {"services": observed.running, "join": None, "trial": record}, *lines)
     print_warnings(document, output)
     return RestoreExit.OK if record["ok"] else RestoreExit.NOT_GOOD
+
+
+def _plan_node(host: Host, asked: RestoreArguments) -> NewNode:
+    if not host.container:
+        return nodes.planned(host, asked.name or host.name(), LOOPBACK, asked.location)
+    # The container goes on answering the probes at the usual port for metrics, and has no use for that of its peers.
+    metrics = f"{LOOPBACK}:{host.port + PEERS_PORT_OFFSET}"
+    return options_of(host.node, f"{LOOPBACK}:{host.port}", host.name(), None, metrics, location=asked.location).node
 
 
 def networks_in(allowed: Sequence[str]) -> tuple[str, ...]:

@@ -102,19 +102,24 @@ def lines_of(record: dict[str, Any]) -> Iterator[str]:
             yield from (line for each in rows for line in indented(each))
 
 
-def next_steps(observed: Observed, document: dict[str, Any], address: str | None) -> Iterator[str]:
+def next_steps(
+    observed: Observed, document: dict[str, Any], address: str | None, *, in_container: bool = False
+) -> Iterator[str]:
     """`address` is how the permitted computers reach this machine; None if there are none."""
     yield "The rehearsal is running. Wrong passwords count in the real directory."
     if document["totp_from"]:
         yield f"Time-based tokens work at the rehearsal from {moment(document['totp_from'])} on."
     if document["hotp_tokens"]:
         yield f"Counter-based tokens have skipped {document['counter_jump']} codes at the rehearsal."
-    if address is None:
+    if in_container:
+        yield "It answers only inside this container. Reach it with `kubectl port-forward`."
+        yield "Test a program with a throwaway copy of its profile, because that copy will refuse the live site."
+    elif address is None:
         yield "It answers only on this machine. To test from another computer, end it and repeat with --allow."
     if names := sorted({each.host for each in web_certificates(observed.machines)}):
         yield "To test in a browser, add this line to the hosts file of the test computer, and remove it afterward:"
         yield f"  {address or '127.0.0.1'} {' '.join(names)}"
-    if "radius" in observed.running:
+    if "radius" in observed.running and not in_container:
         yield "To test RADIUS from a computer that is not a gateway, add it to the rehearsal, which prints its secret:"
         yield f"  watchword application add trial-test --radius {'ADDRESS' if address else '127.0.0.1'}"
     yield "To end the rehearsal and erase its keys:"

@@ -1,4 +1,4 @@
-"""`watchword restore` with --kit or --own-key: brings a cluster back on this machine, with all its services."""
+"""`watchword restore` with --kit or --own-key, or in a container: brings a cluster back with all its services."""
 
 import asyncio
 import json
@@ -18,13 +18,13 @@ from cluster.node.restore.plan import Plan
 from cluster.state.core.names import Address
 from datastore.keys import key_text, new_kek
 from datastore.private_files import replace_file
-from tools.install import kits, nodes, starting
+from tools.install import nodes, starting
 from tools.nodes.joining import options_of
 from tools.output import Output
-from tools.restore import addresses, break_in, old_site, steps
+from tools.restore import addresses, break_in, in_container, old_site, steps
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.break_in_report import LAST_LINES
-from tools.restore.keys import Keys, of_kit, of_machine
+from tools.restore.keys import Keys, of_restore
 from tools.restore.preparation import Prepared
 from tools.restore.report import NOT_FENCED, print_warnings, summary_of
 from tools.restore.trails import carry_over
@@ -51,11 +51,11 @@ def restore_machine(session: Session, asked: RestoreArguments) -> int:
     """Raises NodeError and DatastoreError as `restore` does."""
     host, output = hosts.this_host(), session.output
     if asked.dry_run:
-        _, prepared, plan = _plan_restore(host, asked, output)
+        _, prepared, plan = _plan_restore(host, asked, session)
         return steps.end_dry_run(prepared, steps.build_incarnation(prepared, plan, output, system_wall_ms())[1], output)
     with host.changing():
         host.check_free_for(_command(asked))
-        begun = _continued(host, asked, output) if host.is_member else _restore(host, asked, output)
+        begun = _continued(host, asked, output) if host.is_member else _restore(host, asked, session)
         if not output.as_json:
             output.answer({}, *begun.lines, "")
         output.note("Starting the node and the services.")
@@ -96,33 +96,47 @@ def _continued(host: Host, asked: RestoreArguments, output: Output) -> _Begun:
     )
 
 
-def _plan_restore(host: Host, asked: RestoreArguments, output: Output) -> tuple[Keys, Prepared, Plan]:
-    keys = of_machine(host) if asked.kit is None else of_kit(kits.read(asked.kit, output))
+def _plan_restore(host: Host, asked: RestoreArguments, session: Session) -> tuple[Keys, Prepared, Plan]:
+    keys, output = of_restore(host, asked, session), session.output
     name, address = asked.name or host.name(), asked.address or str(Address(host.address(), host.port))
     if not (asked.address or asked.dry_run):  # during a dry run, the former node may still have the ports
         nodes.planned(host, name, host.address())
     node = options_of(host.node, address, name, asked.peer_address, asked.metrics_address, asked.hosts).node
     prepared, kek = steps.read_source(asked, keys, host.node, output, system_wall_ms()), keys.opening.keks[0]
-    if asked.after_break_in or not prepared.later.keys.is_current(kek.id):
+    if host.container:
+        kek = in_container.sealing_key(host.container, asked, keys, prepared)
+    elif asked.after_break_in or not prepared.later.keys.is_current(kek.id):
         kek = new_kek(os.urandom)  # the key was stolen, or it was retired, perhaps for that reason
         if not asked.after_break_in:
             prepared = replace(prepared, warnings=(*prepared.warnings, NEW_KEY))
     node, options = replace(node, location=asked.location), steps.options_in(asked)
-    plan = Plan(host.node, node, kek, sealing.SOURCE, incarnation=asked.incarnation, options=options)
+    plan = Plan(
+        host.node,
+        node,
+        kek,
+        sealing.source_of(host),
+        operator=asked.operator,
+        incarnation=asked.incarnation,
+        options=options,
+    )
     if asked.after_break_in:
         plan = replace(plan, new_keys=break_in.new_keys(prepared.recovered.identity.cluster_id, system_wall_ms()))
     return keys, prepared, plan
 
 
-def _restore(host: Host, asked: RestoreArguments, output: Output) -> _Begun:
-    keys, prepared, plan = _plan_restore(host, asked, output)
-    recovered, checked = prepared.recovered, None
+def _restore(host: Host, asked: RestoreArguments, session: Session) -> _Begun:
+    keys, prepared, plan = _plan_restore(host, asked, session)
+    recovered, output, checked = prepared.recovered, session.output, None
     if not asked.although_running:
         output.note("Checking that the old site has stopped.")
-        checked = old_site.check_stopped(keys, prepared, asked.source, host.memory)
+        checked = old_site.check_stopped(keys, prepared, asked.source, host)
     now_ms = system_wall_ms()
     made, document = steps.build_incarnation(prepared, plan, output, now_ms)
-    lines = [*summary_of(document, recovered), *([checked.line()] if checked else []), NOT_FENCED]
+    lines = [
+        *summary_of(document, recovered, with_recovery_key=bool(asked.recovery_key)),
+        *([checked.line()] if checked else []),
+        NOT_FENCED,
+    ]
     begun = _Begun(_arguments(asked), document | {"old_site": checked and checked.document()}, lines)
     host.begin(_command(asked))
     replace_file(host.unfinished_details, json.dumps(asdict(begun)).encode())
@@ -143,7 +157,14 @@ async def _start(host: Host, asked: RestoreArguments, output: Output) -> tuple[d
         document, lines = await break_in.renew_kit(host, client) if asked.after_break_in else ({}, [])
         running = await starting.start_services(host, node.options.name, node.client.host, output)
         moved = addresses.changes_for((await client.get_site()).file, str(node.client), host.is_in_subnet)
-        join = await starting.join_command(host, client)
+        join = None if host.container else await starting.join_command(host, client)
     runs = f"This machine runs a node{''.join(f', {each}' for each in running)}."
     document |= {"address_changes": moved, "services": running, "join": join}
-    return document, [runs, "", *addresses.lines_of(moved), "", *lines, *starting.join_lines(join)]
+    return document, [
+        runs,
+        "",
+        *addresses.lines_of(moved),
+        "",
+        *lines,
+        *(starting.join_lines(join) if join else [in_container.JOINING]),
+    ]

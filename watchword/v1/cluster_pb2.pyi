@@ -105,6 +105,7 @@ class NodeStatus(_message.Message):
     COMMAND_VERSION_FIELD_NUMBER: _builtins.int
     ARCHIVE_FIELD_NUMBER: _builtins.int
     LOCATION_FIELD_NUMBER: _builtins.int
+    IN_CONTAINER_FIELD_NUMBER: _builtins.int
     id: _builtins.str
     """The node's name."""
     member_id: _builtins.str
@@ -147,6 +148,8 @@ class NodeStatus(_message.Message):
     """The newest version of commands that the node can apply. For other nodes, it is the value that they reported last."""
     location: _builtins.str
     """Such as the name of a data center. Empty if the node has none."""
+    in_container: _builtins.bool
+    """Whether `watchword container` runs the node. Only for the responding node."""
     @_builtins.property
     def problems(self) -> _containers.RepeatedCompositeFieldContainer[Global___Problem]:
         """Problems that need an operator, ordered by name. For another node, only those that the responding node has observed
@@ -186,10 +189,11 @@ class NodeStatus(_message.Message):
         command_version: _builtins.int | None = ...,
         archive: Global___ArchiveStatus | None = ...,
         location: _builtins.str = ...,
+        in_container: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_applied_index", b"_applied_index", "_archive", b"_archive", "_clock_offset_ms", b"_clock_offset_ms", "_command_version", b"_command_version", "_commit_index", b"_commit_index", "_data_file_age_ms", b"_data_file_age_ms", "_data_file_index", b"_data_file_index", "_digest", b"_digest", "_digest_index", b"_digest_index", "_events_failing", b"_events_failing", "_heard_ms_ago", b"_heard_ms_ago", "_lag", b"_lag", "_last_index", b"_last_index", "_serving", b"_serving", "_synced_index", b"_synced_index", "_term", b"_term", "applied_index", b"applied_index", "archive", b"archive", "clock_offset_ms", b"clock_offset_ms", "command_version", b"command_version", "commit_index", b"commit_index", "data_file_age_ms", b"data_file_age_ms", "data_file_index", b"data_file_index", "digest", b"digest", "digest_index", b"digest_index", "events_failing", b"events_failing", "heard_ms_ago", b"heard_ms_ago", "lag", b"lag", "last_index", b"last_index", "serving", b"serving", "synced_index", b"synced_index", "term", b"term"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_applied_index", b"_applied_index", "_archive", b"_archive", "_clock_offset_ms", b"_clock_offset_ms", "_command_version", b"_command_version", "_commit_index", b"_commit_index", "_data_file_age_ms", b"_data_file_age_ms", "_data_file_index", b"_data_file_index", "_digest", b"_digest", "_digest_index", b"_digest_index", "_events_failing", b"_events_failing", "_heard_ms_ago", b"_heard_ms_ago", "_lag", b"_lag", "_last_index", b"_last_index", "_serving", b"_serving", "_synced_index", b"_synced_index", "_term", b"_term", "address", b"address", "applied_index", b"applied_index", "archive", b"archive", "clock_offset_ms", b"clock_offset_ms", "command_version", b"command_version", "commit_index", b"commit_index", "data_file_age_ms", b"data_file_age_ms", "data_file_index", b"data_file_index", "digest", b"digest", "digest_index", b"digest_index", "digest_is_hashed", b"digest_is_hashed", "events_failing", b"events_failing", "heard_ms_ago", b"heard_ms_ago", "id", b"id", "lag", b"lag", "last_index", b"last_index", "location", b"location", "member_id", b"member_id", "peer_address", b"peer_address", "problems", b"problems", "role", b"role", "serving", b"serving", "synced_index", b"synced_index", "term", b"term", "version", b"version", "voter", b"voter"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_applied_index", b"_applied_index", "_archive", b"_archive", "_clock_offset_ms", b"_clock_offset_ms", "_command_version", b"_command_version", "_commit_index", b"_commit_index", "_data_file_age_ms", b"_data_file_age_ms", "_data_file_index", b"_data_file_index", "_digest", b"_digest", "_digest_index", b"_digest_index", "_events_failing", b"_events_failing", "_heard_ms_ago", b"_heard_ms_ago", "_lag", b"_lag", "_last_index", b"_last_index", "_serving", b"_serving", "_synced_index", b"_synced_index", "_term", b"_term", "address", b"address", "applied_index", b"applied_index", "archive", b"archive", "clock_offset_ms", b"clock_offset_ms", "command_version", b"command_version", "commit_index", b"commit_index", "data_file_age_ms", b"data_file_age_ms", "data_file_index", b"data_file_index", "digest", b"digest", "digest_index", b"digest_index", "digest_is_hashed", b"digest_is_hashed", "events_failing", b"events_failing", "heard_ms_ago", b"heard_ms_ago", "id", b"id", "in_container", b"in_container", "lag", b"lag", "last_index", b"last_index", "location", b"location", "member_id", b"member_id", "peer_address", b"peer_address", "problems", b"problems", "role", b"role", "serving", b"serving", "synced_index", b"synced_index", "term", b"term", "version", b"version", "voter", b"voter"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__applied_index: _TypeAlias = _typing.Literal["applied_index"]  # noqa: Y015
     _WhichOneofArgType__applied_index: _TypeAlias = _typing.Literal["_applied_index", b"_applied_index"]  # noqa: Y015

@@ -11,6 +11,7 @@ from itertools import groupby
 
 from cluster.state.apply import State
 from cluster.state.members.key_rotation import rotation
+from cluster.state.members.reads import member_reports
 from datastore.recipients import PREFIX
 
 
@@ -21,6 +22,7 @@ class SiteKeys:
     _sealed: list[tuple[tuple[int, int], set[str]]] = field(default_factory=list)
     _rotated: set[str] = field(default_factory=set)
     _chosen: set[str] = field(default_factory=set)
+    _held: set[tuple[int, str]] = field(default_factory=set)
 
     def note_file(self, incarnation: int, index: int, key_ids: Iterable[str]) -> None:
         self._sealed.append(((incarnation, index), {each for each in key_ids if not each.startswith(PREFIX)}))
@@ -29,10 +31,12 @@ class SiteKeys:
         latest = rotation(state)
         self._rotated |= {latest.previous_kek_id, latest.retired_kek_id} - {""}
         self._chosen |= {latest.kek_id} - {""}
+        held = (latest.kek_id, *(each for report in member_reports(state).values() for each in report.kek_ids))
+        self._held.update((state.identity.incarnation_counter, each) for each in held)
 
-    @property
-    def known(self) -> set[str]:
-        return self._rotated.union(self._chosen, *(ids for _, ids in self._sealed))
+    def find_holders(self, key_id: str) -> set[int]:
+        """The incarnations whose nodes have had this key, even if only as the next one."""
+        return {at[0] for at, ids in self._sealed if key_id in ids} | {at for at, it in self._held if it == key_id}
 
     @property
     def retired(self) -> set[str]:
@@ -45,4 +49,4 @@ class SiteKeys:
 
     def is_current(self, key_id: str) -> bool:
         """A key that no file names may have been retired before the oldest of them."""
-        return key_id in self.known - self.retired
+        return key_id in self._chosen.union(*(ids for _, ids in self._sealed)) - self.retired

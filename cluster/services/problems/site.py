@@ -107,33 +107,37 @@ def of_kit(found: ListMachinesResponse, kek_id: str, now_ms: int) -> Iterator[Si
         yield warning("kit_unverified", text)
 
 
-def of_schedule(found: ListMachinesResponse, *, has_archive: bool) -> Iterator[SiteProblem]:
+def of_schedule(found: ListMachinesResponse, *, has_archive: bool, in_container: bool = False) -> Iterator[SiteProblem]:
     """A recovery kit restores nothing without backups. `has_archive`: this node's own configuration may have them."""
-    if found.HasField("kit") and "backups" not in found.services and not has_archive:
-        yield warning("backups_off", "the site has no scheduled backups: run `watchword setup backups`")
+    if (found.HasField("kit") or in_container) and "backups" not in found.services and not has_archive:
+        advice = "turn them on as docs/containers.md describes" if in_container else "run `watchword setup backups`"
+        yield warning("backups_off", f"the site has no scheduled backups: {advice}")
 
 
-def of_drill(found: ListMachinesResponse, created_ms: int, now_ms: int) -> Iterator[SiteProblem]:
+def of_drill(
+    found: ListMachinesResponse, created_ms: int, now_ms: int, *, in_container: bool = False
+) -> Iterator[SiteProblem]:
     """`created_ms` is when the cluster was created."""
-    drill = found.last_drill
+    drill, log = found.last_drill, "the first container's log" if in_container else "`journalctl -u watchword-drill`"
     if drill.failed_step == DRILL_LACKS_MEMORY:
         text = (
-            "the restore drill was not started, because its machine has too little memory: add what"
-            " `journalctl -u watchword-drill` shows there, and repeat the drill"
+            "the restore drill was not started, because its machine has too little memory or disk space: add what"
+            f" {log} shows, and repeat the drill"
         )
         yield warning("drill_lacks_memory", text, since_ms=drill.at_ms)
     elif drill.failed_step:
         text = (
             f'the restore drill has failed at the step "{drill.failed_step}", so a restore may fail too: fix the cause'
-            " that `journalctl -u watchword-drill` shows, and repeat the drill"
+            f" that {log} shows, and repeat the drill"
         )
         yield warning("drill_failed", text, since_ms=drill.at_ms)
     due_ms = (drill.at_ms or created_ms) + DRILL_OVERDUE_MS
     if "backups" in found.services and due_ms < now_ms:
-        # Only `setup` makes a recovery kit, so such a site has the packaged units.
+        # Outside containers, only a site with the packaged units has a recovery kit.
         advice = (
             "run `systemctl start watchword-drill`" if found.HasField("kit") else "schedule `watchword drill --stored`"
         )
+        advice = "run `watchword drill --stored` in the first container" if in_container else advice
         text = f"no restore drill has run for two days: {advice}"
         yield warning("drill_overdue", text, since_ms=due_ms)
 

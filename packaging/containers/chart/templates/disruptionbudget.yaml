@@ -1,0 +1,10 @@
+{{- if not .Values.rehearsal }}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .Release.Name }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{ include "watchword.labels" . }}
+{{- end }}

@@ -1,0 +1,160 @@
+"""The life of a site, by the commands of docs/kubernetes.md, while a pod in another namespace signs users in.
+
+The tests run in order.
+"""
+
+import json
+import re
+import shlex
+import sys
+from contextlib import contextmanager
+from itertools import count
+
+from tests.install.kubernetes.workstation import WATCHWORD
+from tests.install.machines import wait_for
+from tests.install.terminal import from_manual
+from tests.support.end_to_end.running import SECRET, code
+
+BUCKET = "http://10.244.0.1:9000/copies"
+CURL = "curl -fsS --aws-sigv4 aws:amz:us-east-1:s3 --user any:any"
+OFFSITE = f'[backups.offsite]\nurl = "{BUCKET}"\naccount = "writer"\nsecret = "secret:offsite"\nallow_plain = true'
+ANNAS_COUNTERS = count(step=21)  # each recovery skips 20 codes
+
+
+def new_kit(admin, *former):
+    """`former` is the passphrase of a kit to renew."""
+    if former:
+        admin.run("send_kit $RELEASE-0")
+        screen = admin.follow("kit", *former, "--offsite-account READER", "--from /dev/shm/kit")
+    else:
+        screen = admin.follow("kit", "the-readers-secret")
+    admin.passphrase = re.search(r"Passphrase: +(.+)", screen)[1]
+    assert "a user signed in" in admin.follow("drill", admin.passphrase)
+    assert admin.passphrase not in admin.run("kubectl logs $RELEASE-0")
+
+
+def lose_volumes(admin, *numbers):
+    pods = [f"watchword-{each}" for each in numbers]
+    admin.run(f"kubectl delete pvc --wait=false {' '.join(f'data-{each}' for each in pods)}")
+    admin.run(f"kubectl delete pod {' '.join(pods)}")
+
+
+def decide(admin, user, passcode):
+    """The answer to the front end's pod."""
+    done = admin.attempt(
+        f"kubectl exec -n shop shop -- watchword verify {user} {passcode} --profile /shop/client.toml --json"
+    )
+    assert done.stdout, done.stderr
+    return json.loads(done.stdout)["decision"]
+
+
+@contextmanager
+def recovering(admin):
+    """Afterward, the same pod signs in, and a code that it has used before is refused."""
+    used = code(next(ANNAS_COUNTERS))
+    assert decide(admin, "anna", used) == "ACCEPT"
+    yield
+    admin.until_whole()
+    admin.until_signing_in()
+    assert decide(admin, "anna", used) == "REJECT"
+
+
+def test_the_chart_installs_a_site_with_backups(admin):
+    assert "AND THE BACKUPS" in admin.follow("install")
+    admin.until_whole()
+    admin.start_front_end()
+    admin.run(f"ww user add anna; ww token add anna --type hotp --secret {SECRET}")
+    assert admin.answer("status")["recovery"]["period"]
+    admin.follow("upgrade")
+
+
+def test_a_kit_a_backup_and_a_drill(admin):
+    server = f"{sys.executable} -m moto.server -H 10.244.0.1 -p 9000"
+    admin.run(f"MOTO_SERVICE=s3 AWS_EC2_METADATA_DISABLED=true setsid -f {server} </dev/null >moto.log 2>&1")
+    create = f"{CURL} -X PUT -H 'x-amz-bucket-object-lock-enabled: true' {BUCKET}"
+    wait_for(lambda: admin.attempt(create).returncode == 0, "the bucket", 120, 2)
+    with admin.without_a_failed_sign_in():
+        admin.run("ww secret set offsite", "the-writers-secret")
+        admin.add_to_site(OFFSITE)
+        new_kit(admin)
+    admin.until_healthy()
+
+
+def test_a_deleted_leader_and_a_lost_volume(admin):
+    with admin.without_a_failed_sign_in():
+        admin.run(f"kubectl delete pod {admin.answer('status')['leader']}")
+        admin.until_whole()
+        lose_volumes(admin, 0)
+        admin.until_whole()
+
+
+def test_a_rehearsal_reaches_nothing_of_the_live_site(admin):
+    admin.run("ww application add vpn --radius 192.0.2.1; ww backup create /backups/watchword")
+    with admin.without_a_failed_sign_in():
+        assert "rehearsal: passed" in admin.follow("rehearse", admin.passphrase)
+        admin.run("kubectl delete pod rehearsal-0")
+
+        def sockets():
+            table = admin.attempt("kubectl exec rehearsal-0 -- sh -c 'cat /proc/net/tcp* /proc/net/udp*'").stdout
+            return {(ip, int(port, 16)) for ip, port in re.findall(r"(?m)^ *\d+: (\w+):(\w+)", table)}
+
+        wait_for(lambda: {1812, 7400} <= {port for _, port in sockets()}, "the rehearsal's services", 180, 3)
+        assert {port for ip, port in sockets() if not ip.endswith("0100007F")} == {7402}, "only the probes"
+        forward = shlex.quote(from_manual("kubernetes.md", "forward"))
+        admin.run(f"setsid -f timeout 120 bash -c {forward} </dev/null >forward.log 2>&1")
+        wait_for(lambda: "Forwarding" in (admin.folder / "forward.log").read_text(), "the forwarded port")
+        assert "ACCEPT" in admin.run(f"{WATCHWORD} verify anna {code(20)} --profile throwaway/client.toml")
+        admin.follow("end-rehearsal")
+    names = admin.run(f"kubectl exec watchword-0 -- ls /backups/watchword; {CURL} {BUCKET}")
+    assert {*re.findall(r"(?m)(?:^|watchword-[0-9a-f]{8}-)(\d+)-", names)} == {"1"}
+
+
+def test_the_key_is_rotated(admin):
+    with admin.without_a_failed_sign_in():
+        admin.follow("rotate")
+    assert "kit_outdated" in admin.attempt("ww status --check").stdout
+    new_kit(admin, admin.passphrase)
+
+
+def test_the_site_grows_to_five_and_back(admin):
+    with admin.without_a_failed_sign_in():
+        admin.follow("grow")
+        admin.until_whole(5)
+        admin.follow("shrink")
+        admin.until_whole()
+    admin.until_healthy()
+
+
+def test_two_volumes_are_lost(admin):
+    with recovering(admin):
+        lose_volumes(admin, 1, 2)
+        admin.follow("failover")
+
+
+def test_two_restores_in_a_row(admin):
+    times = [admin.run(f"date -u +%FT%TZ; ww user add {it} >&2; sleep 1").strip() for it in ("ben", "mistake")]
+    for at in times:
+        with recovering(admin):
+            admin.follow("restore", old="2026-03-01T02:30:00Z", new=at)
+    assert [bool(admin.answer(f"user show {each}")) for each in ("ben", "mistake")] == [True, False]
+
+
+def test_the_kit_and_the_bucket_bring_the_site_back_under_other_names(admin):
+    with recovering(admin):
+        admin.enter("other")
+        admin.release = "second"
+        refused = admin.attempt(rebuild := from_manual("kubernetes.md", "rebuild"), admin.passphrase)
+        assert f"has just stored a copy in {BUCKET}" in refused.stderr, refused
+        admin.run("helm uninstall --namespace mfa watchword")
+        assert len(admin.run("kubectl get pvc --namespace mfa --output name").split()) == 6
+        admin.run("kubectl delete namespace mfa")
+
+        assert "No copy has arrived" in admin.run(rebuild.splitlines()[-1], admin.passphrase)
+
+        admin.run("sed -i s/watchword-grpc.mfa/second-grpc.other/ shop/client.toml")
+        secret = "kubectl create secret generic shop --namespace shop --from-file shop/ --dry-run=client --output json"
+        admin.run(f"{secret} | kubectl replace --filename -")
+    assert "kit_outdated" in admin.attempt("ww status --check").stdout
+    new_kit(admin, admin.passphrase)
+    admin.run("for n in 0 1 2; do ww machine remove watchword-$n --yes; done")
+    admin.until_healthy()

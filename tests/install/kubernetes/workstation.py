@@ -1,0 +1,97 @@
+"""An administrator's shell with kubectl and Helm, which types the blocks of docs/kubernetes.md."""
+
+import json
+import subprocess
+import sys
+import time
+from contextlib import contextmanager
+from pathlib import Path
+
+from tests.install.bases import ROOT
+from tests.install.machines import wait_for
+from tests.install.terminal import from_manual
+
+HERE, WATCHWORD = Path(__file__).parent, Path(sys.executable).with_name("watchword")
+CLIENT_TIMEOUT_S = 10
+# There is no Docker here. tests/install/test_containers.py runs the manual's command for a new key.
+NEW_KEY = f'new_key() {{ {WATCHWORD} key new "${{made:=$(mktemp -up .)}}" >&2 && cat "$made"; }}'
+
+
+class Workstation:
+    def __init__(self, lab, folder):
+        self.lab, self.folder, self.release, self.passphrase = lab, folder, "watchword", ""
+        (folder / "packaging").symlink_to(ROOT / "packaging")
+
+    def attempt(self, script, stdin=""):
+        names = from_manual("kubernetes.md", "names"), NEW_KEY, f"RELEASE={self.release} IMAGE=watchword:new"
+        command = ["env", f"LAB={self.lab}", HERE / "cluster.sh", "run", "bash", "-ec", "\n".join((*names, script))]
+        return subprocess.run(
+            command, cwd=self.folder, input=stdin, capture_output=True, text=True, timeout=900, check=False
+        )
+
+    def run(self, script, stdin=""):
+        done = self.attempt(script, stdin)
+        assert done.returncode == 0, f"{script}\n{done.stdout[-3000:]}\n{done.stderr[-3000:]}"
+        return done.stdout
+
+    def follow(self, block, stdin="", old="", new=""):
+        """Each line must succeed, which `set -e` doesn't ensure for a list with &&."""
+        lines = from_manual("kubernetes.md", block).replace(old, new).splitlines()
+        screen = self.run("\n".join(it if it.endswith("&&") else f"{it}\ntest $? = 0" for it in lines), stdin)
+        print(f"\n{time.strftime('%X')} {block}:\n{screen}")  # noqa: T201
+        return screen
+
+    def enter(self, namespace):
+        self.run(f"kubectl create namespace {namespace}; kubectl config set-context --current --namespace {namespace}")
+        self.run(f"kubectl label namespace {namespace} pod-security.kubernetes.io/enforce=restricted")
+
+    def answer(self, words):
+        return json.loads(self.attempt(f"ww {words} --json").stdout or "{}")
+
+    def add_to_site(self, text):
+        self.run("ww site apply /dev/stdin", f"{self.run('ww site show')}\n{text}\n")
+
+    def until_whole(self, count=3):
+        def is_whole():
+            return [each["voter"] and each["serving"] for each in self.answer("status").get("nodes", ())] == [
+                True
+            ] * count
+
+        wait_for(is_whole, f"{count} voters", 400, 5)
+
+    def until_healthy(self):
+        deadline = time.monotonic() + 180
+        while (done := self.attempt("ww status --check")).returncode:
+            assert time.monotonic() < deadline, done.stdout + done.stderr
+            time.sleep(5)
+
+    # The front end
+
+    def start_front_end(self):
+        self.run(f"kubectl exec -i watchword-0 -- /opt/watchword/.venv/bin/python - enroll <{HERE}/front_end.py")
+        self.follow("program")
+        self.run(f"kubectl create configmap shop --namespace shop --from-file {HERE}/front_end.py")
+        self.run(f"kubectl apply --filename {HERE}/front-end.yaml")
+        self.until_signing_in()
+
+    def sign_ins(self, since):
+        """The start, the user, the code and the outcome of each."""
+        log = self.attempt(f"kubectl logs --namespace shop shop --since {time.time() - since + 1:.0f}s").stdout
+        rows = [each.split(" ", 3) for each in log.splitlines() if each[:1].isdigit()]
+        return [each for each in rows if float(each[0]) >= since]
+
+    def until_signing_in(self):
+        began = time.time()
+        wait_for(lambda: [each[3] for each in self.sign_ins(began)[-30:]] == ["ACCEPT"] * 30, "sign-ins", 300, 3)
+
+    @contextmanager
+    def without_a_failed_sign_in(self):
+        began = time.time()
+        yield
+        ended = time.time()
+        wait_for(lambda: self.sign_ins(ended + CLIENT_TIMEOUT_S + 1), "the last answers", 60, 3)
+        rows = self.sign_ins(began)
+        failed = [each for each in rows if each[3] != "ACCEPT"]
+        print(f"{len(failed)} of {len(rows)} sign-ins failed in {ended - began:.0f} s")  # noqa: T201
+        assert not failed, (failed[:3], failed[-1])
+        assert len(rows) >= 10 * (ended - began)

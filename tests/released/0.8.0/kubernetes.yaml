@@ -1,0 +1,130 @@
+# Three nodes with their services. docs/containers.md says how to create the secret `watchword`.
+apiVersion: v1
+kind: Service
+metadata: {name: watchword}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true # the containers must find each other before any of them is ready
+  selector: {app.kubernetes.io/name: watchword}
+  ports:
+    - {name: clients, port: 7400}
+    - {name: nodes, port: 7401}
+    - {name: containers, port: 7404}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: watchword-sign-in}
+spec:
+  type: LoadBalancer
+  externalTrafficPolicy: Local # RADIUS identifies a gateway by its source address
+  selector: {app.kubernetes.io/name: watchword}
+  ports:
+    - {name: radius, port: 1812, protocol: UDP}
+    - {name: accounting, port: 1813, protocol: UDP}
+    - {name: ldaps, port: 636}
+    - {name: ldap, port: 389}
+    - {name: https, port: 443}
+    - {name: http, port: 80} # for ACME
+---
+# Your own front ends call gRPC at watchword-grpc.NAMESPACE.svc:7400, which leads to a ready node. List that name in
+# nodes.certificate_names of the site file. For front ends outside Kubernetes, add `type: LoadBalancer`, and list its
+# address too. Don't use an Ingress that ends TLS. See docs/load-balancer.md.
+apiVersion: v1
+kind: Service
+metadata: {name: watchword-grpc}
+spec:
+  selector: {app.kubernetes.io/name: watchword}
+  ports:
+    - {name: tls-grpc, port: 7400}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: watchword}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: watchword}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: watchword-backups}
+spec:
+  accessModes: [ReadWriteMany] # with Azure Files, mount with dir_mode=0700,file_mode=0600,uid=10001
+  resources:
+    requests: {storage: 20Gi}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: watchword}
+spec:
+  serviceName: watchword
+  replicas: 3
+  podManagementPolicy: Parallel # no pod gets ready before all three answer
+  minReadySeconds: 15 # during an update, gives a pod's services time to start before the next pod stops
+  selector:
+    matchLabels: {app.kubernetes.io/name: watchword}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: watchword}
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false # they would add variables that begin with WATCHWORD_
+      terminationGracePeriodSeconds: 90
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {app.kubernetes.io/name: watchword}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch # otherwise each start makes the shared backups group-writable
+        seccompProfile: {type: RuntimeDefault}
+        sysctls: # lets the web pages and the LDAP proxy use their standard ports without root
+          - {name: net.ipv4.ip_unprivileged_port_start, value: "0"}
+      containers:
+        - name: watchword
+          image: watchword:latest # replace it with the name in your registry
+          env:
+            - name: WATCHWORD_PEERS
+              value: watchword-0.watchword,watchword-1.watchword,watchword-2.watchword
+            - {name: WATCHWORD_BACKUPS, value: /backups}
+          ports:
+            - {name: metrics, containerPort: 7402}
+          resources:
+            requests: {cpu: 250m, memory: 1Gi}
+          securityContext:
+            readOnlyRootFilesystem: true
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+          startupProbe:
+            httpGet: {path: /healthz, port: metrics}
+            periodSeconds: 2
+            failureThreshold: 43200  # more data takes longer, and a start that is stuck ends by itself
+          livenessProbe:
+            httpGet: {path: /healthz, port: metrics}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: metrics}
+            periodSeconds: 2
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: backups, mountPath: /backups}
+            - {name: secrets, mountPath: /run/secrets/watchword, readOnly: true}
+      volumes:
+        - name: backups
+          persistentVolumeClaim: {claimName: watchword-backups}
+        - name: secrets
+          secret: {secretName: watchword, defaultMode: 0440}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 5Gi}

@@ -1,0 +1,68 @@
+"""What a container decides for a restore: the node's place and address, and the key that seals it.
+
+The kit reads, and the container's key seals. A container never makes a key, because its next start would lose it.
+"""
+
+import os
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from agent.machine.container import Layout
+from datastore.keys import KeyEncryptionKey, load_kek
+from tools.container.layout import node_options
+from tools.restore.arguments import RestoreArguments
+from tools.restore.keys import Keys
+from tools.restore.preparation import Prepared
+from watchword.errors import FailedPrecondition, InvalidArgument
+
+NEW_KEY_STEPS: Final = (
+    "create a key with `watchword key new`, store it as kek in the secret of all containers, restart them, and restore"
+    " with --kit; docs/kubernetes.md has the commands"
+)
+JOINING: Final = "Empty containers now join by themselves. Restart those in which you have run `watchword leave`."
+
+
+def complete_arguments(layout: Layout, asked: RestoreArguments) -> RestoreArguments:
+    """Add what the container knows, unless --dir names another place. Raises InvalidArgument for any other value."""
+    if asked.directory is not None and Path(os.path.realpath(asked.directory)) != layout.config.parent.resolve():
+        return asked
+    node = node_options(layout, layout.own).node
+    for option, given, own in (
+        ("address", asked.address, node.client),
+        ("peer-address", asked.peer_address, node.peer),
+        ("metrics-address", asked.metrics_address, node.metrics),
+        ("name", asked.name, node.name),
+    ):
+        if given and given.lower() != str(own).lower():
+            raise InvalidArgument(f"--{option} must be {own} in this container", field=option, advice="leave it out")
+    if asked.trial:
+        if asked.allowed or len(layout.peers) > 1:
+            advice = "start a single container with its own secret, and forward a port instead of using --allow"
+            raise InvalidArgument(
+                "a rehearsal in a container has no peers, and answers only on loopback", advice=advice
+            )
+        return asked
+    if asked.write_kek:
+        raise InvalidArgument("a container uses the key in its secret", field="write-kek", advice="leave it out")
+    asked = replace(asked, name=node.name, address=str(node.client), hosts=(*layout.names, *asked.hosts))
+    # `docker compose run` starts the command in the place of `watchword container`. It then only writes the node.
+    is_alone = bool(asked.directory or asked.keks or asked.recovery_key) and not layout.control.exists()
+    return asked if is_alone else replace(asked, directory=None, in_container=True)
+
+
+def sealing_key(layout: Layout, asked: RestoreArguments, keys: Keys, prepared: Prepared) -> KeyEncryptionKey:
+    """The container's key. Raises FailedPrecondition if it must not seal the restored site."""
+    kek, later = load_kek(f"file:{layout.kek}"), prepared.later
+    if kek.id in later.keys.retired:
+        problem = f"this container's key-encryption key {kek.id} was retired"
+        raise FailedPrecondition(
+            problem, reason="KEY_RETIRED", advice=f"use the site's present key, or {NEW_KEY_STEPS}"
+        )
+    if asked.trial or asked.after_break_in:
+        attempts = {each.incarnation for each in later.ends if each.is_rekeyed and asked.after_break_in}
+        if kek.id == keys.opening.keks[0].id or later.keys.find_holders(kek.id) - attempts:
+            what = "a rehearsal" if asked.trial else "the recovery from a break-in"
+            problem = f"{what} needs a key that the old site has never had, but it knew this container's key {kek.id}"
+            raise FailedPrecondition(problem, reason="KEY_NOT_NEW", advice=NEW_KEY_STEPS)
+    return kek
