@@ -19,7 +19,7 @@ def build(kind: str, *options: str) -> Path:
     return next(out.glob("watchword_*"))
 
 
-def built(_release: int = 12, *, version: str | None = None) -> Path:
+def built(*, version: str | None = None) -> Path:
     """The package `watchword`, which fits every release. `version` replaces that of the checkout."""
     return build("deb", "--fast", *(["--version", version] if version else []))
 

@@ -25,7 +25,7 @@ MUTANTS = tuple(
         "a second restore is as safe as the first",
         editing(*edit),
         Test(f"tests/recovery/test_later.py::test_{test}"),
-        "assert",
+        "later data: ",
     )
     for name, *edit, test in _ROWS
 )

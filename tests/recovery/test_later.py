@@ -75,8 +75,8 @@ def test_a_forged_backup_hides_nothing_stops_nothing_and_moves_tokens_only_so_fa
 
     report = site.restore(site.share, *at)
 
-    assert listed(report) == {"ben": False, "carla": True}
-    assert site.token("anna").counter == UNPROVEN_CODES_MAX + JUMP
+    assert listed(report) == {"ben": False, "carla": True}, "later data: a change is hidden or unmarked"
+    assert site.token("anna").counter == UNPROVEN_CODES_MAX + JUMP, "later data: a token has moved too far"
     assert (site.state.read(TOKENS, app).drift_steps, report["totp_from"] < site.now_ms + 480_000) == (0, True)
     assert "further than a restore allows" in str(report["warnings"])
 
@@ -102,7 +102,7 @@ def test_a_history_under_other_keys_adds_one_jump_and_retires_the_key(site):
     site.leave()
     site.recovery_key = recovery_key
     report = site.restore(site.copies[0], keks=[kek])
-    assert (report["incarnation"], site.token("anna").counter) == (3, 2 * JUMP)
+    assert (report["incarnation"], site.token("anna").counter) == (3, 2 * JUMP), "later data: a history is overlooked"
     assert all(each in str(report["warnings"]) for each in ("node.before-2 can't be read", "was retired"))
 
 
@@ -121,7 +121,7 @@ def test_an_abandoned_history_lists_a_secret_only_if_it_has_changed_that_itself(
     set_secret(site, b"second")
     late = now(site)
     restore(site, site.share, *early)
-    assert not listed(restore(site, site.share, *late), "secret_changed")
+    assert not listed(restore(site, site.share, *late), "secret_changed"), "later data: nobody has changed it"
     restore(site, site.share, *early)
     set_secret(site, b"third")
     assert listed(restore(site, site.share, *late), "secret_changed") == {"vpn": False}
@@ -147,7 +147,9 @@ def test_a_time_before_a_restored_sites_first_backup_is_not_taken_from_the_aband
     began_ms = site.now_ms
     site.wait(60)
     second = restore(site, site.share, "--at", moment(began_ms + 5000))
-    assert (second["index"], second["warnings"]) == (first["index"], [])
+    assert (second["index"], second["warnings"]) == (first["index"], []), (
+        "later data: the abandoned history was restored"
+    )
 
 
 @pytest.mark.parametrize("call", ["list", "open"])

@@ -70,7 +70,7 @@ def test_deleting_all_backups_sends_an_alert_within_five_minutes(company: Compan
 
 def test_a_rehearsal_on_renamed_files_fails(company: Company, export: Path) -> None:
     site, copy = company.site, company.site.lab.share / "copy"
-    spare = site.install_on(domain.member(site.lab, "spare", 5), packages.built(12))
+    spare = site.install_on(domain.member(site.lab, "spare", 5), packages.built())
     copy.mkdir()
     shutil.copy(min(export.glob("*.backup"), key=lambda each: each.stat().st_mtime), copy)
     for each in export.glob("*.archive"):

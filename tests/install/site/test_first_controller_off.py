@@ -85,7 +85,7 @@ def test_a_machine_is_replaced(company: Company, carol: Token) -> None:
     site, (first, _, third) = company.site, company.site.machines
     third.remove()
     first.run(from_manual("machines.md", "remove"))
-    new = site.machines[2] = site.install_on(domain.member(site.lab, third.name, 3), packages.built(12))
+    new = site.machines[2] = site.install_on(domain.member(site.lab, third.name, 3), packages.built())
     new.run("watchword join {server} {code}".format(**json.loads(first.run("watchword machine code --json"))))
     until_all_services_run(company)
     sign_in_every_way(company, carol)

@@ -27,7 +27,7 @@ def balancer(company: Company) -> Machine:
     """The machine with HAProxy. It also runs the front ends, for which it has the package."""
     site, first = company.site, company.site.machines[0]
     machine = domain.member(site.lab, "lb", 40)
-    machine.install(packages.built(12))
+    machine.install(packages.built())
     text = (bases.ROOT / "docs/haproxy.cfg").read_text()
     machine.write("/etc/haproxy/haproxy.cfg", re.sub(r"192\.0\.2\.1(\d):7400", rf"{NETWORK}.\1:7400", text))
     machine.run("systemctl restart haproxy")

@@ -81,7 +81,7 @@ def test_the_first_machine_is_replaced_and_the_drill_goes_on(company: Company) -
     assert '"digest_equal": true' in second.run("journalctl -o cat -u watchword-drill")
     second.run(from_manual("machines.md", "remove").replace("vpn-3", first.name))
     assert first.name not in second.run("watchword machine list; watchword node list")
-    site.machines[0] = first = site.install_on(domain.member(site.lab, first.name, 1), packages.built(12))
+    site.machines[0] = first = site.install_on(domain.member(site.lab, first.name, 1), packages.built())
     first.run(f"watchword join {join_arguments(second)}")
     site.settle(3)
     assert site.signs_in_everywhere()

@@ -44,7 +44,7 @@ def test_the_console_finds_the_first_sign_in_after_all_machines_were_replaced(la
             print(typed(staying, step))  # noqa: T201 - for review
         assert WARNING not in typed(old, leave, {"Remove": "y"})
         old.remove()
-        new = site.machines[place] = site.install_on(domain.member(lab, old.name, place + 1), packages.built(12))
+        new = site.machines[place] = site.install_on(domain.member(lab, old.name, place + 1), packages.built())
         site.follow(new, re.search(r"watchword join \S+ \S+", staying.run("watchword machine code"))[0])
         site.settle(3)
 

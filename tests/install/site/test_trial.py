@@ -55,7 +55,7 @@ class Trial:
 def trial(company: Company) -> Trial:
     site = company.site
     site.dc.run(f"samba-tool dns add -U administrator%{domain.PASSWORD} dc1 {DOMAIN} spare A {NETWORK}.5")
-    machine = site.install_on(domain.member(site.lab, "spare", 5), packages.built(12))
+    machine = site.install_on(domain.member(site.lab, "spare", 5), packages.built())
     carol = Token(site.machines[0], "carol")
     until_archived(site.machines[0])
     return Trial(machine, carol)
