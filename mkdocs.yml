@@ -153,4 +153,5 @@ nav:
       - events.md
       - log-events.md
       - metrics.md
+      - support.md
       - Release notes: project/CHANGELOG.md

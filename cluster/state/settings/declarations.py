@@ -740,7 +740,7 @@ class Settings(Record, frozen=True):
         said("Less strict checks of directory accounts, as before release 0.5"),
         meaning="Whether unlinked passkeys, PINs in the portal, and the passkeys and PINs of unmatched users"
         " [replace the directory password](first-factor.md#when-the-password-may-be-left-out), and whether"
-        " [groups are checked less strictly](../CHANGELOG.md#groups-from-040).",
+        " [groups are checked less strictly](upgrade.md#groups-from-040).",
         since=9,
         initial=0,
         affects="Only linked passkeys and local users sign in without the directory password. Groups include their"
