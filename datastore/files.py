@@ -278,7 +278,7 @@ class RealFiles:
         if not stat.S_ISDIR(status.st_mode):
             raise NotFound(path, "move the file elsewhere", what="is a file and must be a directory")
         mode = stat.S_IMODE(status.st_mode)
-        if mode & (stat.S_IRWXG | stat.S_IRWXO):  # an inherited set-group-ID bit grants no access
+        if mode & ~(DIRECTORY_MODE | stat.S_ISGID):  # an inherited set-group-ID bit grants no access
             raise InsecurePermissions(path, mode, DIRECTORY_MODE)
 
     def replace(self, source: str, target: str) -> None:

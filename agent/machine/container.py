@@ -1,33 +1,25 @@
-"""A container in the place of an installed machine: where its node, its key and its services are.
+"""A container's peers and files, as its environment determines them.
 
 DATA/watchword/node, agent, tmp              on the volume, which may have any mode and a lost+found
 RUNTIME/kek.key, RUNTIME/next-kek.key        private copies of the platform's secrets, which others may read
 RUNTIME/operator/client.toml                 the profile of root@NAME, made anew at each start
 RUNTIME/control                              the marks through which commands direct `watchword container`
-
-That process takes the place of systemd. A command marks a unit as `stopped`, and waits until it is no longer marked as
-`running`. The first mark ends with the command, so a dropped `kubectl exec` leaves no node stopped.
 """
 
-import os
 import socket
-import tempfile
-import time
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from agent.machine.host import AGENT, CONTAINER_DATA, CONTAINER_RUNTIME, NODE, SYSTEMCTL_S, Host
-from agent.machine.interrupts import interruptible
 from cluster.state.core.names import NODE_NAME, PORT_MAX, Address, is_ip_address, parse_address
-from cluster.state.members.records import MEMBERS_MAX
-from watchword.errors import FailedPrecondition, InvalidArgument
+from watchword.errors import InvalidArgument
 
+CONTAINER_DATA: Final = Path("/data")
+CONTAINER_RUNTIME: Final = Path("/dev/shm/watchword")  # noqa: S108 - a container has its own
 CLIENT_PORT: Final = 7400
 PEERS_PORT_OFFSET: Final = 4  # containers ask each other at the port for clients plus this
 POLL_S: Final = 0.2
-START_S: Final = 60.0
 
 
 def name_of(peer: Address) -> str:
@@ -37,6 +29,7 @@ def name_of(peer: Address) -> str:
 
 def peers_in(text: str) -> tuple[Address, ...]:
     """Raises InvalidArgument."""
+    from cluster.state.members.records import MEMBERS_MAX  # every command imports this module, and few need that one
 
     def wrong(what: str) -> InvalidArgument:
         return InvalidArgument(f"WATCHWORD_PEERS {what}", field="peers", advice="such as node-1,node-2,node-3")
@@ -135,92 +128,3 @@ def layout_in(environment: Mapping[str, str]) -> Layout:
         Path(backups).absolute() if backups else None,
         tuple(environment.get("WATCHWORD_CERTIFICATE_NAMES", "").replace(",", " ").split()),
     )
-
-
-@dataclass(frozen=True)
-class ContainerHost(Host):
-    layout: Layout = field(kw_only=True)
-    lock_wait_s = 150.0  # the container holds the lock while it tries to join
-
-    @classmethod
-    def of(cls, layout: Layout) -> "ContainerHost":
-        return cls(layout.home, layout.own.port, layout=layout)
-
-    @property
-    def container(self) -> Layout:
-        return self.layout
-
-    @property
-    def node(self) -> Path:
-        return self.layout.config.parent
-
-    @property
-    def agent(self) -> Path:
-        return self.layout.agent
-
-    @property
-    def etc(self) -> Path:
-        return self.layout.home
-
-    @property
-    def profile(self) -> Path:
-        return self.layout.operator / "client.toml"
-
-    @property
-    def kit(self) -> Path:
-        return self.layout.runtime / super().kit.name
-
-    @property
-    def memory(self) -> Path:
-        return self.layout.control
-
-    def trial_drop_in(self, unit: str) -> Path:  # noqa: ARG002 - one mark stands for all units
-        return self.layout.home / "rehearsal"
-
-    def begin(self, command: str) -> None:
-        """A new node waits until the command starts it."""
-        super().begin(command)
-        for unit in (AGENT, NODE):
-            self.systemctl("stop", unit)
-
-    def check_installed(self) -> None:
-        _wait(self.layout.control.exists, START_S, "`watchword container` is not running in this container")
-
-    def use_scratch(self) -> None:
-        if os.environ.get("TMPDIR", "") in {"", str(CONTAINER_RUNTIME.parent)} and self.layout.scratch.exists():
-            tempfile.tempdir = str(self.layout.scratch)
-
-    def log_advice(self, unit: str) -> str:  # noqa: ARG002 - all share one log
-        return "the container's log has the cause"
-
-    def owner(self) -> tuple[int, int]:
-        found = self.layout.home.stat()
-        return found.st_uid, found.st_gid
-
-    def name(self) -> str:
-        return name_of(self.layout.own)
-
-    def address(self) -> str:
-        return self.layout.own.host
-
-    def systemctl(self, *words: str) -> None:
-        """Stop or disable a unit. A container has nothing to reload."""
-        verb, unit = words[0], words[-1]
-        if verb == "disable":
-            self.layout.left.touch()
-        if verb in {"stop", "disable"}:
-            self.layout.stopped(unit).touch()
-            _wait(lambda: not self.layout.running(unit).exists(), SYSTEMCTL_S, "the container has not stopped its node")
-
-    def start(self, unit: str) -> None:
-        self.layout.stopped(unit).unlink(missing_ok=True)
-        _wait(self.layout.running(unit).exists, START_S, "the container has not started its node and services")
-
-
-@interruptible()
-def _wait(condition: Callable[[], bool], seconds: float, problem: str) -> None:
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            raise FailedPrecondition(problem, reason="UNIT_FAILED", advice="see the container's log")
-        time.sleep(POLL_S)

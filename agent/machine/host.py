@@ -1,4 +1,4 @@
-"""This machine as the package arranges it: its paths, its name and its systemd units."""
+"""This machine or container: its paths, its name, and how its node and services are started."""
 
 import contextlib
 import fcntl
@@ -7,20 +7,19 @@ import os
 import pwd
 import socket
 import subprocess
+import tempfile
 import time
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, ClassVar, Final
+from typing import ClassVar, Final
 
+from agent.machine.container import CONTAINER_RUNTIME, POLL_S, Layout, layout_in, name_of
 from agent.machine.interrupts import interruptible
 from agent.machine.volumes import is_new_volume
 from cluster.node.progress import read_progress
 from datastore.private_files import replace_file
 from watchword.errors import FailedPrecondition, InvalidArgument, NotAllowed
-
-if TYPE_CHECKING:
-    from agent.machine.container import Layout
 
 NODE: Final = "watchword.service"
 AGENT: Final = "watchword-agent.service"
@@ -28,8 +27,7 @@ WEB_PROXY: Final = "watchword-haproxy.service"
 DRILL: Final = "watchword-drill.service"
 DRILL_TIMER: Final = "watchword-drill.timer"
 USER: Final = "watchword"
-CONTAINER_DATA: Final = Path("/data")
-CONTAINER_RUNTIME: Final = Path("/dev/shm/watchword")  # noqa: S108 - a container has its own
+START_S: Final = 60.0  # for a container to act on a mark
 SYSTEMCTL_S: Final = 420.0  # a node may take 90 s to stop, and minutes to start
 
 
@@ -42,7 +40,7 @@ class Host:
     lock_wait_s: ClassVar[float] = 0.0
 
     @property
-    def container(self) -> "Layout | None":
+    def container(self) -> Layout | None:
         return None
 
     @property
@@ -267,10 +265,103 @@ def _systemctl(*words: str) -> "subprocess.CompletedProcess[bytes]":
         raise FailedPrecondition(problem, reason="UNIT_FAILED", advice="wait, and repeat the command") from None
 
 
+@dataclass(frozen=True)
+class ContainerHost(Host):
+    """A container in the place of an installed machine. `watchword container` takes the place of systemd.
+
+    A command marks a unit as `stopped`, and waits until it is no longer marked as `running`. The first mark ends with
+    the command, so a dropped `kubectl exec` leaves no node stopped.
+    """
+
+    layout: Layout = field(kw_only=True)
+    lock_wait_s = 150.0  # the container holds the lock while it tries to join
+
+    @classmethod
+    def of(cls, layout: Layout) -> "ContainerHost":
+        return cls(layout.home, layout.own.port, layout=layout)
+
+    @property
+    def container(self) -> Layout:
+        return self.layout
+
+    @property
+    def node(self) -> Path:
+        return self.layout.config.parent
+
+    @property
+    def agent(self) -> Path:
+        return self.layout.agent
+
+    @property
+    def etc(self) -> Path:
+        return self.layout.home
+
+    @property
+    def profile(self) -> Path:
+        return self.layout.operator / "client.toml"
+
+    @property
+    def kit(self) -> Path:
+        return self.layout.runtime / super().kit.name
+
+    @property
+    def memory(self) -> Path:
+        return self.layout.control
+
+    def trial_drop_in(self, unit: str) -> Path:  # noqa: ARG002 - one mark stands for all units
+        return self.layout.home / "rehearsal"
+
+    def begin(self, command: str) -> None:
+        """A new node waits until the command starts it."""
+        super().begin(command)
+        for unit in (AGENT, NODE):
+            self.systemctl("stop", unit)
+
+    def check_installed(self) -> None:
+        _wait(self.layout.control.exists, START_S, "`watchword container` is not running in this container")
+
+    def use_scratch(self) -> None:
+        if os.environ.get("TMPDIR", "") in {"", str(CONTAINER_RUNTIME.parent)} and self.layout.scratch.exists():
+            tempfile.tempdir = str(self.layout.scratch)
+
+    def log_advice(self, unit: str) -> str:  # noqa: ARG002 - all share one log
+        return "the container's log has the cause"
+
+    def owner(self) -> tuple[int, int]:
+        found = self.layout.home.stat()
+        return found.st_uid, found.st_gid
+
+    def name(self) -> str:
+        return name_of(self.layout.own)
+
+    def address(self) -> str:
+        return self.layout.own.host
+
+    def systemctl(self, *words: str) -> None:
+        """Stop or disable a unit. A container has nothing to reload."""
+        verb, unit = words[0], words[-1]
+        if verb == "disable":
+            self.layout.left.touch()
+        if verb in {"stop", "disable"}:
+            self.layout.stopped(unit).touch()
+            _wait(lambda: not self.layout.running(unit).exists(), SYSTEMCTL_S, "the container has not stopped its node")
+
+    def start(self, unit: str) -> None:
+        self.layout.stopped(unit).unlink(missing_ok=True)
+        _wait(self.layout.running(unit).exists, START_S, "the container has not started its node and services")
+
+
+@interruptible()
+def _wait(condition: Callable[[], bool], seconds: float, problem: str) -> None:
+    deadline = time.monotonic() + seconds
+    while not condition():
+        if time.monotonic() > deadline:
+            raise FailedPrecondition(problem, reason="UNIT_FAILED", advice="see the container's log")
+        time.sleep(POLL_S)
+
+
 def this_host() -> Host:
     if os.environ.get("WATCHWORD_PEERS"):
-        from agent.machine.container import ContainerHost, layout_in
-
         with contextlib.suppress(InvalidArgument):  # another container may have the same variables
             return ContainerHost.of(layout_in(os.environ))
     return Host()

@@ -6,7 +6,7 @@ from typing import Annotated
 
 import typer
 
-from agent.machine.host import CONTAINER_DATA, CONTAINER_RUNTIME
+from agent.machine.container import CONTAINER_DATA, CONTAINER_RUNTIME, layout_in
 from tools.session import Session, command
 
 
@@ -63,7 +63,6 @@ def container(
     """
     import asyncio
 
-    from agent.machine.container import layout_in
     from cluster.node.errors import NodeError
     from datastore.errors import DatastoreError
     from tools.container.running import run

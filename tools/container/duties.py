@@ -13,8 +13,8 @@ from typing import Final
 import tomli_w
 from structlog.typing import FilteringBoundLogger
 
-from agent.machine.container import POLL_S, ContainerHost, Layout
-from agent.machine.host import AGENT
+from agent.machine.container import POLL_S, Layout
+from agent.machine.host import AGENT, ContainerHost
 from agent.machine.own_profiles import node_client
 from cluster.node.configuration.options import load_configuration
 from cluster.node.errors import NodeError

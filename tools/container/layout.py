@@ -12,7 +12,8 @@ from typing import Final
 import tomli_w
 
 from agent.directory import IN_MEMORY, OPTIONS_FILE, file_system_of
-from agent.machine.container import ContainerHost, Layout, name_of
+from agent.machine.container import Layout, name_of
+from agent.machine.host import ContainerHost
 from agent.program_files import HAPROXY_PATH
 from cluster.state.core.names import Address
 from datastore.files import RealFiles, write_file

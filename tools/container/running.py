@@ -15,8 +15,8 @@ import msgspec
 from structlog.typing import FilteringBoundLogger
 
 from agent.machine.client_files import request_of
-from agent.machine.container import PEERS_PORT_OFFSET, ContainerHost, Layout
-from agent.machine.host import AGENT, NODE
+from agent.machine.container import PEERS_PORT_OFFSET, Layout
+from agent.machine.host import AGENT, NODE, ContainerHost
 from cluster.node import bootstrap
 from cluster.node.certificates.listening import listen
 from cluster.node.directory import READY, RECOVERING, DirectoryLock
