@@ -122,7 +122,7 @@ def test_an_untouched_program_signs_in_after_each_of_two_restores_from_a_snapsho
     for at in times:
         for each in reversed(site.machines):
             each.run(f"{from_manual('restore.md', 'leave')} --yes")
-        command = f"stty columns 80; watchword restore --kit /share/{KIT} /share/snapshot --at {at}"
+        command = f"watchword restore --kit /share/{KIT} /share/snapshot --at {at}"
         (site.lab.folder / "restore.screen").write_text(screen := typed(first, command, {"": site.passphrase}))
         assert (f"bob@{DOMAIN} was disabled" in screen, "backups to /mnt/backups" in screen) == (True, True), screen
         site.join(screen)
