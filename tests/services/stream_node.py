@@ -48,7 +48,7 @@ async def settled(node: NodeWithStreams) -> int:
     """Wait until the node has stopped reading, and return the number of requests under way."""
     before, same = -1, 0
     async with asyncio.timeout(20):
-        while same < 8:
+        while same < 8 or not before:  # a busy machine may not have begun to read
             await asyncio.sleep(0.005)
             same = same + 1 if node.streams.in_flight == before else 0
             before = node.streams.in_flight

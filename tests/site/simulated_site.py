@@ -43,6 +43,7 @@ from tests.support.state.fixtures import OPERATOR, START_MS
 from tests.support.state.site import PREFIX, Site, needs_of
 from tools.times import MILLISECONDS
 from watchword.client import Client
+from watchword.incarnation import IncarnationMemory
 from watchword.v1 import site_pb2
 from watchword.v1.events_pb2 import AuditEvent, ReadEventsResponse
 from watchword.version import __version__
@@ -133,6 +134,8 @@ class Node(DirectNode):
 
 class DirectClient(Client):
     """Calls the services without a network."""
+
+    _incarnations = IncarnationMemory(None)
 
     def __init__(self, node, services, identity):
         self._node = node
