@@ -123,10 +123,14 @@ class Place:
                 raise AddressError(f"{error.strerror}, so nothing was changed; {advice}") from error
 
     def check_ports(self) -> None:
-        """Raises AddressError if the stopped node could not listen again. `locked` refuses one that still runs."""
+        """Raises AddressError if the stopped node could not listen again. `locked` refuses one that still runs.
+
+        A container answers the probes at the port for metrics meanwhile.
+        """
         if holder_of(self.node.directory) is None:
             for option, address in self.node.ports.items():
-                listen(address, option).close()
+                if not (self.host and self.host.container and option == "metrics_address"):
+                    listen(address, option).close()
 
     def stop(self) -> None:
         if self.host is not None:
