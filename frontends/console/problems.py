@@ -277,7 +277,10 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("If it is yours, set “confirmed = true” in that table with “watchword site edit”."),
     ),
     "backups_lost": Plain(said("Backups have vanished or are damaged, so some earlier times can’t be restored.")),
-    "backups_off": Plain(said("No backups are scheduled."), said("Run “watchword setup backups”.")),
+    "backups_off": Plain(
+        said("No backups are scheduled."),
+        said("Run “watchword setup backups”. In containers, add the table [backups] to the site file."),
+    ),
     "backups_not_shared": Plain(
         said("The backups may be lost with the disk of %(subject)s."),
         said("Mount the same share on all machines and run “watchword setup backups”, or copy the backups off site."),
@@ -292,7 +295,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     ),
     **dict.fromkeys(
         ("drill_lacks_memory", "offsite_drill_lacks_memory"),
-        Plain(said("The restore drill was not started, because its machine has too little memory.")),
+        Plain(said("The restore drill was not started, because its machine has too little memory or disk space.")),
     ),
     "drill_overdue": Plain(said("No restore drill has run for two days.")),
     "offsite_drill_overdue": Plain(
