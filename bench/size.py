@@ -29,6 +29,7 @@ import psutil
 from bench import large_site
 from bench.backups import MIB, profile_file, watchword
 from bench.cluster_under_test import KEK_FILE
+from bench.expectations import Expectation
 from bench.figures import medians
 from bench.load import CAPACITY_CALLERS, CAPACITY_S, closed_loop
 from bench.open_loop import SLICE_S, SignIns
@@ -230,7 +231,8 @@ async def jobs(folder: Path, users: int, comparison_after_s: float) -> Figures:
     figures["comparison"] = f"not measured: raise --comparison-after by more than {late_s:.0f}"
     for name, period in periods.items():
         own = load.during(period)
-        figures[name] = own | {"p99_ratio": own["p99_ms"] / figures["none"]["p99_ms"], "target": P99_RATIOS_MAX[name]}
+        target = Expectation("p99, against no job", own["p99_ms"] / figures["none"]["p99_ms"], P99_RATIOS_MAX[name])
+        figures[name] = own | {"target": target.as_figures()}
     return figures
 
 

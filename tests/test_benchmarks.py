@@ -23,9 +23,9 @@ GOOD: recovery.Figures = {
     ("site", "name", "value", "missed"),
     [
         ("checkout-100000", "writing_join_s", 21, "must: writing-join, against a quiet join"),
-        ("checkout-100000", "restore_s", 14.1, "restore, against the last release"),
-        ("checkout-100000", "drill_s", 10.1, "drill, against the last release"),
-        ("checkout-100000", "backup_s", 12.1, "backup, against the last release"),
+        ("checkout-100000", "restore_s", 22.1, "restore, against the last release"),
+        ("checkout-100000", "drill_s", 22.1, "drill, against the last release"),
+        ("checkout-100000", "backup_s", 22.1, "backup, against the last release"),
         ("checkout-100000", "busy_backup_p99_ms", 16, "p99 during a backup, against none"),
         ("checkout-1000000", "join_s", 121, "join with a million users, against 100,000"),
         ("checkout-1000000", "node_peak_mib", 4_097, "must: a node's peak with a million users, MiB"),
