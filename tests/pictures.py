@@ -1,4 +1,4 @@
-"""Takes the manual's pictures in a new demo, and saves them in `docs/`. `make pictures` runs it."""
+"""Takes the manual's pictures in a new demo, and saves them in `docs/images/`. `make pictures` runs it."""
 
 import time
 from contextlib import closing
@@ -21,7 +21,7 @@ from tests.support.end_to_end.tour import (
 )
 from tests.support.web.browsing import press, sees
 
-DOCS = Path(__file__).parents[1] / "docs"
+IMAGES = Path(__file__).parents[1] / "docs/images"
 DESKTOP = (1280, 800)
 
 
@@ -29,7 +29,7 @@ def take(page: Page, name: str, size: tuple[int, int]) -> None:
     page.bring_to_front()
     page.set_viewport_size({"width": size[0], "height": size[1]})
     page.mouse.move(0, 0)
-    page.screenshot(path=DOCS / f"{name}.png")
+    page.screenshot(path=IMAGES / f"{name}.png")
 
 
 def enroll(demo: Page) -> pyotp.TOTP:
@@ -73,7 +73,8 @@ def operate(demo: Page, console: Page) -> None:
     sign_ins_go_on(demo)
     demo.evaluate("scrollTo(0, 0)")
     take(demo, "demo", (1280, 950))
-    demo.locator("#program").screenshot(path=DOCS / "chart.png")
+    chart = demo.get_by_role("region", name="Live sign-ins by gRPC")
+    chart.screenshot(path=IMAGES / "chart.png", style="#pause, #terminal { display: none }")
     demo.get_by_role("button", name="Start node-").click()
     go_to(console, "Backups")
     console.locator("[data-verdict=OK]").wait_for()

@@ -62,7 +62,7 @@ def test_pages_link_to_the_manual_which_serves_only_its_own_files(site: Web) -> 
     link, _ = re.findall(r'href="([^"]+)"[^>]*>Help<', visitor.get(f"/console{PAGES['bypass']}").text)
     assert '<h2 id="issue-a-bypass-code">' in visitor.get(link).text
     assert link.endswith("#issue-a-bypass-code")
-    assert visitor.get(manual.url("overview.svg")).headers["content-type"] == "image/svg+xml"
+    assert visitor.get(manual.url("images/overview.svg")).headers["content-type"] == "image/svg+xml"
     assert visitor.get(manual.url("examples/web.toml")).headers["content-type"].startswith("text/plain")
     for name in ("pyproject.toml", "docs/%2e%2e/pyproject.toml", "docs", ""):
         assert visitor.get(f"{manual.MANUAL}/{name}").status_code == 404

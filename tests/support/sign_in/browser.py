@@ -33,7 +33,7 @@ class _Balancer(httpx.AsyncBaseTransport):
             return answer
 
         body, service = await request.aread(), _SERVICE_AT.get(request.url.path.split("/")[1], "portal")
-        if "view" in request.url.params:  # it follows on the same connection; docs/upgrade.md names the exception
+        if "view" in request.url.params:  # it follows on the same connection
             return await forward(self._port)
         is_our_form = request.method == "POST" and request.headers.get("sec-fetch-site") == "same-origin"
         return await self._company.send(service, forward, may_repeat=is_our_form)
