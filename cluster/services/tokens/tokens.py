@@ -15,11 +15,9 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.paging import decode_page_token, encode_page_token
 from cluster.services.core.refusals import refusal, status_of_one
 from cluster.services.core.state_gateway import StateGateway
-from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.tokens.enrollment import put_token_command
 from cluster.services.views import token_message
-from cluster.state.core import features
 from cluster.state.core.names import STAFF_USER, client_prefix
 from cluster.state.core.results import Result
 from cluster.state.tokens import deleted_tokens
@@ -76,11 +74,9 @@ class TokenAdministration(administration_pb2_grpc.AdministrationServicer):
         try:
             command = self._token_command(token)
             result = self._gateway.trial(command, self._random_bytes(TOKEN_ID_RANDOM_BYTES))
-            stored = self._token(result)
-            if stored and stored.type == token.type and stored.counter < command.counter:
-                refuse_newer(self._gateway.state, features.ADVANCED_COUNTERS)
         except CallError as error:
             return messages.TokenResult(error=status_of_one(error))
+        stored = self._token(result)
         answer = self._result(command, result, token_id=result.token_id if stored else "")
         if stored and not answer.HasField("error"):
             answer.stored.CopyFrom(stored)

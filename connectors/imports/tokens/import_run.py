@@ -22,8 +22,10 @@ from watchword.errors import NotFound, WatchwordError
 from watchword.names import normalised_name
 from watchword.token_calls import TOKENS_MAX, DeletedToken, StoredToken
 from watchword.v1.administration_pb2 import TOKEN_STATE_ACTIVE, TOKEN_TYPE_HOTP, AddTokenRequest, Token
+from watchword.v1.cluster_pb2 import GetStatusResponse
 
 RUN_BYTES: Final = 12
+ADVANCING_VERSION: Final = 13  # the command version from which an import advances counters
 # The values of "change" in the JSON output.
 ADDED, ASSIGNED, ADVANCED, THERE = "added", "assigned", "counter advanced", "there already"
 RESTORES: Final = worded(
@@ -39,6 +41,8 @@ Results = Sequence[StoredToken | WatchwordError]
 
 class Cluster(HasSettings, OwnerCalls, Protocol):
     """The methods of `watchword.client.Client` that are used here."""
+
+    async def get_status(self) -> GetStatusResponse: ...
 
     async def check_tokens(self, tokens: Sequence[AddTokenRequest]) -> Results: ...
 
@@ -64,7 +68,7 @@ class TokenImport:
     ) -> None:
         self._file = file
         self._report: Report = lambda problem: report(_labeled(problem, file.labels))
-        self._domain = domain
+        self._domain, self._version = domain, 0
         self._progress = progress
         assigner = Assigner(assignments)
         self.rows = [each if isinstance(each, Problem) else _completed(each, assigner, domain) for each in file.found]
@@ -117,6 +121,9 @@ class TokenImport:
                 self._report(_refusal(token, result))
             elif result.settings and (other := joined("; ", _differences(token, result.settings))):
                 self._report(Problem(token.line, _other_settings(other)))
+            elif (known := result.settings) and token.counter > known.counter and not await self._can_advance(cluster):
+                other = worded("counter %(stored)s instead of %(given)s", stored=known.counter, given=token.counter)
+                self._report(Problem(token.line, _other_settings(other)))
             else:
                 checked.append((token, result))
                 new[normalised_name(token.user)] += not result.token_id
@@ -138,6 +145,11 @@ class TokenImport:
         await self._check_retired(cluster)
         wrong = len(self.rows) - len(self._accepted) + await self._owners.check(cluster, self._accepted, settings)
         return Outcome(len(self.rows) + len(self._file.phones), wrong, 0)
+
+    async def _can_advance(self, cluster: Cluster) -> bool:
+        """An older cluster would ignore the file's counter."""
+        self._version = self._version or (await cluster.get_status()).command_version
+        return self._version >= ADVANCING_VERSION
 
     async def _check_retired(self, cluster: Cluster) -> None:
         """Warn of tokens that an earlier import added, and that were disabled or revoked on the old server since."""
