@@ -8,20 +8,27 @@ because the restored state may still have them.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import reduce
+from typing import Final
 
 from msgspec.structs import replace
 
 from cluster.state.apply import State
+from cluster.state.core import features
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context
 from cluster.state.core.results import Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import Handler
-from cluster.state.tokens.records import TOKENS, Token, TokenType
+from cluster.state.tokens import used_codes
+from cluster.state.tokens.deleted_tokens import REMEMBERED_MAX
+from cluster.state.tokens.records import DELETED_TOKENS, TOKENS, Token, TokenType
 from cluster.state.users.records import DELETED_USERS
+
+# If an earlier attempt has skipped more codes than this, they are not skipped again, so that it can be corrected.
+SKIPPED_CODES_MAX: Final = 200
 
 
 @dataclass(slots=True)
@@ -46,14 +53,11 @@ class LaterUse:
         state.vocabulary = state.vocabulary.watched(self._watched)
 
     def take(self, state: State, known: State | None = None) -> None:
-        """Collect the tokens of a later state, except those that are the same in `known`."""
-        for key in state.keys(TOKENS):
-            if (packed := state.packed(TOKENS, key)) and (known is None or packed != known.packed(TOKENS, key)):
-                self._note(key, TOKENS.decode(packed))
-        for deleted in (state.read(DELETED_USERS, key) for key in state.keys(DELETED_USERS)):
-            for device in deleted.devices if deleted else ():
-                if device.token is not None:
-                    self._note(device.token_id.encode(), device.token)
+        """Collect the tokens of a later state, except those that are the same in `known`, and those deleted since."""
+        for key, token in _tokens(state, lambda key, packed: known is None or packed != known.packed(TOKENS, key)):
+            self._note(key, token)
+        for key, token in _tokens(known, lambda key, _: state.packed(TOKENS, key) is None) if known else ():
+            self._note(key, used_codes.as_deleted(state, token))
         self.stamp_ms = max(self.stamp_ms, state.position.stamp_ms)
 
     def count_jumps(self, restored: int, new: int) -> int:
@@ -71,8 +75,27 @@ class LaterUse:
         return handle
 
     def _note(self, key: bytes, token: Token) -> None:
+        if token.type is TokenType.HOTP and token.closed > SKIPPED_CODES_MAX:
+            token = replace(token, counter=token.counter - token.closed, closed=0)
         before = self.tokens.get(key)
         self.tokens[key] = token if before is None else furthest(before, token)
+
+
+def _tokens(state: State, is_wanted: Callable[[bytes, bytes], bool]) -> Iterator[tuple[bytes, Token]]:
+    """The tokens that are wanted by their key and packed record, and all those of deleted users."""
+    for key in state.keys(TOKENS):
+        if (packed := state.packed(TOKENS, key)) and is_wanted(key, packed):
+            yield key, TOKENS.decode(packed)
+    for deleted in (state.read(DELETED_USERS, key) for key in state.keys(DELETED_USERS)):
+        yield from ((it.token_id.encode(), it.token) for it in (deleted.devices if deleted else ()) if it.token)
+
+
+def shows_all_use(earlier: State, later: State) -> bool:
+    """Whether `later` shows all that the entries since `earlier` would. Time-based codes expire in any case."""
+    if earlier.identity.command_version >= features.USED_CODES and later.count(DELETED_TOKENS) < REMEMBERED_MAX:
+        return True
+    gone = _tokens(earlier, lambda key, _: later.packed(TOKENS, key) is None)
+    return all(token.type is not TokenType.HOTP for _, token in gone)
 
 
 def advancing(restored: State, later: Mapping[bytes, Token]) -> Callable[[bytes, Token], Token]:

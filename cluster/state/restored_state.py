@@ -137,6 +137,7 @@ class Closed:
     jumped: list[tuple[str, str]] = field(default_factory=list)  # HOTP: user id, token id
     shut: list[tuple[str, str]] = field(default_factory=list)  # TOTP, disabled until enrolled again: user id, token id
     held_back: list[str] = field(default_factory=list)  # tokens that unproven data would have moved too far
+    ahead: list[str] = field(default_factory=list)  # TOTP tokens that later data shows as used in the future
     recovery_codes: list[tuple[str, int]] = field(default_factory=list)  # user id, number of codes
     bypasses: list[tuple[str, int]] = field(default_factory=list)  # user id, when it would have expired
     former_members: list[str] = field(default_factory=list)  # names
@@ -376,7 +377,9 @@ class _Work:
             return replace(token, status=TokenStatus.DISABLED, last_step=COUNTER_MAX, closed=0)
         last_step, claimed = max(token.last_step, used), self._advance_unproven(key, token).last_step
         last_step = max(last_step, self._limit(key, claimed, last_step + UNPROVEN_STEPS_MAX))
-        if token.status is not TokenStatus.DISABLED and last_step < COUNTER_MAX:
+        if token.last_used_ms > self.now_ms and token.last_step > used:
+            self.closed.ahead.append(key.decode())
+        elif token.status is not TokenStatus.DISABLED and last_step < COUNTER_MAX:
             from_ms = (last_step + 1 - min(token.drift_steps, 0)) * token.period_s * 1000
             self.closed.totp_from_ms = max(self.closed.totp_from_ms, from_ms)
         return replace(token, last_step=last_step, closed=token.closed + last_step - token.last_step)

@@ -13,13 +13,17 @@ from cluster.node.storage.replay import Until
 from cluster.node.storage.state_file import write_snapshot
 from cluster.state.break_in import site_secrets
 from cluster.state.break_in.records import EXPOSED_VALUES
+from cluster.state.codes_used_later import LaterUse
+from cluster.state.core import features
 from cluster.state.restored_state import UNPROVEN_CODES_MAX
+from cluster.state.sign_in.commands import Verify
 from cluster.state.site.commands import SetSecret
 from cluster.state.tokens.commands import AddToken, DeleteToken
 from cluster.state.tokens.records import TOKENS, TokenType
 from cluster.state.users.commands import DisableUser, EnableUser
 from datastore.backups.files import BackupFiles
 from datastore.keys import KeyRing, new_kek
+from factors.otp import code_at
 from tests.recovery.aging_site import DAY
 from tests.recovery.restored_site import JUMP, RestoredSite
 from tools.output import Output
@@ -113,6 +117,53 @@ def test_a_token_that_was_added_again_keeps_its_used_codes(site):
     site.token_ids["anna"] = first
     restore(site, site.copies[1])
     assert site.token("anna").counter == 30 + JUMP
+
+
+def test_an_old_file_needs_no_replay_of_the_archive_and_a_deleted_token_keeps_its_used_codes(site, monkeypatch):
+    site.sign_in("anna", 30)
+    site.commit(DeleteToken(site.token_ids["anna"]))
+    site.wait(DAY)
+    site.work()
+    site.sign_in("ben", 25)
+    site.work()
+    replayed, watched = [], LaterUse._watched
+
+    def watching(use, handler):
+        return watched(use, lambda *words: replayed.append(words[1]) or handler(*words))
+
+    monkeypatch.setattr(LaterUse, "_watched", watching)
+    restore(site, site.copies[1])
+    assert [site.token(each).counter for each in ("anna", "ben")] == [30 + JUMP, 25 + JUMP]
+    assert {each.user_id for each in replayed if isinstance(each, Verify)} == {"ben"}
+
+
+def test_before_deletions_kept_their_codes_the_archive_is_replayed_for_a_deleted_token(site, monkeypatch):
+    monkeypatch.setattr(features, "USED_CODES", 127)
+    site.sign_in("anna", 30)
+    site.commit(DeleteToken(site.token_ids["anna"]))
+    site.wait(DAY)
+    site.work()
+    restore(site, site.copies[1])
+    assert site.token("anna").counter == 30 + JUMP
+
+
+def test_a_second_attempt_takes_back_a_large_jump_unless_a_code_was_used_after_it(site):
+    restore(site, site.copies[1], "--counter-jump", 5000)
+    site.shown["ben"] = 5000
+    site.sign_in("ben")
+    restore(site, site.copies[1])
+    assert [site.token(each).counter for each in ("anna", "ben")] == [JUMP, 5001 + JUMP]
+
+
+def test_later_data_from_a_clock_that_was_ahead_stops_no_restore_from_elsewhere(site):
+    app = site.commit(AddToken("erin", TokenType.TOTP, secret=os.urandom(20)), generated=os.urandom(30)).value
+    site.take_copies()
+    site.wait(DAY)
+    site.commit(Verify("erin", code_at(site.state.read(TOKENS, app.encode()).otp, site.now_ms // 30_000)), "client/vpn")
+    site.work()
+    site.clock.seconds -= DAY - 600
+    report = restore(site, site.copies[-1])
+    assert (f"until then: {app};" in str(report["warnings"]), report["totp_from"]) == (True, 0)
 
 
 def test_an_abandoned_history_lists_a_secret_only_if_it_has_changed_that_itself(site):

@@ -35,7 +35,7 @@ _IRRELEVANT_BECAUSE: Final = {
     "they follow from the record of a break-in": "break_in_values",
     "they track email": "awaited_mails invited lockout_notices mails mails_failed notice_mails unwelcomed user_mails",
     "each incarnation has its own nodes": """compared comparison failover foreign_entries former_members identity
-        locations member_reports members origins transfers""",
+        barred_nodes locations member_reports members origins transfers""",
     "programs report them again": """authority_holders connectors directory_reports disconnect_holds group_lists
         group_names last_backup last_drill last_offsite_drill leases lockout_policies machine_reports reviewed_groups
         backup_folders backup_request watched_accounts""",

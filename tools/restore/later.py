@@ -122,9 +122,11 @@ class _Gathering:
         fork = self._recovered.copy if continues else self._find_fork(traces)
         replay = Replay(traces, OpeningKeys(keys.keks), self._places.check_room, self._on_progress)
         if can_prove := bool(keys.keks) and not self._request.is_after_break_in:
+            replay.may_skip_to = lambda place: place != self._source.path  # only those are checked for memory
             self._follow(replay, fork, self._proven)
         if not can_prove or (replay.lacks_key and keys.keks != keys.keys):
-            self._follow(replay := replace(replay, keys=keys, problems=[], place=None), fork, self._unproven)
+            replay = Replay(traces, keys, self._places.check_room, self._on_progress)
+            self._follow(replay, fork, self._unproven)
         self._problems += replay.problems
 
     def _find_fork(self, traces: Sequence[Trace]) -> StateCopy | None:
@@ -160,7 +162,8 @@ class _Gathering:
             return
         state, origin, now_ms = end.state, _origin_of(replay.traces), self._source.choice.now_ms or 0
         stamp_ms = state.position.stamp_ms if use is self._proven else min(max(state.position.stamp_ms, 0), now_ms)
-        use.stamp_ms = max(use.stamp_ms, stamp_ms)
+        if any(each.place == self._source.path and self._is_later([each]) for each in replay.traces):
+            use.stamp_ms = max(use.stamp_ms, stamp_ms)  # a date in another place must not stop the restore
         self._later.keys.note_state(state)
         if self._request.is_after_break_in:
             self._proven.exposed |= mark_secrets(state)

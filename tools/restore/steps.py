@@ -59,6 +59,11 @@ def _check_result(prepared: Prepared, plan: Plan, made: Restoration) -> Iterator
             f"data that may be forged moves the token {held[0]}{count_rest(tuple(held))} further than a restore allows,"
             " so used codes may work again; use the newest kit or key, or resynchronize or replace these tokens"
         )
+    if ahead := made.closed.ahead:
+        yield (
+            "these time-based tokens were used at a time that this machine's clock has not reached, and accept no code"
+            f" until then: {', '.join(ahead)}; check the clock, and if it is right, replace them"
+        )
     folder, last = folder_of(made.state), max(prepared.later.ends, key=lambda each: each.stamp_ms, default=None)
     if last and last.is_proven and last.folder not in {None, folder} and plan.options.trial is None:
         yield (

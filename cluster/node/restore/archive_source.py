@@ -197,7 +197,8 @@ def no_good_backup(
         )
     which, advice = "", "add one"
     if until != EVERYTHING:
-        which, advice = " from before the recovery target", "add one, or choose a later target"
+        which = " from before the recovery target"
+        advice = "add one, or choose a later target; `watchword backup list` shows the backups' times"
     elif len(holdings) > 1:
         names = ", ".join(each.name for each in holdings)
         which = " of the chosen incarnation"

@@ -23,6 +23,8 @@ from cluster.node.restore.state_copy import StateCopy, read_copy
 from cluster.node.restore.survey import survey
 from cluster.node.storage.replay import EVERYTHING, Until, replay
 from cluster.state.apply import State
+from cluster.state.codes_used_later import shows_all_use
+from cluster.state.tokens.records import TOKENS
 from datastore.backups.files import retry_if_removed
 from datastore.backups.listing import BackupFile, IncarnationFiles, list_archives, list_directory
 from datastore.backups.names import backup_name_within, parse_backup_name
@@ -126,24 +128,26 @@ class Replay:
     """Replays one history. `check_room` is called before a backup is loaded, and may raise NodeError.
 
     `problems` has the place and the reason of all that was left out. `place` has supplied the last entry.
+    `may_skip_to` says whether the newest backup of a place may stand for all entries before it.
     """
 
     traces: Sequence[Trace]
     keys: Opens
     check_room: Callable[[Trace, str], None]
     on_progress: OnProgress = no_progress
+    may_skip_to: Callable[[Path], bool] = lambda _place: False
     problems: list[tuple[Path, str]] = field(default_factory=list)
     lacks_key: bool = False
     place: Path | None = None
 
     def to_end(self, copy: StateCopy | None, on_load: Callable[[State], None]) -> StateCopy | None:
         """Continue `copy`, which changes, or else the first backup. After a gap, go on with the next backup."""
-        unread = self._advance(copy, EVERYTHING) if copy else []
+        unread = self._advance(copy := self._skip(copy, on_load), EVERYTHING) if copy else []
         for backup, trace in self._backups():
             if (copy is None or backup.index > copy.state.position.index) and (loaded := self._load(trace, backup)):
                 copy, self.place = loaded, trace.place
                 on_load(copy.state)
-                unread = self._advance(copy, EVERYTHING)
+                unread = self._advance(copy := self._skip(copy, on_load), EVERYTHING)
         self.problems += unread
         return copy
 
@@ -156,13 +160,29 @@ class Replay:
             self._advance(copy, Until(index))
         return copy if copy and copy.state.position.index == index else None
 
+    def _skip(self, copy: StateCopy, on_load: Callable[[State], None]) -> StateCopy:
+        """The newest backup, if loading it is quicker than replaying. A token takes less time than an entry."""
+        after = copy.state.position.index + copy.state.count(TOKENS)
+        for backup, trace in reversed(self._backups()):
+            if backup.index > after and self.may_skip_to(trace.place):
+                with suppress(DatastoreError, NodeError):  # the replay reports what it needs and can't read
+                    if not shows_all_use(copy.state, (loaded := self._read(trace, backup)).state):
+                        break
+                    self.place = trace.place
+                    on_load(loaded.state)
+                    return loaded
+        return copy
+
     def _backups(self) -> list[tuple[BackupFile, Trace]]:
         return sorted(((it, each) for each in self.traces for it in each.holding.backups), key=lambda it: it[0])
 
+    def _read(self, trace: Trace, backup: BackupFile) -> StateCopy:
+        self.check_room(trace, backup.path)
+        return read_copy(trace.files, backup.path, self.keys, EVERYTHING, self.on_progress)
+
     def _load(self, trace: Trace, backup: BackupFile) -> StateCopy | None:
         try:
-            self.check_room(trace, backup.path)
-            return read_copy(trace.files, backup.path, self.keys, EVERYTHING, self.on_progress)
+            return self._read(trace, backup)
         except (DatastoreError, NodeError) as error:
             self.lacks_key |= isinstance(error, WrongKey)
             self.problems.append((trace.place, error.problem))

@@ -62,5 +62,14 @@ def continued(reads: Reads, token: Token, now_ms: int) -> Token:
     return replace(token, last_step=max(token.last_step, last_step), hidden=ahead)
 
 
+def as_deleted(reads: Reads, token: Token) -> Token:
+    """Return an earlier version of a deleted token at the last position that it has accepted."""
+    if (known := reads.read(USED_CODES, _key_of(token))) is None:
+        return token
+    if token.type is TokenType.HOTP:
+        return replace(token, counter=known.positions[-1] + 1, closed=0)
+    return replace(token, last_step=known.positions[-1], closed=0)
+
+
 def _key_of(token: Token) -> bytes:
     return sha256(b"watchword used codes\0%d\0%b" % (token.period_s, token.secret)).digest()[:_KEY_BYTES]
