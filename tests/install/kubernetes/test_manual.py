@@ -109,8 +109,11 @@ def test_a_rehearsal_reaches_nothing_of_the_live_site(admin):
     assert {*re.findall(r"(?m)(?:^|watchword-[0-9a-f]{8}-)(\d+)-", names)} == {"1"}
 
 
-def test_the_key_is_rotated(admin):
+def test_the_key_is_rotated_at_the_third_attempt(admin):
     with admin.without_a_failed_sign_in():
+        admin.follow("rotate", old="ww key rotate", new="exit 0 &&")
+        admin.follow("rotate", old="change nextKey=false", new="kubectl delete pod watchword-0 && exit 0")
+        admin.until_whole()
         admin.follow("rotate")
     assert "kit_outdated" in admin.attempt("ww status --check").stdout
     new_kit(admin, admin.passphrase)
