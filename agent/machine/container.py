@@ -110,6 +110,11 @@ class Layout:
         """It exists from `watchword leave` until the container starts again."""
         return self.control / "left"
 
+    @property
+    def removed(self) -> Path:
+        """It exists from the end of a node that `watchword leave` has removed until a command starts another one."""
+        return self.control / "removed"
+
     def stopped(self, unit: str) -> Path:
         return self.control / f"{unit}.stopped"
 

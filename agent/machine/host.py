@@ -17,6 +17,7 @@ from typing import ClassVar, Final
 from agent.machine.container import CONTAINER_RUNTIME, POLL_S, Layout, layout_in, name_of
 from agent.machine.interrupts import interruptible
 from agent.machine.volumes import is_new_volume
+from cluster.node.directory import FENCED
 from cluster.node.progress import read_progress
 from datastore.private_files import replace_file
 from watchword.errors import FailedPrecondition, InvalidArgument, NotAllowed
@@ -178,6 +179,8 @@ class Host:
             advice = "`watchword status` shows it, and `watchword leave` takes the machine out of it"
             if self.unfinished:
                 advice = f"`watchword {self.unfinished}` was interrupted: run it again, or run `watchword leave`"
+            elif command == "join" and (self.node / FENCED).exists():
+                advice = "a failover has replaced that cluster; run `watchword rejoin` with the same host and code"
             raise FailedPrecondition("this machine already belongs to a cluster", reason="HAS_CLUSTER", advice=advice)
 
     def owner(self) -> tuple[int, int]:
@@ -347,7 +350,8 @@ class ContainerHost(Host):
             _wait(lambda: not self.layout.running(unit).exists(), SYSTEMCTL_S, "the container has not stopped its node")
 
     def start(self, unit: str) -> None:
-        self.layout.stopped(unit).unlink(missing_ok=True)
+        for mark in (self.layout.removed, self.layout.stopped(unit)):
+            mark.unlink(missing_ok=True)
         _wait(self.layout.running(unit).exists, START_S, "the container has not started its node and services")
 
 

@@ -20,7 +20,7 @@ from agent.machine.host import AGENT, NODE, ContainerHost
 from cluster.node import bootstrap
 from cluster.node.certificates.listening import listen
 from cluster.node.directory import READY, RECOVERING, DirectoryLock
-from cluster.node.errors import EXIT_STOPPED, EXIT_UNEXPECTED
+from cluster.node.errors import EXIT_REMOVED, EXIT_STOPPED, EXIT_UNEXPECTED
 from cluster.node.line_server import LineServer
 from cluster.node.logs import make_logger, take_standard_logs
 from cluster.node.metrics.responder import HttpResponder, Page
@@ -84,8 +84,14 @@ class Container:
                 if self._why_held() or not self._layout.config.exists():
                     async with self._answering_probes():
                         await self._get_node()
-                if (code := await self._run_node()) is not None:
+                if (code := await self._run_node()) == EXIT_REMOVED and self._is_being_changed():
+                    self._layout.removed.touch()  # the container's end would also end `watchword leave`
+                elif code is not None:
                     return code if code >= 0 else EXIT_UNEXPECTED
+
+    def _is_being_changed(self) -> bool:
+        with self._host.trying_lock() as is_free:
+            return not is_free or self._layout.stopped(NODE).exists()
 
     async def _keep_ending_stops(self) -> None:
         while True:
@@ -147,7 +153,8 @@ class Container:
         if (self._host.node / RECOVERING / READY).exists():
             return "`watchword failover` or `watchword rejoin` was interrupted; repeat it in this container"
         if self._layout.config.exists():
-            return ""
+            advice = "to join again, run `watchword leave --force` here, and restart the container"
+            return f"this node was removed from its cluster; {advice}" if self._layout.removed.exists() else ""
         if self._layout.left.exists():
             return "this container has left its cluster; restore the cluster here, or restart the container to join"
         return "a rehearsal was interrupted; repeat it, or run `watchword leave`" * self._host.is_trial

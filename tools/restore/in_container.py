@@ -11,6 +11,7 @@ from typing import Final
 from agent.machine.container import Layout
 from datastore.keys import KeyEncryptionKey, load_kek
 from tools.container.layout import node_options
+from tools.kek_source import KEK_VARIABLE
 from tools.restore.arguments import RestoreArguments
 from tools.restore.keys import Keys
 from tools.restore.preparation import Prepared
@@ -18,7 +19,7 @@ from watchword.errors import FailedPrecondition, InvalidArgument
 
 NEW_KEY_STEPS: Final = (
     "create a key with `watchword key new`, store it as kek in the secret of all containers, restart them, and restore"
-    " with --kit; docs/kubernetes.md has the commands"
+    " with --kit or --kek FORMER_KEY; docs/kubernetes.md has the commands"
 )
 JOINING: Final = "Empty containers now join by themselves. Restart those in which you have run `watchword leave`."
 
@@ -27,6 +28,9 @@ def complete_arguments(layout: Layout, asked: RestoreArguments) -> RestoreArgume
     """Add what the container knows, unless --dir names another place. Raises InvalidArgument for any other value."""
     if asked.directory is not None and Path(os.path.realpath(asked.directory)) != layout.config.parent.resolve():
         return asked
+    # `docker compose run` starts the command in the place of `watchword container`. It then only writes the node.
+    has_key = bool(asked.keks or asked.recovery_key or os.environ.get(KEK_VARIABLE)) and not asked.kit
+    is_alone = (has_key or bool(asked.directory)) and not layout.control.exists()
     node = node_options(layout, layout.own).node
     for option, given, own in (
         ("address", asked.address, node.client),
@@ -35,6 +39,8 @@ def complete_arguments(layout: Layout, asked: RestoreArguments) -> RestoreArgume
         ("name", asked.name, node.name),
     ):
         if given and given.lower() != str(own).lower():
+            if asked.dry_run and has_key and not asked.directory:
+                return asked  # it checks a restore for another machine
             raise InvalidArgument(f"--{option} must be {own} in this container", field=option, advice="leave it out")
     if asked.trial:
         if asked.allowed or len(layout.peers) > 1:
@@ -43,11 +49,9 @@ def complete_arguments(layout: Layout, asked: RestoreArguments) -> RestoreArgume
                 "a rehearsal in a container has no peers, and answers only on loopback", advice=advice
             )
         return asked
-    if asked.write_kek:
+    if asked.write_kek and not is_alone:
         raise InvalidArgument("a container uses the key in its secret", field="write-kek", advice="leave it out")
     asked = replace(asked, name=node.name, address=str(node.client), hosts=(*layout.names, *asked.hosts))
-    # `docker compose run` starts the command in the place of `watchword container`. It then only writes the node.
-    is_alone = bool(asked.directory or asked.keks or asked.recovery_key) and not layout.control.exists()
     return asked if is_alone else replace(asked, directory=None, in_container=True)
 
 

@@ -95,11 +95,13 @@ def check_fits(needed: int, available: int) -> None:
 
 def check(size_bytes: int, output: Output, *, writes_node: bool = True) -> None:
     """Raises TooLittleMemory. Call it before a backup of this size is loaded for the first time."""
-    if writes_node and this_host().container:  # there, a drill shares the volume with the node
-        needed, free = DISK_RESERVE_BYTES + 3 * size_bytes, shutil.disk_usage(tempfile.gettempdir()).free
+    if writes_node and (layout := this_host().container):
+        folder = Path(tempfile.gettempdir())
+        is_nodes_volume = layout.home.exists() and layout.home.stat().st_dev == folder.stat().st_dev
+        needed, free = DISK_RESERVE_BYTES * is_nodes_volume + 3 * size_bytes, shutil.disk_usage(folder).free
         if needed > free:
             problem = f"it needs about {needed // MIB:,} MiB of disk space, but only {free // MIB:,} MiB are free"
-            raise FailedPrecondition(problem, reason=NO_DISK, advice="enlarge the container's data volume")
+            raise FailedPrecondition(problem, reason=NO_DISK, advice=f"enlarge the volume of {folder}")
     if (available := available_bytes()) is None:
         output.note("warning: the available memory is unknown, so the data may not fit into it")
     else:
