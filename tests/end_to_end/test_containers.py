@@ -15,8 +15,10 @@ from typing import Any
 import psutil
 import pytest
 
+from agent.machine.container import layout_in
+from agent.machine.host import ContainerHost
 from datastore.keys import key_text, new_kek
-from tests.support.end_to_end.running import COMMAND, Process, free_ports, wait_for
+from tests.support.end_to_end.running import COMMAND, SECRET, Process, code, free_ports, wait_for
 
 pytestmark = pytest.mark.timeout(1200)
 
@@ -214,6 +216,60 @@ def test_the_last_volume_fails_over_and_unlisted_members_are_named(containers: C
 
 
 @pytest.mark.long
+def test_a_failover_refuses_the_codes_that_only_the_backups_show_and_lists_their_changes(containers) -> None:
+    containers.start_with_backups(3)
+    containers.run(3, "token", "add", "alice", "--type", "hotp", "--secret", SECRET)
+    containers.inside(3, "client", "add", "vpn", "--role", "frontend", "--out", containers.directory / "vpn")
+    containers.inside(3, "user", "add", "bob")
+
+    def decide(counter):
+        profile = containers.directory / "vpn/client.toml"
+        return containers.inside(3, "verify", "alice", code(counter), "--profile", profile)["decision"]
+
+    containers.stop(3)
+    assert {*map(decide, range(0, 30, 5))} == {"ACCEPT"}
+    containers.inside(1, "user", "disable", "bob")
+    containers.inside(1, "backup", "create", containers.folder)
+    containers.destroy(1)
+    containers.destroy(2)
+    containers.start(3).says("started")
+    assert "the user bob was disabled" in str(containers.inside(3, "failover", "--yes")["undone"])
+    assert [decide(25), decide(46)] == ["REJECT", "ACCEPT"]
+
+
+@pytest.mark.long
+def test_a_container_outlasts_the_removal_of_its_node_only_during_a_command(containers: Containers) -> None:
+    containers.start_with_backups(3)
+    with ContainerHost.of(layout_in(containers.environment(3))).changing():  # a `leave` that is slow, and then killed
+        containers.inside(1, "machine", "remove", "127.0.0.3", "--with-node", "--yes")
+        containers.processes[3].says("run `watchword leave --force` here")
+    assert (containers.probe(3, "/healthz"), containers.probe(3, "/readyz")) == (200, 503)
+    containers.leave(3)
+    containers.restart(3)
+    containers.until_whole()
+    containers.inside(1, "machine", "remove", "127.0.0.2", "--with-node", "--yes")
+    assert containers.processes[2].process.wait(120) == 7
+
+
+@pytest.mark.long
+def test_a_command_in_the_place_of_the_container_takes_its_key_from_options(containers: Containers, tmp_path) -> None:
+    containers.start_with_backups(1)
+    containers.inside(1, "key", "recovery-pair", "--out", tmp_path)
+    containers.inside(1, "backup", "create", tmp_path / "file", "--recipient", tmp_path / "recovery.pub")
+    containers.leave()
+    containers.stop(1)
+    shutil.rmtree(containers.memory / "1")
+    (tmp_path / "kek").chmod(0o400)
+    node = tmp_path / "volume-1/watchword/node"
+    for words in (
+        ("--dry-run",),
+        ("--dry-run", "--name", "spare", "--address", "spare:7400"),
+        ("--dir", node, "--recovery-key", tmp_path / "recovery.key", "--write-kek", tmp_path / "new.key"),
+    ):
+        assert containers.inside(1, "restore", tmp_path / "file", *words)["users"] == 1
+
+
+@pytest.mark.long
 def test_founding_can_be_forbidden_and_a_site_without_backups_is_warned(containers: Containers) -> None:
     containers.count, containers.variables = 1, {"WATCHWORD_CREATE_CLUSTER": "false"}
     containers.start(1).says("WATCHWORD_CREATE_CLUSTER is false")
@@ -251,6 +307,7 @@ def test_the_kit_reads_and_the_containers_key_seals(containers: Containers, tmp_
     assert "kit_outdated" in containers.problems()
     containers.leave()
     assert restore("--after-break-in")["error"] == "KEY_NOT_NEW", "the restored site has had this key"
+    assert "add --after-break-in" in str(restore("--dry-run")["warnings"])
     containers.store("kek", first_key)
     containers.restart(1)
     assert (restore()["error"], (tmp_path / "volume-1/watchword/node").exists()) == ("KEY_RETIRED", False)

@@ -192,10 +192,15 @@ def test_a_machine_fails_over_with_its_services_and_the_other_rejoins(new_host, 
     old.start(NODE)
     wait_for((old.node / "fenced").exists, "the fence")
     code = new.run("machine", "code", "--json").document["code"]
+    assert "`watchword rejoin`" in old.run("join", f"127.0.0.1:{new.port + 3}", code).stderr
+    assert "has already failed over" in new.run("failover", typed=["n"]).stderr
+    wait_for(lambda: new.run("user", "list").code == 0, "the node")
     done = old.run("-v", "rejoin", f"127.0.0.1:{new.port + 3}", code, typed=["y"])
     assert (done.code, "no other revocations" in done.stdout) == (0, True), done.stdout + done.stderr
     assert [each["voter"] for each in old.run("node", "list", "--json").document["nodes"]] == [True, True]
     wait_for(lambda: "may be missing from" in new.run("events", "search").stderr, "the end of the missing period")
+    for each in (code, new.run("machine", "code", "--json").document["code"]):
+        assert "rejoin --compare" in old.run("rejoin", f"127.0.0.1:{new.port + 3}", each).stderr
 
 
 @pytest.mark.long

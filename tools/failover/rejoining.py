@@ -42,7 +42,7 @@ from tools.site.reviews import changes_document
 from tools.times import moment
 from watchword import join_token
 from watchword.client import Client
-from watchword.errors import FailedPrecondition, InvalidArgument
+from watchword.errors import FailedPrecondition, InvalidArgument, WatchwordError
 
 INVITATION_S: Final = 600
 
@@ -51,7 +51,16 @@ async def rejoin(place: Place, session: Session, code: tuple[str, str] | None, *
     """`code`: a host of the new cluster, and a join code. Without it, the profile must be an operator's there."""
     old = None
     if not place.is_interrupted:
-        token = await _token(place, session, code)
+        try:
+            token = await _token(place, session, code)
+        except WatchwordError as error:
+            is_replaced = place.kept() and not fence_files.read_fence(place.node.directory)
+            if is_replaced and error.reason in {"JOIN_CODE_USED", "MACHINE_EXISTS"}:
+                error.advice = (
+                    "this machine seems to be in the new cluster already; to list the old side's revocations, run"
+                    " `watchword rejoin --compare`"
+                )
+            raise
         place.stop()
         try:
             old = _old_side(place, None, session.output)

@@ -19,14 +19,16 @@ from cluster.node.restore.restored_node import restore
 from cluster.node.restore.state_copy import Recovered
 from cluster.state.members import reads as member_reads
 from cluster.state.members.foreign_entries import foreign_entry
+from cluster.state.members.records import FAILOVER
 from cluster.state.restored_state import Options
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 from tools.failover import rejoining
-from tools.failover.folder_side import folder_side, with_used_codes
+from tools.failover.folder_side import folder_side, with_later_entries, with_used_codes
 from tools.failover.place import Place
 from tools.output import ExitCode, Output, command_line
 from tools.prompt import confirmed, is_interactive
+from tools.restore.later import End
 from tools.restore.report import closed_lines, document_of
 from tools.session import Session
 from tools.times import duration, moment
@@ -48,7 +50,7 @@ async def fail_over(place: Place, session: Session, *, counter_jump: int, yes: b
         place.stop()
         try:
             place.check_ports()
-            recovered = _with_folder(place, place.read(), output)
+            recovered, ends = _with_folder(place, place.read(), output)
             for line in _consequences(place, recovered, others):
                 output.note(line)
             is_confirmed = confirmed("Fail over?", yes)
@@ -62,7 +64,7 @@ async def fail_over(place: Place, session: Session, *, counter_jump: int, yes: b
             return ExitCode.REJECTED
     with place.locked():
         if recovered is not None:
-            document = _write_new_files(place, recovered, others, counter_jump)
+            document = _write_new_files(place, recovered, others, ends, counter_jump)
         kept = place.replace_files()
     await place.start()
     document |= {"kept": str(kept), "config": str(place.node.path)}
@@ -73,10 +75,10 @@ async def fail_over(place: Place, session: Session, *, counter_jump: int, yes: b
     return ExitCode.OK
 
 
-def _with_folder(place: Place, own: Recovered, output: Output) -> Recovered:
-    """If the backup folder has another history, the codes that were used in it are closed too."""
+def _with_folder(place: Place, own: Recovered, output: Output) -> tuple[Recovered, list[End]]:
+    """If the backup folder has later entries or another history, the codes that were used there are closed too."""
     if (foreign := foreign_entry(own.state)) is None:
-        return own
+        return with_later_entries(place, own, output)
     try:
         folder = folder_side(place, own, foreign)
     except (NodeError, DatastoreError) as error:
@@ -84,12 +86,12 @@ def _with_folder(place: Place, own: Recovered, output: Output) -> Recovered:
             f"warning: the other history in the backup folder of {foreign.node} can't be read here ({error.problem})."
             " The users that it has disabled and the codes that it has used stay valid."
         )
-        return own
+        return own, []
     output.note(
         f"Lost: the changes from {moment(foreign.parted_ms)} to {moment(folder.state.position.stamp_ms)} that only the"
         " backup folder has. You can repeat their revocations after the failover."
     )
-    return with_used_codes(own, folder)
+    return with_used_codes(own, folder), []
 
 
 async def _offer_revocations(
@@ -155,12 +157,14 @@ def _consequences(place: Place, recovered: Recovered, others: list[GetStatusResp
             f"If {', '.join(replaced)} can still reach a majority, both sides accept sign-ins until the link is back."
             " The old side then stops."
         )
+    elif fence is None and recovered.state.count(FAILOVER):
+        yield f"warning: {name} has already failed over, and is the only node. Another failover is not needed."
     if working := [each.node.id for each in others if each.quorum]:
         yield f"warning: {', '.join(working)} can be reached and can sign users in. A failover stops that cluster."
 
 
 def _write_new_files(
-    place: Place, recovered: Recovered, others: list[GetStatusResponse], counter_jump: int
+    place: Place, recovered: Recovered, others: list[GetStatusResponse], ends: list[End], counter_jump: int
 ) -> dict[str, Any]:
     fence, now_ms = fence_files.read_fence(place.node.directory), system_wall_ms()
     planned = takeover(
@@ -182,7 +186,7 @@ def _write_new_files(
     shutil.rmtree(place.new_files, ignore_errors=True)
     made = restore(RealFiles(), recovered, plan, os.urandom, now_ms)
     place.mark_complete(recovered.identity)
-    return document_of(recovered, plan, made, now_ms)
+    return document_of(recovered, plan, made, now_ms, ends)
 
 
 def _next_steps(place: Place, document: dict[str, Any]) -> Iterator[str]:
