@@ -6,7 +6,7 @@ from datastore.errors import Damaged, DatastoreError, ForeignFile, WrongKey
 from tools.output import reason_of
 
 
-def advised(error: Exception) -> str:
+def advised(error: Exception, key_advice: str = "name the right key with --kek") -> str:
     """Format the error and its advice as one line."""
     match error:
         case Damaged() if os.path.isdir(error.path):
@@ -18,7 +18,7 @@ def advised(error: Exception) -> str:
         case ForeignFile():
             return f"{error.problem}; name a backup, or a copy of mfa.data"
         case WrongKey() if error.needed:
-            return f"{error.problem}; name the right key with --kek"
+            return f"{error.problem}; {key_advice}"
         case _:
             return str(error)
 

@@ -82,6 +82,7 @@ async def status(
 
     if check:
         return await print_check(session)
+    note_unfinished(session)
     try:
         answers = without_former_nodes(session, await ask_when_led(session))
     except CredentialsError as error:
@@ -117,6 +118,16 @@ async def status(
     for line in problem_lines(shown, is_brief=is_brief):
         session.output.note(line, indent="  ")
     return ExitCode.OK if view.quorum else ExitCode.NO_ANSWER
+
+
+def note_unfinished(session: Session) -> None:
+    from agent.machine import host
+
+    with suppress(OSError):  # only root can tell
+        if not session.output.as_json and (command := host.this_host().unfinished):
+            session.output.note(
+                f"warning: `watchword {command}` has not finished here; if it was interrupted, repeat it"
+            )
 
 
 def trial_lines(view: "ClusterView") -> Iterator[str]:

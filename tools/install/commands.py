@@ -1,6 +1,7 @@
 """`watchword setup`, `join`, `restart`, `drain`, `leave` and `kit …`: what root runs on an installed machine."""
 
 import contextlib
+import shutil
 from collections.abc import Iterator
 from enum import StrEnum
 from pathlib import Path
@@ -287,6 +288,9 @@ async def create(
         opened = kits.read(former, session.output) if former else None
         async with session.client() as client:
             reader = await kit_offsite.new_reader(client, host, opened, given)
+            if former and opened and host.kit.exists() and former.samefile(host.kit):
+                kept = shutil.copy(former, host.kit.with_name(f"{opened.client}.txt"))
+                session.output.note(f"The former kit is kept as {kept}. Move it away from this machine.")
             made = await kits.create(client, host, opened, reader)
     document = {"file": str(made.file), "passphrase": made.passphrase, "has_root_key": made.has_root_key}
     offsite = {"url": reader.access.options.url, "can_write": reader.can_write} if reader else None

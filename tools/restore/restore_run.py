@@ -79,7 +79,8 @@ def restore_command(session: Session, asked: RestoreArguments) -> int:
             return restore_machine(session, asked)
         return _restore(session, asked)
     except (NodeError, DatastoreError) as error:
-        error.args = (advised(error),)
+        with_kit = "name the recovery kit of that time with --kit"
+        error.args = (advised(error, with_kit) if asked.kit or asked.own_key else advised(error),)
         return print_node_error(error, session.output, restore_exit_code_of(error))
 
 

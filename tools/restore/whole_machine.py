@@ -36,6 +36,10 @@ NEW_KEY: Final = (
     "the site's latest data has another key-encryption key than the given one, so the restored site gets a new key;"
     " renew the recovery kit with `watchword kit create --from KIT`"
 )
+MAY_BE_STOLEN: Final = (
+    "if the given key was replaced because of a break-in or a theft, this restore brings back the stolen certificates"
+    " and secrets; in that case, restore again, and add --after-break-in"
+)
 
 
 @dataclass(slots=True)
@@ -109,6 +113,8 @@ def _plan_restore(host: Host, asked: RestoreArguments, session: Session) -> tupl
         kek = new_kek(os.urandom)  # the key was stolen, or it was retired, perhaps for that reason
         if not asked.after_break_in:
             prepared = replace(prepared, warnings=(*prepared.warnings, NEW_KEY))
+    if keys.opening.keks[0].id in prepared.later.keys.retired and not asked.after_break_in:
+        prepared = replace(prepared, warnings=(*prepared.warnings, MAY_BE_STOLEN))
     node, options = replace(node, location=asked.location), steps.options_in(asked)
     plan = Plan(
         host.node,
