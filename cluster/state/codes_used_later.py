@@ -58,7 +58,6 @@ class LaterUse:
             self._note(key, token)
         for key, token in _tokens(known, lambda key, _: state.packed(TOKENS, key) is None) if known else ():
             self._note(key, used_codes.as_deleted(state, token))
-        self.stamp_ms = max(self.stamp_ms, state.position.stamp_ms)
 
     def count_jumps(self, restored: int, new: int) -> int:
         """How often a counter jumps when the incarnation with the number `restored` is continued as `new`."""

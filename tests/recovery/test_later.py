@@ -158,6 +158,7 @@ def test_a_second_attempt_takes_back_a_large_jump_unless_a_code_was_used_after_i
 def test_later_data_from_a_clock_that_was_ahead_stops_no_restore_from_elsewhere(site):
     app = site.commit(AddToken("erin", TokenType.TOTP, secret=os.urandom(20)), generated=os.urandom(30)).value
     site.take_copies()
+    site.sign_in("anna", 10)  # so that the later backup is loaded
     site.wait(DAY)
     site.commit(Verify("erin", code_at(site.state.read(TOKENS, app.encode()).otp, site.now_ms // 30_000)), "client/vpn")
     site.work()

@@ -55,7 +55,7 @@ def with_later_entries(place: Place, own: Recovered, output: Output) -> tuple[Re
 
 def with_used_codes(own: Recovered, folder: Recovered) -> Recovered:
     """The node's state, with what a new incarnation must know about the folder's history."""
-    later = LaterUse()
+    later = LaterUse(folder.state.position.stamp_ms)
     later.take(folder.state, own.state)
     highest = max(own.highest_incarnation, folder.highest_incarnation)
     return replace(own, later=later, highest_incarnation=highest)
