@@ -46,7 +46,7 @@ def member_to_replace(statuses: Iterable[GetStatusResponse], name: str) -> str |
     answered = list(statuses)
     leader = next((each for each in answered if each.quorum and each.node.role == NODE_ROLE_LEADER), None)
     if leader is None:
-        raise NoQuorum("the cluster has no quorum")
+        raise NoQuorum("the cluster has no quorum", advice="if its other volumes are lost, use `watchword failover`")
     members = (leader.node, *leader.peers)
     former = next((each for each in members if each.id == name), None)
     if any(each.node.id == name for each in answered) or (former and former.role != NODE_ROLE_UNREACHABLE):

@@ -36,6 +36,7 @@ from datastore.recipients import OpeningKeys
 from tools.install import starting
 from tools.nodes import recovery
 from tools.progress import Progress
+from watchword.errors import FailedPrecondition
 from watchword.lookups import lookups
 
 
@@ -153,4 +154,6 @@ def place_of(directory: Path | None) -> Iterator[Place]:
     host = hosts.this_host()
     with host.changing():
         host.check_not_trial()
+        if host.container and not host.config.exists():
+            raise FailedPrecondition("this container has no node", advice="run this in one that still has its volume")
         yield Place(load_configuration(host.config), host)

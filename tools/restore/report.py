@@ -114,6 +114,8 @@ def _undone_lines(document: dict[str, Any]) -> Iterable[str]:
             for each in rows:
                 text = one_line(each["text"]).replace("on the old side", "in the later data")
                 yield f"    {text}{' [may be forged]' * may_be_forged}"
+        if any(each["kind"] == "machine_removed" for each in document["undone"]):
+            yield "Don't remove this machine, or those that will join it. Their former certificates end when they join."
     else:
         yield f"No change up to {moment(document['compared_until'])} is undone, apart from sign-ins."
     yield "Whatever was revoked, disabled or deleted later is valid again: repeat it."

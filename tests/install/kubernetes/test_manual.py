@@ -131,7 +131,8 @@ def test_the_site_grows_to_five_and_back(admin):
 def test_two_volumes_are_lost(admin):
     with recovering(admin):
         lose_volumes(admin, 1, 2)
-        admin.follow("failover")
+        wait_for(lambda: "has no node" in admin.attempt("kubectl exec watchword-1 -- watchword failover").stderr, "it")
+        admin.follow("failover", old="failover", new="failover --yes")  # there is no terminal to answer at
 
 
 def test_two_restores_in_a_row(admin):
