@@ -155,5 +155,5 @@ def test_a_drill_uses_the_data_volume_and_is_skipped_if_that_is_too_small(tmp_pa
     (tmp_path / "watchword/tmp").mkdir(parents=True)
     this_host().use_scratch()
     assert tempfile.gettempdir() == f"{tmp_path}/watchword/tmp"
-    with pytest.raises(FailedPrecondition, match="enlarge the volume of .*watchword/tmp"):
+    with pytest.raises(FailedPrecondition, match=r"enlarge the volume of .*watchword/tmp"):
         memory.check(1 << 50, Output())

@@ -36,7 +36,7 @@ def new_kit(admin, *former):
 def lose_volumes(admin, *numbers):
     pods = [f"watchword-{each}" for each in numbers]
     admin.run(f"kubectl delete pvc --wait=false {' '.join(f'data-{each}' for each in pods)}")
-    admin.run(f"kubectl delete pod {' '.join(pods)}")
+    admin.delete_pods(" ".join(pods))
 
 
 def decide(admin, user, passcode):
@@ -82,7 +82,7 @@ def test_a_kit_a_backup_and_a_drill(admin):
 
 def test_a_deleted_leader_and_a_lost_volume(admin):
     with admin.without_a_failed_sign_in():
-        admin.run(f"kubectl delete pod {admin.answer('status')['leader']}")
+        admin.delete_pods(admin.answer("status")["leader"])
         admin.until_whole()
         lose_volumes(admin, 0)
         admin.until_whole()
@@ -92,7 +92,7 @@ def test_a_rehearsal_reaches_nothing_of_the_live_site(admin):
     admin.run("ww application add vpn --radius 192.0.2.1; ww backup create /backups/watchword")
     with admin.without_a_failed_sign_in():
         assert "rehearsal: passed" in admin.follow("rehearse", admin.passphrase)
-        admin.run("kubectl delete pod rehearsal-0")
+        admin.delete_pods("rehearsal-0")
 
         def sockets():
             table = admin.attempt("kubectl exec rehearsal-0 -- sh -c 'cat /proc/net/tcp* /proc/net/udp*'").stdout
@@ -112,7 +112,8 @@ def test_a_rehearsal_reaches_nothing_of_the_live_site(admin):
 def test_the_key_is_rotated_at_the_third_attempt(admin):
     with admin.without_a_failed_sign_in():
         admin.follow("rotate", old="ww key rotate", new="exit 0 &&")
-        admin.follow("rotate", old="change nextKey=false", new="kubectl delete pod watchword-0 && exit 0")
+        admin.follow("rotate", old="change nextKey=false", new="exit 0")
+        admin.delete_pods("watchword-0")
         admin.until_whole()
         admin.follow("rotate")
     assert "kit_outdated" in admin.attempt("ww status --check").stdout
@@ -149,8 +150,9 @@ def test_the_kit_and_the_bucket_bring_the_site_back_under_other_names(admin):
         admin.release = "second"
         refused = admin.attempt(rebuild := from_manual("kubernetes.md", "rebuild"), admin.passphrase)
         assert f"has just stored a copy in {BUCKET}" in refused.stderr, refused
-        admin.run("helm uninstall --namespace mfa watchword")
-        assert len(admin.run("kubectl get pvc --namespace mfa --output name").split()) == 6
+        claims = admin.run(listing := "kubectl get pvc --namespace mfa --output name")
+        admin.run("helm uninstall --wait --namespace mfa watchword")
+        assert ("watchword-backups" in claims, admin.run(listing)) == (True, claims)
         admin.run("kubectl delete namespace mfa")
 
         assert "No copy has arrived" in admin.run(rebuild.splitlines()[-1], admin.passphrase)

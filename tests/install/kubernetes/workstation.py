@@ -45,6 +45,13 @@ class Workstation:
         self.run(f"kubectl create namespace {namespace}; kubectl config set-context --current --namespace {namespace}")
         self.run(f"kubectl label namespace {namespace} pod-security.kubernetes.io/enforce=restricted")
 
+    def delete_pods(self, names):
+        """kubectl's own wait can miss the end of a pod that is recreated at once."""
+        uids = self.run(f"kubectl get pod {names} --no-headers --output custom-columns=:metadata.uid").split()
+        self.run(f"kubectl delete pod --wait=false {names}")
+        listing = "kubectl get pod --output custom-columns=:metadata.uid"
+        wait_for(lambda: {*uids}.isdisjoint(self.run(listing).split()), f"the end of {names}", 180, 1)
+
     def answer(self, words):
         return json.loads(self.attempt(f"ww {words} --json").stdout or "{}")
 
