@@ -24,8 +24,10 @@ ANNAS_COUNTERS = count(step=21)  # each recovery skips 20 codes
 def new_kit(admin, *former):
     """`former` is the passphrase of a kit to renew."""
     if former:
-        admin.run("send_kit $RELEASE-0")
-        screen = admin.follow("kit", *former, "--offsite-account READER", "--from /dev/shm/kit")
+        stored = (admin.folder / "kit.txt").read_bytes()
+        assert admin.attempt(from_manual("kubernetes.md", "renew"), "a wrong passphrase").returncode
+        screen = admin.follow("renew", *former)
+        assert stored in [each.read_bytes() for each in admin.folder.glob("kit.txt.*")]
     else:
         screen = admin.follow("kit", "the-readers-secret")
     admin.passphrase = re.search(r"Passphrase: +(.+)", screen)[1]
@@ -137,11 +139,13 @@ def test_two_volumes_are_lost(admin):
 
 
 def test_two_restores_in_a_row(admin):
+    restorable_from = admin.answer("status")["recovery"]["period"]["from_ms"]
     times = [admin.run(f"date -u +%FT%TZ; ww user add {it} >&2; sleep 1").strip() for it in ("ben", "mistake")]
     for at in times:
         with recovering(admin):
             admin.follow("restore", old="2026-03-01T02:30:00Z", new=at)
     assert [bool(admin.answer(f"user show {each}")) for each in ("ben", "mistake")] == [True, False]
+    assert admin.answer("status")["recovery"]["period"]["from_ms"] == restorable_from
 
 
 def test_the_kit_and_the_bucket_bring_the_site_back_under_other_names(admin):
