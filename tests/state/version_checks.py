@@ -43,6 +43,7 @@ WITHOUT_EFFECT: Final = {
     ("SESSION_IN_ENVELOPE", "core/codec.py"): "the same",
     ("NEW_SITE_OPTIONS", "site/upgrades.py"): "handlers ask it only for commands of version 8, or after another check",
     ("GROUP_IDENTITIES", "restored_state.py"): "a restore is no command of a log",
+    ("USED_CODES", "codes_used_later.py"): "the same",
 }
 
 
