@@ -62,7 +62,7 @@ class Backup:
         assert site.gateway.sign_in("bob", lambda: self._used) == ACCEPTED
         site.machines[0].run(f"watchword backup create {file}")
 
-    def check_restore(self, source: str | None = None, base: bases.Base | None = None) -> None:
+    def check_restore(self, source: str | None = None, base: bases.Base | None = None, jumps: int = 1) -> None:
         """Replaces all machines by a new one with this checkout's package. `source` has arguments of `restore`."""
         site = self._site
         for machine in site.machines:
@@ -71,7 +71,7 @@ class Backup:
         (first,) = site.machines
         typed(first, f"watchword restore {source or self._file} --kit /share/{KIT}", {"": site.passphrase})
         assert site.gateway.sign_in("bob", lambda: self._used, [first.address]) == REJECTED
-        for _ in range(20):  # a restore skips the codes that the lost machines may have accepted
+        for _ in range(20 * jumps):  # a restore skips the codes that the lost machines may have accepted
             self.token.code()
         assert site.gateway.sign_in("bob", self.token.code, [first.address]) == ACCEPTED
         assert site.has_pages_everywhere()

@@ -133,6 +133,6 @@ def test_the_off_site_copies_restore_on_a_new_machine(copies: Copies) -> None:
 
 
 def test_the_folder_restores_on_a_new_machine(company: Company, copies: Copies) -> None:
-    copies.in_folder.check_restore("/share/released", base())
+    copies.in_folder.check_restore("/share/released", base(), jumps=2)  # the share shows the first restore
     with browser_at(company.site.dc) as browser:
         assert company.open_wiki(browser, "bob", copies.in_folder.token) == ""
