@@ -70,11 +70,11 @@ def operate(demo: Page, console: Page) -> None:
     press(demo, "Resume")
     sign_ins_go_on(demo, 80)  # so that the chart is full
     kill_back_up_and_drill(demo)
-    sign_ins_go_on(demo)
+    sign_ins_go_on(demo, 40)  # so that the three marks are in its middle
     demo.evaluate("scrollTo(0, 0)")
     take(demo, "demo", (1280, 950))
     chart = demo.get_by_role("region", name="Live sign-ins by gRPC")
-    chart.screenshot(path=IMAGES / "chart.png", style="#pause, #terminal { display: none }")
+    chart.screenshot(path=IMAGES / "chart.png")
     demo.get_by_role("button", name="Start node-").click()
     go_to(console, "Backups")
     console.locator("[data-verdict=OK]").wait_for()
