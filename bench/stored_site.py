@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import chain, cycle, islice
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from bench.cluster_under_test import CLIENT, KEK_FILE, NO_DATA_FILES
 from bench.population import LoadUser, users_and_tokens
@@ -34,12 +34,18 @@ from cluster.state.core.results import Reason
 from cluster.state.sign_in.commands import Verify
 from cluster.state.sign_in.records import ATTEMPTS
 from datastore.archive import archive_name, write_archive
-from datastore.backups.files import BackupFiles
-from datastore.backups.names import backup_name
 from datastore.datafile import Identity, Position, write_data_file
 from datastore.files import RealFiles, write_file
 from datastore.keys import KeyRing, key_text, new_kek, write_kek_file
 from datastore.segment import JournalEntry
+from watchword.version import __version__
+
+if TYPE_CHECKING or __version__ != "0.8.0":
+    from datastore.backups.files import BackupFiles
+    from datastore.backups.names import backup_name
+else:
+    from datastore.backup_files import BackupFiles
+    from datastore.backup_names import backup_name
 
 A_SECOND: Final = 10  # sign-ins
 FIRST, BACKUPS, SUMMARY = "node-1", "backups", "site.json"
