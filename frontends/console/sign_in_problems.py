@@ -494,12 +494,13 @@ def _detail(problem: Hindrance) -> str:
 
 def _said(sentence: str, problem: Hindrance, clock: Clock, device: str) -> Markup:
     """Translate a sentence and fill in its placeholders. All values are escaped."""
+    by = problem.by.partition("://")[2].partition("/")[2] or problem.by  # without the cluster
     return escape(translated(sentence)) % {
         "since": clock.moment(problem.since_ms),
         "until": clock.moment(problem.until_ms),
         "count": problem.count,
         "detail": _detail(problem),
-        "by": problem.by.partition("://")[2].partition("/")[2] or problem.by,  # without the cluster
+        "by": by.removeprefix("person/"),
         "device": device,
         "application": problem.client.application,
         "address": problem.client.address,

@@ -42,7 +42,7 @@ async def test_a_useless_bypass_is_called_so_before_it_is_issued(desk):
 async def test_disabling_asks_first_and_then_says_who_did_it(desk):
     assert "/console/person/disable?user=anna" in (await desk.get("/person?user=anna")).text
     page = await desk.send(await desk.get("/person/disable?user=anna"), "/person/disable")
-    assert "Disabled. By person/olga" in text_of(page)
+    assert "Disabled. By olga" in text_of(page)
 
 
 async def test_a_user_who_never_had_a_number_is_not_said_to_lack_one(desk):
