@@ -43,10 +43,21 @@ def test_a_machine_is_restored_with_its_own_key_and_only_the_same_restore_contin
     host.failing.clear()
     for other in ((*own, "--index", index), ("restore", "--own-key", next(share.glob("*.backup")))):
         assert error_of(host.run(*other, "--json")) == "OTHER_RESTORE"
+    assert "`watchword restore` has not finished" in host.run("status", "--timeout", "1s").stderr
     continued = host.run(*own)
 
     assert (continued.code, point in continued.stdout, host.unfinished_details.exists()) == (0, True, False)
     assert "anna" in host.run("user", "list").stdout
+    assert "has not finished" not in host.run("status").stderr
+
+
+def test_a_kit_that_is_renewed_in_place_is_kept(new_host, tmp_path):
+    host = new_host()
+    _, former, passphrase = set_up(host, tmp_path)
+    renewed = host.run("kit", "create", "--from", host.kit, stdin=passphrase)
+    (kept,) = (each for each in host.kit.parent.glob("*.txt") if each.read_bytes() == former.read_bytes())
+    assert kept != host.kit
+    assert (renewed.code, str(kept) in renewed.stderr, kept.stat().st_mode & 0o077) == (0, True, 0)
 
 
 def test_a_drill_of_something_else_neither_raises_nor_ends_the_sites_alarm(new_host, tmp_path):
@@ -101,5 +112,6 @@ def test_a_kit_whose_key_a_later_history_has_replaced_gives_a_new_key(new_host, 
         host.write_agent_options()
         report = host.run("restore", "--kit", kit, old, *more, "--json", stdin=passphrase).document
         assert (report["incarnation"], "gets a new key" in str(report["warnings"])) == (number, number == 4)
+        assert ("stolen certificates" in str(report["warnings"])) == (number == 4)
         keys.append((host.etc / "kek.key").read_text())
     assert [*map(keys.index, keys)] == [0, 0, 2, 3]
