@@ -43,7 +43,7 @@ def test_a_machine_is_restored_with_its_own_key_and_only_the_same_restore_contin
     host.failing.clear()
     for other in ((*own, "--index", index), ("restore", "--own-key", next(share.glob("*.backup")))):
         assert error_of(host.run(*other, "--json")) == "OTHER_RESTORE"
-    assert "`watchword restore` has not finished" in host.run("status", "--timeout", "1s").stderr
+    assert "`watchword restore` has not finished" in host.run("status").stderr
     continued = host.run(*own)
 
     assert (continued.code, point in continued.stdout, host.unfinished_details.exists()) == (0, True, False)
