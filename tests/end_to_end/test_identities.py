@@ -84,5 +84,6 @@ def test_a_name_that_passes_on_takes_nothing_along(
 
         watchword("user", "delete", ANNA, "--yes")
         add_anna()
-        assert at_the_wiki(code(0))[0] != shown["permanent_id"]
-        assert at_microsoft(code(1))
+        assert not at_microsoft(code(0)), "the deleted token has used this code"
+        assert at_the_wiki(code(5))[0] != shown["permanent_id"]
+        assert at_microsoft(code(6))
