@@ -154,10 +154,6 @@ async def signing_in(users, machines):
     assert set(results) == {"accepted"}, f"{len(results) - results.count('accepted')} of {len(results)} sign-ins failed"
 
 
-def in_turn(names, tls, counter=0):
-    return cycle([User(name, tls, counter) for name in names])
-
-
 async def check_results(users, machines, first_counter=0):
     for order in (machines, machines[::-1]):
         user = next(users)
@@ -280,8 +276,11 @@ async def test_a_site_keeps_its_sign_ins_through_the_upgrade_and_a_restore(tmp_p
         configure(site, tmp_path)
         await add_users(site)
         site.run("backup", "create", tmp_path / "backup")
-        async with signing_in(in_turn(BUSY, tls), site.machines):
-            await upgrade(site, in_turn(CHECKED, tls), release, tmp_path)
+        checked = [User(name, tls) for name in CHECKED]
+        async with signing_in(cycle(User(name, tls) for name in BUSY), site.machines):
+            await upgrade(site, cycle(checked), release, tmp_path)
 
         restore(site, tmp_path / "backup")
-        await check_results(in_turn(CHECKED, tls, SKIPPED), site.machines, SKIPPED)
+        for user in checked:
+            user.counter += SKIPPED  # the site's backup folder shows the codes that were used after the backup
+        await check_results(cycle(checked), site.machines, SKIPPED)
