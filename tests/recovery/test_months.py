@@ -209,8 +209,11 @@ class Promises:
         request = Request(self.site.share, kit, Wanted(Until(stamp_ms=moment.at_ms)))
         return prepare(request, Purpose.RESTORE, QUIET, self.site.now_ms).recovered
 
-    def check(self):
+    def forget_expired(self):
         self.moments = [each for each in self.moments if self.running_s - each.new_at_s < KEPT_MONTHS * MONTH]
+
+    def check(self):
+        self.forget_expired()
         for each in self.moments:
             try:
                 digest = self.recover(each).state.running_digest
@@ -225,6 +228,7 @@ class Promises:
         self.uncounted_s += seconds - MONTH
 
     def restore_old_folder(self):
+        self.forget_expired()
         target = self.site.chance.choice(self.moments)
         self.pause()
         self.site.begin_from(self.recover(target), Options())
