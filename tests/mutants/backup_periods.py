@@ -22,7 +22,7 @@ _ROWS = (
         listing.list_directory,
         "_begins_like_ours(files, path)",
         "True",
-        "months.py::test_months[0]",
+        "months.py::test_foreign_files_do_not_fail_a_drill",
         "drill fails",
     ),
     (
@@ -30,7 +30,7 @@ _ROWS = (
         drill_stored.read_for_drill,
         "prepare(request,",
         "prepare(Request(request.source, type(request.keys)(request.keys.opening), request.wanted),",
-        _MONTHS,
+        "months.py::test_a_kit_from_before_a_new_authority_passes_no_drill",
         "the restore refuses",
     ),
     (

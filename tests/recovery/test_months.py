@@ -157,6 +157,20 @@ def test_a_few_weeks(tmp_path, monkeypatch, has_damage):
     live(AgingSite(tmp_path, monkeypatch, seed=1), 8, has_damage)
 
 
+def test_foreign_files_do_not_fail_a_drill(tmp_path, monkeypatch):
+    (site := AgingSite(tmp_path, monkeypatch)).look()
+    add_foreign_files(site)
+    assert check_agreement(site, site.kits[-1][1]), "the drill fails without damage"
+
+
+def test_a_kit_from_before_a_new_authority_passes_no_drill(tmp_path, monkeypatch):
+    (site := AgingSite(tmp_path, monkeypatch)).look()
+    former = site.kits[-1][1]
+    site.replace_authority()
+    site.look()
+    assert not check_agreement(site, replace(former, opening=site.kits[-1][1].opening))
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(SEEDS))
 def test_months(tmp_path, monkeypatch, seed):
