@@ -1,6 +1,7 @@
 """Makes this release's folder: `python -m tests.released.record`. README.md says what the stored cluster contains."""
 
 import asyncio
+import json
 import os
 import subprocess
 import tarfile
@@ -8,7 +9,9 @@ import tempfile
 import zipfile
 from pathlib import Path
 
-from tests.released.releases import HERE, PIN, PORT, PRINTED, TOTP_SECRET
+import pyotp
+
+from tests.released.releases import DELETED_SECRET, HERE, PIN, PORT, PRINTED, TOTP_SECRET
 from tests.support.end_to_end.running import COMMAND, SECRET, WAIT_S, Process, code
 from tests.support.packaging.environments import repository, wheel
 from watchword.client import Client
@@ -53,7 +56,7 @@ def pack_cluster(to: Path, directory: Path) -> None:
 def fill(directory: Path) -> None:
     profile = directory / "cluster" / "client.toml"
 
-    def run(line: str, given: str = "", keep: str = "") -> None:
+    def run(line: str, given: str = "", keep: str = "") -> str:
         done = subprocess.run(
             [*COMMAND, *line.split(), "--json"],
             input=given,
@@ -67,6 +70,7 @@ def fill(directory: Path) -> None:
         assert done.returncode == 0, f"{line}: {done.stdout}{done.stderr}"
         if keep:
             (directory / f"{keep}.json").write_text(done.stdout)
+        return done.stdout
 
     async def sign_in(user: str, passcode: str, *, is_right: bool = True) -> None:
         async with Client(load_profile(profile), timeout_s=30) as client:
@@ -82,6 +86,9 @@ def fill(directory: Path) -> None:
         run(f"token add {user} --type hotp --secret {SECRET}")
         asyncio.run(sign_in(user, code(0)))
     run(f"token add anna --type totp --algorithm sha256 --digits 8 --secret {TOTP_SECRET}")
+    token = json.loads(run(f"token add erin --type hotp --secret {DELETED_SECRET}"))["token_id"]
+    asyncio.run(sign_in("erin", pyotp.HOTP(DELETED_SECRET).at(0)))
+    run(f"token delete {token}")
     run("token recovery anna", keep="recovery")
     run("token import stock.csv --yes")
     run("user import people.csv --yes")

@@ -24,6 +24,7 @@ COMMAND_VERSIONS = {"0.1.0": 5, "0.2.0": 6, "0.3.0": 7, "0.4.0": 8, "0.5.0": 9, 
 PREVIOUS = [release for release, known in COMMAND_VERSIONS.items() if known < VERSION][-1]  # upgrades begin here
 PIN = "735219"
 TOTP_SECRET = "JBSWY3DPEHPK3PXPJBSWY3DPEHPK3PXP"
+DELETED_SECRET = "K5QXIY3IO5XXEZBAMRSWYZLUMVSCAMJT"
 # Commands whose answers are kept beside a stored cluster, by the file's name. Earlier releases lack some of them.
 PRINTED = {
     "users": "user list",

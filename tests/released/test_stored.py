@@ -14,6 +14,7 @@ import pytest
 from cluster.state.core.commands import VERSION
 from tests.released.releases import (
     COMMAND_VERSIONS,
+    DELETED_SECRET,
     HERE,
     PIN,
     PORT,
@@ -104,6 +105,11 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
         assert stored.verify("bjørn", code(1)) == "REJECT"  # locked
         stored.answer("unlock", "bjørn")
     assert stored.verify("bjørn", code(1)) == "ACCEPT"
+
+    if COMMAND_VERSIONS[version] >= 13:
+        stored.answer("token", "add", "erin", "--type", "hotp", "--secret", DELETED_SECRET)
+        used, fresh = map(pyotp.HOTP(DELETED_SECRET).at, (0, 1))
+        assert [stored.verify("erin", each) for each in (used, fresh)] == ["REJECT", "ACCEPT"]
 
     if COMMAND_VERSIONS[version] >= 12:
         locked = "jan" if has_wiki else "guessed"
