@@ -116,9 +116,12 @@ def test_the_newest_backup_is_damaged_before_the_drill(site: Site) -> None:
         assert first.attempt("systemctl start watchword-drill").returncode != 0
     assert newest.name in first.run("journalctl -o cat -u watchword-drill")
     with repair(site, "drill_failed"):
-        newest.unlink()
+        for each in [*share.glob("*.backup")]:  # the tests before this one sometimes cause a second backup
+            each.unlink()
         wait_for(lambda: any(share.glob("*.backup")), "another backup")
         assert first.attempt("systemctl start watchword-drill").returncode == 0, first.journal()
+        until_checks_say([first], 1, "backup folder of vpn-1, vpn-2, vpn-3 have vanished or are damaged")
+        first.run("watchword acknowledge backups_lost")
 
 
 def test_the_bind_password_is_changed(site: Site) -> None:
