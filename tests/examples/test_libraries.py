@@ -24,6 +24,7 @@ from tests.support.services.site import RecordingNode
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1.browsers_pb2 import RequestSetupLinkResponse
+from watchword.version import __version__
 
 pytestmark = pytest.mark.timeout(900)  # Go's first build takes long
 both = pytest.mark.parametrize("library", ["go", "node"], indirect=True)
@@ -242,3 +243,8 @@ def test_nodes_packages_are_pinned_by_hash_and_name_no_registry():
     locked = json.loads((CLIENTS / "node/package-lock.json").read_text())["packages"]
     assert locked.pop("")["dependencies"].keys() == {"@grpc/grpc-js", "@grpc/proto-loader", "smol-toml"}
     assert [name for name, entry in locked.items() if "resolved" in entry or "integrity" not in entry] == []
+
+
+def test_nodes_package_has_the_number_of_the_release():
+    packed = json.loads((CLIENTS / "node/package.json").read_text())["version"]
+    assert packed == __version__.partition(".dev")[0], "run `npm version --no-git-tag-version NUMBER` in clients/node"
