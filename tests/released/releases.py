@@ -20,7 +20,17 @@ from tests.support.end_to_end.running import COMMAND, WAIT_S, Process
 
 HERE = Path(__file__).parent
 # The oldest release comes first.
-COMMAND_VERSIONS = {"0.1.0": 5, "0.2.0": 6, "0.3.0": 7, "0.4.0": 8, "0.5.0": 9, "0.6.0": 10, "0.7.0": 11, "0.8.0": 12}
+COMMAND_VERSIONS = {
+    "0.1.0": 5,
+    "0.2.0": 6,
+    "0.3.0": 7,
+    "0.4.0": 8,
+    "0.5.0": 9,
+    "0.6.0": 10,
+    "0.7.0": 11,
+    "0.8.0": 12,
+    "0.9.0": 13,
+}
 PREVIOUS = [release for release, known in COMMAND_VERSIONS.items() if known < VERSION][-1]  # upgrades begin here
 PIN = "735219"
 TOTP_SECRET = "JBSWY3DPEHPK3PXPJBSWY3DPEHPK3PXP"
