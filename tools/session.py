@@ -17,7 +17,7 @@ from tools.output import ExitCode, Output, command_line
 from tools.short_names import NOT_LOOKED_UP, ShortNames, completed
 from tools.words import name_user
 from watchword.errors import AlreadyExists, CredentialsError, NotFound, ProfileError
-from watchword.profile import Profile, load_profile
+from watchword.profile import Profile, load_profile, profile_file
 
 if TYPE_CHECKING:
     from agent.machine.host import Host
@@ -154,8 +154,8 @@ class Session:
 
     def named_profile(self) -> Path | None:
         """The profile that --profile or the environment names."""
-        named = os.environ.get(PROFILE_VARIABLE)
-        return self._profile or (Path(named) if named else None)
+        named = self._profile or os.environ.get(PROFILE_VARIABLE)
+        return profile_file(Path(named)) if named else None
 
     def profile(self) -> Profile:
         """On a node's machine, this also takes the addresses that the node knows, and repairs root's own profile."""

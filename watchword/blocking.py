@@ -130,6 +130,8 @@ class BlockingClient:
     disable_user = _blocking(Client.disable_user)
     delete_user = _blocking(Client.delete_user)
     unlock_user = _blocking(Client.unlock_user)
+    report_lost = _blocking(Client.report_lost)
+    send_enrolment = _blocking(Client.send_enrolment)
     add_token = _blocking(Client.add_token)
     list_tokens = _blocking(Client.list_tokens)
     list_unassigned_tokens = _blocking(Client.list_unassigned_tokens)

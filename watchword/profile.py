@@ -20,6 +20,7 @@ from watchword.errors import ProfileError
 from watchword.text_files import UnusableFile, renaming
 from watchword.toml_files import toml_of
 
+PROFILE_NAME = "client.toml"
 PROFILE_BYTES_MAX = 64 * 1024
 ENDPOINTS_MAX = 64
 INCARNATION_SUFFIX = ".incarnation"
@@ -50,12 +51,12 @@ class Profile:
 
 
 def load_profile(path: str | os.PathLike[str]) -> Profile:
-    """Read a profile.
+    """Read a profile: the folder from `watchword application add`, or the client.toml in it.
 
     Raises:
         ProfileError: the file is missing, unreadable or wrong.
     """
-    path = Path(path)
+    path = profile_file(Path(path))
     try:
         with path.open("rb") as file:
             data = file.read(PROFILE_BYTES_MAX + 1)
@@ -77,6 +78,12 @@ def load_profile(path: str | os.PathLike[str]) -> Profile:
     except UnusableFile as error:
         raise ProfileError(f"the profile {path} can't be used: {error}", advice=error.advice) from error
     return replace(profile_of(fields, path), incarnation_file=path.absolute().with_suffix(INCARNATION_SUFFIX))
+
+
+def profile_file(path: Path) -> Path:
+    """The profile's file, for a path that may name its folder instead."""
+    is_folder = os.path.isdir(path)  # unlike Path.is_dir, this raises no PermissionError
+    return path / PROFILE_NAME if is_folder else path
 
 
 def profile_of(fields: Mapping[str, Any], path: Path) -> Profile:

@@ -67,8 +67,16 @@ def test_bytes_that_are_not_text_are_refused(tmp_path: Path, contents: bytes) ->
 def test_the_error_for_a_missing_profile_says_how_to_get_one(tmp_path: Path) -> None:
     with pytest.raises(ProfileError, match=r"WATCHWORD_PROFILE.*watchword up"):
         load_profile(tmp_path / "client.toml")
+    with pytest.raises(ProfileError, match=r"there is no profile .*/client\.toml"):
+        load_profile(tmp_path)
+    (tmp_path / "client.toml").mkdir()
     with pytest.raises(ProfileError, match="cannot be read"):
         load_profile(tmp_path)
+
+
+def test_a_folder_stands_for_the_profile_in_it(tmp_path: Path) -> None:
+    (tmp_path / "client.toml").write_text(GOOD)
+    assert load_profile(str(tmp_path)) == load_profile(tmp_path / "client.toml")
 
 
 @pytest.mark.parametrize(

@@ -165,7 +165,7 @@ class Library:
         """A client that begins at the profile's first endpoint. Its process must end without closing it."""
         if self.language == "python":
             with _translated():
-                profile = load_profile(folder / "client.toml")
+                profile = load_profile(folder)
                 client = Client(profile, timeout_s=timeout_s or TIMEOUT_S, random=lambda: 0.0)
             async with client:
                 yield _InPython(client)
