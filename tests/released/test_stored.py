@@ -44,6 +44,15 @@ def site_in(shown: str) -> dict:
     return tables | {"revision": tables["revision"].split("-")[::2]}
 
 
+def check_deleted_token(stored: StoredCluster, user: str, secret: str, used_codes: int) -> None:
+    """A token that the release has deleted is added again. It refuses its used codes, and accepts the next one."""
+    stored.answer("token", "add", user, "--type", "hotp", "--secret", secret)
+    token = pyotp.HOTP(secret)
+    for counter in range(used_codes):
+        assert stored.verify(user, token.at(counter)) == "REJECT", f"code {counter} was used before the deletion"
+    assert stored.verify(user, token.at(used_codes)) == "ACCEPT"
+
+
 @pytest.mark.parametrize(("version", "archive"), long_except(ARCHIVES, NEWEST))
 def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredCluster, version: str) -> None:
     for number in (1, 2, 3):
@@ -106,10 +115,10 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
         stored.answer("unlock", "bjørn")
     assert stored.verify("bjørn", code(1)) == "ACCEPT"
 
-    if COMMAND_VERSIONS[version] >= 13:
-        stored.answer("token", "add", "erin", "--type", "hotp", "--secret", DELETED_SECRET)
-        used, fresh = map(pyotp.HOTP(DELETED_SECRET).at, (0, 1))
-        assert [stored.verify("erin", each) for each in (used, fresh)] == ["REJECT", "ACCEPT"]
+    if (stored.directory / "kim.json").exists():
+        check_deleted_token(stored, "kim", pyotp.parse_uri(stored.stored("kim")["uri"]).secret, used_codes=3)
+    elif COMMAND_VERSIONS[version] >= 13:
+        check_deleted_token(stored, "erin", DELETED_SECRET, used_codes=1)
 
     if COMMAND_VERSIONS[version] >= 12:
         locked = "jan" if has_wiki else "guessed"
@@ -187,6 +196,7 @@ def test_a_folder_that_an_early_release_writes_is_restored(stored: StoredCluster
         ("0.6.0", "cluster-program"),
         ("0.7.0", "cluster-break-in"),
         ("0.8.0", "cluster-long-lock"),
+        ("0.9.0", "cluster-deleted-token"),
     ],
 )
 def test_a_released_backup_folder_is_restored_with_its_archive(stored: StoredCluster, tmp_path: Path) -> None:
