@@ -12,7 +12,7 @@ FUZZ_SECONDS ?= 180
 # Tests of real processes spend much of their time waiting: five at a time keep two cores busy.
 COPIES ?= 5
 # For `make flakes`. BASE is the last release.
-BASE ?= d0d92076
+BASE ?= e20cdbb3
 ROUNDS ?= 10
 BUSY ?= 2
 TESTS ?=

@@ -126,3 +126,6 @@ HANDED_OUT_KEYS: Final = 13  # retired and handed-out key-encryption keys are no
 COUNTED_TOKEN_DELETIONS: Final = 13  # many deleted tokens or reported losses within an hour cause an event
 USED_CODES: Final = 13  # a token's used codes stay used when it is imported again
 ADVANCED_COUNTERS: Final = 13  # an import advances the counter of a token that is there already
+
+# Version 14, release 0.10.0
+SITE_OPTIONS_AFTER_0_9: Final = 14  # the site file may have options that release 0.9.0 doesn't know
