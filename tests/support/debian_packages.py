@@ -8,6 +8,7 @@ import fcntl
 import os
 import shutil
 import subprocess
+import tempfile
 import textwrap
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -56,6 +57,28 @@ def packages(*names: str) -> None:
         _install(names, lambda: bool(_missing(names)))
     if left := _missing(names):
         pytest.skip(f"{', '.join(left)} can't be installed (Debian: apt-get install {' '.join(left)})")
+
+
+def archive(name: str) -> Path:
+    """The file of a package that must not be installed on this machine. Skips the test if it can't be downloaded."""
+    needs(name)
+    kept = kept_path(f"{name}.deb")
+    if not kept.exists() and _can_install():
+        _download(name, kept)
+    if not kept.exists():
+        pytest.skip(f"{name} can't be downloaded (Debian: apt-get download {name})")
+    return kept
+
+
+def _download(name: str, target: Path) -> None:
+    download = ["apt-get", "download", "-qq", name]
+    with LOCK.open("w") as lock, tempfile.TemporaryDirectory(dir=target.parent) as folder:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        for command in (download, ["apt-get", "update", "-qq"], download):
+            done = subprocess.run(command, cwd=folder, capture_output=True, timeout=INSTALL_S, check=False)
+            if command is download and done.returncode == 0:
+                next(Path(folder).glob("*.deb")).replace(target)
+                return
 
 
 def _found(name: str) -> str | None:
