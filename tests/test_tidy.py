@@ -33,6 +33,8 @@ BANNED = {
     "a package registry's host": re.compile("py" + r"pi\.org|python" + r"hosted|/simp" + r"le/|index" + "-url"),
 }
 IMPORT_FROM_TESTS = re.compile(r"^ *((?:from|import) tests\b[^(#\n]*(?:\([^)]*\))?)", re.MULTILINE)
+_RELEASE = r"""(?:["']\d+\.\d+(?:\.\d+)?["']|__version__|PREVIOUS)"""
+ORDERS_RELEASES_AS_TEXT = re.compile(rf" [<>]=? {_RELEASE}|{_RELEASE} [<>]=? |float\((?:__version__|release\b)")
 UNSAFE = re.compile(r"\bpick" + r"le\.(?:loads?|Unpickler)\b|\bmarshal\.loads?\b|\byaml\.load\b")
 _MESSAGE = r"(?:str\((?:error|refus\w+)\)|\b(?:error|refus\w+)\.(?:message|problem|advice))"
 READS_A_MESSAGE = re.compile(
@@ -136,6 +138,17 @@ def test_no_code_depends_on_the_wording_of_an_error() -> None:
 @pytest.mark.parametrize("line", ['text.partition("; ")', 'str(error).split(":")', '"expired" in error.message'])
 def test_reading_a_message_is_noticed(line: str) -> None:
     assert READS_A_MESSAGE.search(line)
+
+
+def test_no_code_orders_releases_as_text() -> None:
+    """As text or as a fraction, 0.10 comes before 0.9. Compare command versions, or use `packaging.version`."""
+    others = [path for path in sources() if path != Path("tests/test_tidy.py")]
+    assert findings(ORDERS_RELEASES_AS_TEXT, others) == []
+
+
+@pytest.mark.parametrize("line", ['name >= "0.3.0"', '"0.9" < name', "name < __version__", "float(release[:3])"])
+def test_ordering_releases_as_text_is_noticed(line: str) -> None:
+    assert ORDERS_RELEASES_AS_TEXT.search(line)
 
 
 def is_broad(handler: ast.ExceptHandler) -> bool:

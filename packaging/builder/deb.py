@@ -70,11 +70,15 @@ def add_debian_files(root: Path, values: dict[str, str]) -> None:
         file.chmod(0o755 if text.startswith("#!") else 0o644)
 
 
+def debian_version(version: str) -> str:
+    """The version as dpkg writes it. With a tilde, a preliminary version sorts before its release."""
+    return re.sub(r"\.?(dev|a|b|rc)", r"~\1", version) + "-1"
+
+
 def build_packages(tree: Tree, out: Path, maintainer: str, *, is_fast: bool) -> list[Path]:
     """Returns the files of `watchword` and `watchword-voice`, in this order."""
     values = {
-        # With a tilde, Debian sorts a preliminary version before its release.
-        "version": re.sub(r"\.?(dev|a|b|rc)", r"~\1", tree.version) + "-1",
+        "version": debian_version(tree.version),
         "architecture": tree.architecture,
         "maintainer": maintainer,
         "python": PYTHONS[0],  # with an upper bound, apt would remove the package when it upgrades the system

@@ -3,10 +3,12 @@
 import runpy
 import subprocess
 import sys
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
 
+from tests.support.debian_packages import program
 from tests.support.packaging.environments import ROOT
 
 merge = runpy.run_path(str(ROOT / "packaging/builder/tree.py"))["merge"]
@@ -38,3 +40,14 @@ def test_earlier_options_are_accepted_and_a_missing_program_is_named(options: st
     command = [sys.executable, ROOT / "packaging/builder", "deb", *options.split()]
     done = subprocess.run(command, env={"PATH": "/nowhere"}, capture_output=True, text=True, check=False)
     assert done.stderr.endswith("apt install dpkg\n")
+
+
+def test_dpkg_sorts_the_packages_in_the_order_of_their_releases() -> None:
+    releases = ["0.9.0", "0.9.1", "0.10.0.dev0", "0.10.0rc1", "0.10.0", "0.10.1", "1.0.0.dev0", "1.0.0"]
+    script = "import sys, deb; print(*map(deb.debian_version, sys.argv[1:]))"
+    printed = subprocess.check_output([sys.executable, "-c", script, *releases], cwd=ROOT / "packaging/builder")
+    versions = printed.decode().split()
+    assert len(versions) == len(releases)
+    for earlier, later in pairwise(versions):
+        compared = subprocess.run([program("dpkg", "dpkg"), "--compare-versions", earlier, "lt", later], check=False)
+        assert compared.returncode == 0, f"apt would not upgrade from {earlier} to {later}"

@@ -1,6 +1,7 @@
 """The Helm chart, and the manifest that is generated from it."""
 
 import os
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -71,3 +72,19 @@ def test_a_rehearsal_is_one_pod_that_no_live_selector_matches_and_that_only_read
 def test_wrong_values_are_refused(values):
     done = helm("template", "mfa", FOLDER / "chart", "--set", f"{REQUIRED},{values}")
     assert (done.returncode, values.partition("=")[0].split(".")[-1] in done.stderr) == (1, True)
+
+
+def test_helm_sorts_the_packed_charts_in_the_order_of_their_releases(tmp_path):
+    shutil.copytree(FOLDER, tmp_path / "packaging/containers")
+    shutil.copy(FOLDER.parents[1] / "Makefile", tmp_path)
+    (tmp_path / "watchword").mkdir()
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("MAKE")}
+    environment["HELM"] = str(conda_program("kubernetes-helm", "4", "helm"))
+    for release in ("0.9.0", "0.10.0.dev0", "0.10.0"):
+        (tmp_path / "watchword/version.py").write_text(f'__version__ = "{release}"\n')
+        subprocess.run(["make", "chart"], cwd=tmp_path, env=environment, check=True)
+
+    assert helm("repo", "index", tmp_path / "dist").returncode == 0
+    newest_first = yaml.safe_load((tmp_path / "dist/index.yaml").read_text())["entries"]["watchword"]
+    assert [chart["version"] for chart in newest_first] == ["0.10.0", "0.10.0-dev0", "0.9.0"]
+    assert [chart["appVersion"] for chart in newest_first] == ["0.10.0", "0.10.0-dev0", "0.9.0"]

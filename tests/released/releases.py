@@ -14,6 +14,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from packaging.version import Version
+
 from cluster.state.core.commands import VERSION
 from tests.support.end_to_end.fake_time import faketime
 from tests.support.end_to_end.running import COMMAND, WAIT_S, Process
@@ -52,6 +54,12 @@ PRINTED = {
     "kiosk": "application show kiosk",
 }
 PORT = 17900  # the stored cluster's first port; `running.free_ports` gives it to no other test
+
+
+def stored_archives(folder: Path = HERE) -> list[tuple[str, str]]:
+    """The release and the name of each stored cluster, oldest release first."""
+    archives = [(path.parent.name, path.name.removesuffix(".tar.gz")) for path in folder.glob("*/cluster*.tar.gz")]
+    return sorted(archives, key=lambda archive: (Version(archive[0]), archive[1]))
 
 
 def extract(archive: Path, directory: Path) -> None:

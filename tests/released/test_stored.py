@@ -12,10 +12,10 @@ import pyotp
 import pytest
 
 from cluster.state.core.commands import VERSION
+from cluster.state.rules.commands import ReplaceRules
 from tests.released.releases import (
     COMMAND_VERSIONS,
     DELETED_SECRET,
-    HERE,
     PIN,
     PORT,
     PRINTED,
@@ -23,6 +23,7 @@ from tests.released.releases import (
     StoredCluster,
     missing,
     old_program,
+    stored_archives,
 )
 from tests.support.end_to_end.running import COMMAND, Process, code, wait_for
 from tests.support.long import long_except
@@ -30,7 +31,8 @@ from watchword.client import Client
 from watchword.profile import load_profile
 
 pytestmark = pytest.mark.timeout(600)  # these tests wait for each other, and start many processes
-ARCHIVES = [(each.parent.name, each.name.removesuffix(".tar.gz")) for each in sorted(HERE.glob("*/cluster*.tar.gz"))]
+ARCHIVES = stored_archives()
+ARCHIVES_WITH_RULES = [(release, name) for release, name in ARCHIVES if COMMAND_VERSIONS[release] >= ReplaceRules.SINCE]
 NEWEST = (ARCHIVES[-1][0], "cluster")
 
 
@@ -227,7 +229,7 @@ async def decisions(stored: StoredCluster, version: int) -> dict[tuple[str, str]
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("version", "archive"), [each for each in ARCHIVES if each[0] >= "0.3.0"])
+@pytest.mark.parametrize(("version", "archive"), ARCHIVES_WITH_RULES)
 def test_stored_rules_decide_as_in_their_release(stored: StoredCluster, version: str, tmp_path: Path) -> None:
     """`tests/state/test_group_identities.py` compares random rules and directories with the releases too."""
     found = []
