@@ -13,7 +13,8 @@ from watchword.v1 import people_pb2 as people
 from watchword.verification import describe_client, name_of, text
 
 AWAIT_S = 120.0
-LOOK_S = 1.0  # the shortest timeout in which a node can respond
+# The shortest timeout of a call. A node answers 1.2 s before the deadline, and leaves that time to a slow link.
+LOOK_S = 2.0
 SESSION_BYTES = 16
 
 
@@ -104,7 +105,8 @@ class ChallengeCalls(Calls):
         """Wait up to `timeout_s` for a challenge to be decided. After a timeout, the decision may still be "PENDING".
 
         Given the `attempt` of the last result, this also returns when the next phone is called. It may be called as
-        often as necessary, even by another server of the same front end.
+        often as necessary, even by another server of the same front end. It may take up to two seconds longer than
+        `timeout_s`, and usually less than one.
         """
         request = challenges.AwaitRequest(challenge_id=text("challenge_id", challenge_id), attempt=attempt)
         until_s = time.monotonic() + timeout_s

@@ -171,7 +171,8 @@ STREAM_ROLES_INTERVAL_S: Final = 0.25
 
 # Calls and texts.
 AWAIT_S_MAX: Final = 120.0
-AWAIT_EARLIER_S: Final = 1.0  # added to the margin for a program
+AWAIT_MARGIN_S: Final = 1.2  # a call that waits for a user is answered this long before its deadline
+AWAIT_FRACTION_MIN: Final = 0.25  # but it waits for at least this part of its time
 AWAIT_LOOK_S: Final = 1.0  # how often a waiting call polls if nothing wakes it
 LANGUAGE_CHARACTERS_MAX: Final = user_fields.LANGUAGE_CHARACTERS_MAX
 JOB_DETAIL_CHARACTERS_MAX: Final = DETAIL_CHARACTERS_MAX

@@ -174,7 +174,7 @@ class PluginRequests:
         return self.prompts.passkey_rejected if attempt.passkey else self.prompts.rejected
 
     async def poll(self, client: PluginClient, transaction_id: str) -> JSONResponse:
-        """Report whether the user has answered the phone or the app. Waits for about two seconds.
+        """Report whether the user has answered the phone or the app. Waits for about a second.
 
         Plug-ins abort the whole sign-in at `declined`, so an unanswered challenge stays `pending`: a code still works.
         """

@@ -41,7 +41,7 @@ from watchword.verification import Verification
 CHOICES_MAX = 5  # challenges, or new passwords, in one sign-in; some gateways give every prompt the same answer
 WAIT_S = 1.3  # for the end of a call, before the next prompt
 LOOK_S = 1.0  # for the list of the user's methods; without it, the prompt asks only for a code
-LAST_LOOK_S = 1.0  # the client library may poll once more after its timeout
+LAST_LOOK_S = 1.5  # the client library's last call may end 0.8 s and a round trip after its timeout
 OBSTACLES = {Obstacle.DENY: "denied_by_rule", Obstacle.LOCKED: "locked"}  # the logged reasons
 
 

@@ -14,7 +14,6 @@ from cluster.services.browsers.browsers import BrowserCalls
 from cluster.services.challenges.phones import country_of, last_digits
 from cluster.services.challenges.waiting_room import WaitingRoom
 from cluster.services.core import fields
-from cluster.services.core.deadline import less_margin_s
 from cluster.services.core.gate import current_caller
 from cluster.services.core.refusals import check
 from cluster.services.core.state_gateway import StateGateway
@@ -200,11 +199,9 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
     async def Await(self, request: messages.AwaitRequest, context: Context) -> messages.Challenge:
         key = challenge_id(request.challenge_id)
         loop = asyncio.get_running_loop()
-        caller, wait_s = current_caller(), await_s(context.time_remaining)
+        caller = current_caller()
         is_program = Role.PROGRAM in self._gateway.state.roles_of(caller.identity)
-        if is_program:  # with the usual margin, a distant or busy program would miss every answer
-            wait_s -= min(limits.AWAIT_EARLIER_S, wait_s / 2)
-        until_s = loop.time() + wait_s
+        until_s = loop.time() + await_s(context.time_remaining)
         if challenges.get_challenge(self._gateway.state, key, caller.identity) is None:
             await self._gateway.fresh(context)  # another node may have just begun it
         while True:
@@ -391,10 +388,15 @@ def challenge_id(text: str) -> bytes:
 
 
 def await_s(time_remaining: Callable[[], float | None]) -> float:
-    """Return how many seconds a call may wait. Raises CallError (DEADLINE_EXCEEDED)."""
+    """Return how many seconds a call may wait for a user. Raises CallError (DEADLINE_EXCEEDED).
+
+    Such a call usually waits until its time is up, so the margin must cover the whole round trip of a distant or busy
+    caller. A call that is too short for that margin still waits a while, or its caller would poll without a pause.
+    """
     remaining = time_remaining()
     if remaining is None:
         return limits.DEADLINE_S_DEFAULT
     if remaining <= 0:
         raise CallError(ErrorKind.DEADLINE_PASSED)
-    return less_margin_s(min(remaining, limits.AWAIT_S_MAX))
+    remaining = min(remaining, limits.AWAIT_S_MAX)
+    return max(remaining - limits.AWAIT_MARGIN_S, remaining * limits.AWAIT_FRACTION_MIN)

@@ -17,10 +17,26 @@ class Balancer:
 
 
 async def _copy(source: asyncio.StreamReader, sink: asyncio.StreamWriter, delay: Callable[[], float] = float) -> None:
-    with closing(sink), suppress(OSError):
-        while data := await source.read(65536):
-            await asyncio.sleep(delay())
+    """As on a long link, data is delayed from its own arrival, and doesn't also wait for the delay of earlier data."""
+    loop = asyncio.get_running_loop()
+    in_transit = asyncio.Queue[tuple[float, bytes]]()
+
+    async def receive() -> None:
+        with suppress(OSError):
+            while data := await source.read(65536):
+                in_transit.put_nowait((loop.time() + delay(), data))
+        in_transit.put_nowait((0.0, b""))
+
+    async def deliver() -> None:
+        while True:
+            due_s, data = await in_transit.get()
+            if not data or sink.is_closing():
+                return
+            await asyncio.sleep(due_s - loop.time())
             sink.write(data)
+
+    with closing(sink):
+        await asyncio.gather(receive(), deliver())
 
 
 @asynccontextmanager

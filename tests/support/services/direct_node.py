@@ -100,6 +100,7 @@ class DirectNode:
         self.hashes = HashPool(2)
         self.events: list[EventRecord] = []
         self.room = WaitingRoom()
+        self.is_cut_off = False
 
     async def propose(self, command: bytes, timeout_s: float, client: str = "") -> Result:
         self.timeouts.append(timeout_s)
@@ -203,7 +204,7 @@ class DirectNode:
 
     def phone_parts(self, gateway: StateGateway) -> tuple[Beginner, ChallengesService]:
         beginner = Beginner(gateway, self.hashes, self.random_bytes)
-        return beginner, ChallengesService(gateway, beginner, self.room, lambda: self.now_ms)
+        return beginner, ChallengesService(gateway, beginner, self.room, lambda: self.now_ms, lambda: self.is_cut_off)
 
     def phones(self, gateway: StateGateway) -> PhoneServicers:
         beginner, challenges = self.phone_parts(gateway)
