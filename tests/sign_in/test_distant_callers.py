@@ -8,7 +8,7 @@ import pytest
 from cluster.services.challenges.challenges import ChallengesService
 from frontends.radius.options import Prompts
 from tests.support.client.balancer import balancing
-from tests.support.end_to_end.running import WAIT_S
+from tests.support.client.streaming import until
 from tests.support.services.site import CSR, leaf_of
 from tests.support.sign_in.attempts import Attempt
 from tests.support.sign_in.browser import Tab
@@ -68,12 +68,6 @@ async def profile_of(firm, role):
         return load_profile(firm.org.profile(role))
     added = await firm.org.operator.add_client("shop", [ROLE_PROGRAM], CSR, application="program")
     return load_profile(firm.org.profile("shop", leaf_of(added)))
-
-
-async def until(is_done):
-    async with asyncio.timeout(WAIT_S):
-        while not is_done():  # noqa: ASYNC110 - the node's state has no event
-            await asyncio.sleep(0.02)
 
 
 async def confirm_late(attempt, waits, link, waiting):
