@@ -3,6 +3,7 @@
 Both nodes and clients use this module, since only a client can tell that no node answers.
 """
 
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from copy import copy
 from functools import partial
@@ -33,6 +34,12 @@ BIND_NAME_REFUSED: Final = "it refuses ldap.bind_name, or its password"
 ACCOUNT_REFUSED: Final = "refuses the account"
 ENDS_CRITICAL_MS: Final = 3 * 86_400_000  # before a credential expires
 ARCHIVE_LAGS_MS: Final = 10 * 60_000
+# gRPC's wording if the other side accepts a connection, and closes it before the TLS handshake has ended.
+_CLOSED_AT_ONCE: Final = re.compile(r"Handshake (read|write) failed")
+_MAY_BE_FULL: Final = (
+    "closes new connections at once, as a node does at its limit of connections: look for connections_full in the"
+    " node's log"
+)
 
 
 def _problem(severity: Severity.ValueType, name: str, text: str, **details: Any) -> SiteProblem:
@@ -111,6 +118,12 @@ def outage_of_nodes(answers: Answers) -> SiteProblem | None:
             "a majority of the nodes is unreachable, so no user can sign in: start the nodes that are offline; only if"
             " they are lost, run `watchword failover` on a remaining machine"
         )
+        if closing := [endpoint for endpoint, answer in answers.items() if _closes_at_once(answer)]:
+            text = (
+                f"a majority of the nodes is unreachable from here: {closing[0]} {_MAY_BE_FULL}, since a full node"
+                " still serves its connected clients; otherwise start the nodes that are offline; only if they are"
+                " lost, run `watchword failover` on a remaining machine"
+            )
         return outage(NO_QUORUM, text)
     idle = {each.node.id for each in statuses if not serves(each.node)}
     running = (each for each in (statuses[0].node, *statuses[0].peers) if each.role != NODE_ROLE_UNREACHABLE)
@@ -139,7 +152,8 @@ def of_cluster(answers: Answers) -> Iterator[SiteProblem]:
             if at not in statuses:
                 yield warning("node_before_restore", f"{at} is a node from before a restore: stop it", subject=at)
         elif all(peer.address != at for peer in best.peers):
-            yield warning("endpoint_failed", str(answer), subject=at)
+            text = f"{at} {_MAY_BE_FULL}" if _closes_at_once(answer) else str(answer)
+            yield warning("endpoint_failed", text, subject=at)
     yield from _of_servers(statuses.values())
     yield from _of_loads(statuses.values())
     yield from _of_refusals(statuses.values())
@@ -155,11 +169,18 @@ def certificate_ends(client: str, until_ms: int, now_ms: int, advice: str) -> Si
     return level("certificate_ends", text, until_ms=until_ms, subject=client)
 
 
+def _closes_at_once(answer: GetStatusResponse | WatchwordError | None) -> bool:
+    """Whether an endpoint behaves like a full node. So does a load balancer that has no node left."""
+    return isinstance(answer, NoConnection) and _CLOSED_AT_ONCE.search(answer.message) is not None
+
+
 def _why_away(peer: NodeStatus, answer: GetStatusResponse | WatchwordError | None, *, is_explained: bool) -> str:
     if is_explained:
         return f"{peer.id} ({peer.address}) is out of service: see its other problem"
     if isinstance(answer, NoConnection) and answer.refused:
         return f"{peer.id} ({peer.address}) does not answer: start it"
+    if _closes_at_once(answer) and peer.role != NODE_ROLE_UNREACHABLE:
+        return f"{peer.id} ({peer.address}) is running, but {_MAY_BE_FULL}"
     if isinstance(answer, WatchwordError) and peer.role != NODE_ROLE_UNREACHABLE:
         return f"{peer.id}: {answer}"
     return f"{peer.id} is unreachable: start its machine, or repair the network to it"

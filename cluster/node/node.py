@@ -29,6 +29,7 @@ from cluster.node.certificates.listening import NAME_RETRY_S, listen, wait_for_n
 from cluster.node.certificates.renewal import DAYS_LOW
 from cluster.node.certificates.tls_files import peer_contexts
 from cluster.node.certificates.x509 import days_left
+from cluster.node.client_connections import ConnectionWatch
 from cluster.node.clock import log_ahead_ms, log_ahead_text
 from cluster.node.configuration.options import BackupOptions
 from cluster.node.consensus.consensus import Consensus
@@ -259,6 +260,7 @@ class Node:
         self._console = self._console_service()
         self._call_streams = Streams()
         self._gate = self._make_gate(measures)
+        self._connections = ConnectionWatch(connections_max(raise_limit()), self._consensus.observation.problems, log)
         self._client_port = ClientPort(
             configuration.ports["client_address"], self._build_server, drain_s=float(self._options.limits.drain_s)
         )
@@ -379,6 +381,7 @@ class Node:
             for work in (
                 *(self._watch_health(), self._maintain(), self._files.watch(), self._scrub.run()),
                 self._console.keep_up(),
+                self._connections.run(self._client_port.addresses, self._clock.monotonic),
                 keep_addresses(self._configuration.directory, self._known_hosts),
                 DiskForecast(self._opened.directory, self._clock.monotonic).run(self._consensus.observation.problems),
                 follow_authority(
@@ -430,6 +433,7 @@ class Node:
             problems=lambda: at_once(self._site.problems()).problems,
             machines=self._site.machine_list,
             loads=self._status.loads,
+            connections=self._connections,
         )
 
     def _hosting(self) -> Hosting:
@@ -478,7 +482,7 @@ class Node:
             site=self._site,
             rules=RulesService(self._gateway, self._hashes, self._clock.wall_ms, self._console.samples),
             call_streams=self._call_streams,
-            connections_max=connections_max(raise_limit()),
+            connections_max=self._connections.limit,
             wide_intake=self._wide_intake,
         )
 

@@ -342,6 +342,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("The disk of %(subject)s will be full within about a month."), said("Enlarge it, or free up space.")
     ),
     "disk_slow": Plain(said("The disk of %(subject)s is slow."), said("Check that machine’s storage.")),
+    "connections_nearly_full": Plain(said("%(subject)s is running out of connections, and may refuse new clients.")),
     "dns_failing": Plain(said("DNS lookups are failing on %(subject)s.")),
     "disk_nearly_full": Plain(said("The disk of %(subject)s is nearly full.")),
     **dict.fromkeys(("files_damaged", "files_mended"), Plain(said("%(subject)s has found damaged files."))),

@@ -129,6 +129,18 @@ def test_a_directory_is_judged_by_when_its_next_run_is_due(pause_s, due_s) -> No
     assert (id_of(late), needs_attention(late)) == ("connector_away:directory", True)
 
 
+def test_a_running_node_that_closes_new_connections_may_be_full() -> None:
+    peer = cluster.NodeStatus(id="b", address="b:1", role=cluster.NODE_ROLE_FOLLOWER)
+    leading = cluster.GetStatusResponse(quorum=True, node=cluster.NodeStatus(id="a", address="a:1"), peers=[peer])
+    closed = NoConnection("no connection to b:1 (Handshake read failed (Socket closed))", advice="check that it runs")
+    (problem,) = of_cluster({"a:1": leading, "b:1": closed})
+    assert problem.text.startswith("b (b:1) is running, but closes new connections at once")
+    assert "connections_full" in problem.text
+    expired = NoConnection("the certificate of b:1 has expired", advice="renew it")
+    (problem,) = of_cluster({"a:1": leading, "b:1": expired})
+    assert problem.text == f"b: {expired}"
+
+
 def test_a_node_that_is_cut_off_is_the_problem_and_not_the_cluster() -> None:
     first = cluster.NodeStatus(id="a", address="a:1", role=cluster.NODE_ROLE_UNREACHABLE)
     second = cluster.NodeStatus(id="b", address="b:1", archive=cluster.ArchiveStatus(folder="unmounted"))

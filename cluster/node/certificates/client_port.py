@@ -66,6 +66,11 @@ class ClientPort:
             ending.add_done_callback(self._ending.discard)
 
     @property
+    def addresses(self) -> tuple[Address, ...]:
+        """The IP addresses on which the open port listens."""
+        return tuple(self._bound)
+
+    @property
     def is_distrusting(self) -> bool:
         """Whether connections that were accepted with a removed root certificate may still be open."""
         return any(each in self._servers for each in self._distrusted)

@@ -16,6 +16,7 @@ from prometheus_client.registry import Collector
 
 from cluster.node.backup.automatic_backups import BackupStatus
 from cluster.node.certificates.x509 import days_left
+from cluster.node.client_connections import ConnectionWatch
 from cluster.node.consensus.consensus import Consensus
 from cluster.node.instruments import Histogram, Measures
 from cluster.node.view import ROLES, ClusterViews
@@ -56,6 +57,7 @@ class Sources:
     problems: Callable[[], Iterable[SiteProblem]] = tuple
     machines: Callable[[], ListMachinesResponse] = ListMachinesResponse
     loads: Callable[[], Iterable[FrontEndLoad]] = tuple
+    connections: ConnectionWatch | None = None
 
 
 def gauge(name: str, value: float, about: str) -> Metric:
@@ -181,6 +183,8 @@ def current(sources: Sources) -> Iterator[Metric]:
         "clock_trusted", consensus.clock.trusted(), "0 after a jump of the wall clock: this node proposes nothing."
     )
     yield from _queues(sources)
+    if sources.connections is not None:
+        yield from _connections(sources.connections)
     yield from _files(consensus, status)
     yield from _state(consensus)
     days = days_left(sources.chain_pem(), consensus.clock.wall_ms())
@@ -324,6 +328,12 @@ def _queues(sources: Sources) -> Iterator[Metric]:
     yield gauges("calls_in_flight", "Calls that are not answered yet.", ("service",), in_flight)
     used = [((each.client, table), ratio) for each in sources.loads() for table, ratio in each.used_ratios.items()]
     yield gauges("front_end_table_used_ratio", "How full a front end's table has been.", ("client", "table"), used)
+
+
+def _connections(connections: ConnectionWatch) -> Iterator[Metric]:
+    if connections.count is not None:
+        yield gauge("client_connections", connections.count, "Open connections on the client port.")
+    yield gauge("client_connections_max", connections.limit, "Connections at which this node refuses new clients.")
 
 
 def _files(consensus: Consensus, status: GetStatusResponse) -> Iterator[Metric]:

@@ -45,6 +45,13 @@ def page() -> bytes:
         9, 1.5, 8, 60.0, 1.5, 2, archive_failing=False, backup_failing=False
     )
     chain = Authority().server_identity().chain_pem
-    return Exposition(
-        Sources(consensus, views, MagicMock(), lambda: chain, lambda: OffsiteCopy(age_ms=1), machines=lambda: site)
-    ).page()
+    sources = Sources(
+        consensus,
+        views,
+        MagicMock(),
+        lambda: chain,
+        lambda: OffsiteCopy(age_ms=1),
+        machines=lambda: site,
+        connections=MagicMock(count=12, limit=8_192),
+    )
+    return Exposition(sources).page()
