@@ -23,10 +23,10 @@ from multiprocessing.process import BaseProcess
 from pathlib import Path
 from runpy import run_path
 
+from tests.interruption import ENDING, restore_default_handlers
 from tests.warm_start import ADDRESS, LENGTH_BYTES, LIKE, OWN_NETWORK, likeness
 from watchword.linux import pidfd_open
 
-ENDING = (signal.SIGINT, signal.SIGTERM)
 # Programs whose modules are imported only when they run.
 PROGRAMS = (
     "connectors.directory.daemon",
@@ -66,6 +66,7 @@ def import_all() -> None:
 
 def serve(tests: list[str]) -> int:
     """Run the tests, and return their exit code."""
+    restore_default_handlers()  # a background job starts with SIGINT ignored, and all its children would inherit that
     directory = tempfile.mkdtemp()
     address = str(Path(directory) / "warm")
     listener = socket.socket(socket.AF_UNIX)
@@ -138,8 +139,7 @@ def run(files: list[int], arguments: list[str], environment: dict[str, str], dir
     """Run a command with what a new process would get."""
     from tools.main import main
 
-    signal.signal(signal.SIGTERM, signal.SIG_DFL)
-    signal.signal(signal.SIGINT, signal.default_int_handler)
+    restore_default_handlers()
     signal.pthread_sigmask(signal.SIG_UNBLOCK, ENDING)
     *standard, network = files
     if not os.path.sameopenfile(network, os.open(OWN_NETWORK, os.O_RDONLY)):

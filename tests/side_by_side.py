@@ -1,8 +1,11 @@
 """Runs the collected tests side by side, in copies of the process that has collected them.
 
-pytest -p tests.side_by_side --copies 5 tests
+pytest -p tests.side_by_side --copies 5 [--timed-copies 2] tests
 
 Each worker of pytest-xdist would collect all tests anew, which takes longer than thousands of them.
+
+Two markers limit what runs together. With `--timed-copies`, the tests marked `timed` run after all others, in fewer
+copies. Those marked `serial` share something, such as fixed ports, and all run in one copy.
 """
 
 import gc
@@ -11,7 +14,9 @@ import os
 import signal
 import tempfile
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+from ctypes import CDLL
 from itertools import groupby
 from multiprocessing import Pipe
 from multiprocessing.connection import Connection, wait
@@ -20,6 +25,9 @@ from shutil import rmtree
 
 import pytest
 
+from tests.interruption import interruptible, restore_default_handlers
+
+PR_SET_PDEATHSIG = 1
 COPY = "WATCHWORD_TESTS_COPY"
 COPIES = "WATCHWORD_TESTS_COPIES"
 
@@ -28,10 +36,14 @@ class Shares:
     """Who runs which tests. A copy gets whole files, since the tests of a file often share a cluster.
 
     `files` begins with those that take long. Every other copy begins at the end, so that not all have clusters at once.
+    The `serial` tests are one share, which is never divided. It is given out first, since it may take the longest.
     """
 
-    def __init__(self, files: Iterable[Iterable[int]]) -> None:
+    def __init__(self, files: Iterable[Iterable[int]], serial: Collection[int] = ()) -> None:
         self._files = deque(deque(each) for each in files)
+        self._serial = frozenset(serial)
+        if serial:
+            self._files.appendleft(deque(serial))
         self._shares: dict[int, deque[int]] = {}
 
     def next(self, copy: int) -> int | None:
@@ -39,7 +51,8 @@ class Shares:
         if not share and self._files:
             share = self._shares[copy] = self._files.pop() if copy % 2 else self._files.popleft()
         if not share:
-            largest = max(self._shares.values(), key=len)
+            divisible = [tests for tests in self._shares.values() if self._serial.isdisjoint(tests)]
+            largest = max(divisible, key=len)
             for _ in range(len(largest) // 2):
                 share.appendleft(largest.pop())
         return share.popleft() if share else None
@@ -49,7 +62,11 @@ class Shares:
 
 
 class Copy:
-    """A copy of this process, as the original sees it."""
+    """A copy of this process, as the original sees it.
+
+    It has a process group of its own. So a signal to the whole run reaches it only once, through the original, and no
+    second one interrupts its cleanup.
+    """
 
     def __init__(self, session: pytest.Session, number: int, directory: str, others: Iterable["Copy"]) -> None:
         self.number = number
@@ -57,10 +74,26 @@ class Copy:
         self.connection, own = Pipe()
         self.process = os.fork()
         if self.process == 0:
+            os.setpgid(0, 0)
+            restore_default_handlers()
+            CDLL(None).prctl(PR_SET_PDEATHSIG, int(signal.SIGINT))  # it also cleans up if the original is killed
             for each in (self, *others):
                 each.connection.close()
             run_copy(session, own, number, directory)
         own.close()
+
+    def interrupt(self) -> None:
+        os.kill(self.process, signal.SIGINT)
+        self.connection.close()  # a copy that goes on after the signal ends at its next report
+
+    def wait(self) -> None:
+        """Wait until it has ended. Its process ID stays reserved until `end`."""
+        os.waitid(os.P_PID, self.process, os.WEXITED | os.WNOWAIT)
+
+    def kill_group(self) -> None:
+        """Kill it, and whatever an interrupted test has started and not stopped."""
+        with suppress(ProcessLookupError):
+            os.killpg(self.process, signal.SIGKILL)
 
     def end(self) -> int:
         self.connection.close()
@@ -105,8 +138,10 @@ def run_copy(session: pytest.Session, connection: Connection, number: int, direc
     except (EOFError, ConnectionError):
         pass  # the original has ended the run
     finally:
-        config.hook.pytest_sessionfinish(session=session, exitstatus=0)
-        os._exit(0)
+        try:
+            config.hook.pytest_sessionfinish(session=session, exitstatus=0)
+        finally:
+            os._exit(0)
 
 
 def ask(connection: Connection) -> int | None:
@@ -116,22 +151,47 @@ def ask(connection: Connection) -> int | None:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--copies", type=int, default=1, help="run the tests in this many copies of the process")
+    parser.addoption("--timed-copies", type=int, help="run the tests marked `timed` last, in this many copies")
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtestloop(session: pytest.Session) -> bool | None:
-    count = min(session.config.getoption("copies"), len(session.items))
-    if count < 2 or session.testsfailed or session.config.getoption("collectonly"):
+    options = session.config.option
+    if min(options.copies, len(session.items)) < 2 or session.testsfailed or options.collectonly:
         return None
-    run_in_copies(session, count)
+    run_in_copies(session, options.copies)
     return True
 
 
 def run_in_copies(session: pytest.Session, count: int) -> None:
-    """Run each of the session's tests once, in this many new copies."""
+    """Run each of the session's tests once, in up to this many new copies at a time."""
+    timed_count = session.config.option.timed_copies
+    timed, others = [], []
+    for index, item in enumerate(session.items):
+        if timed_count and item.get_closest_marker("timed"):
+            timed.append(index)
+        else:
+            others.append(index)
+    with interruptible():
+        if others:
+            run_together(session, others, count)
+        if timed:
+            run_together(session, timed, min(count, timed_count))
+
+
+def share_out(items: list[pytest.Item], tests: list[int]) -> Shares:
+    serial = [index for index in tests if items[index].get_closest_marker("serial")]
+    others = sorted(set(tests) - set(serial))
+    files = [list(of_file) for _, of_file in groupby(others, lambda index: items[index].path)]
+    files.sort(key=lambda of_file: longest(items[index] for index in of_file), reverse=True)
+    return Shares(files, serial)
+
+
+def run_together(session: pytest.Session, tests: list[int], count: int) -> None:
+    """Run the tests with these indexes in new copies, and return when all copies have ended."""
+    count = min(count, len(tests))
     os.environ[COPIES] = str(count)
-    files = [list(tests) for _, tests in groupby(range(len(session.items)), lambda index: session.items[index].path)]
-    shares = Shares(sorted(files, key=lambda tests: longest(session.items[index] for index in tests), reverse=True))
+    shares = share_out(session.items, tests)
     directory = tempfile.mkdtemp()
     gc.collect()
     gc.freeze()  # otherwise each copy would search all tests for garbage, again and again
@@ -147,13 +207,22 @@ def run_in_copies(session: pytest.Session, count: int) -> None:
             if session.shouldstop:
                 raise session.Interrupted(session.shouldstop)
     finally:
-        for connection, copy in copies.items():
-            connection.close()  # a copy that goes on after the signal ends at its next report
-            os.kill(copy.process, signal.SIGINT)
-        for copy in copies.values():
-            copy.end()
+        stop_early(copies.values())
         if not session.testsfailed:
             rmtree(directory, ignore_errors=True)
+
+
+def stop_early(copies: Collection[Copy]) -> None:
+    """Let the copies tear down their fixtures. If another signal interrupts that, kill them."""
+    try:
+        for copy in copies:
+            copy.interrupt()
+        for copy in copies:
+            copy.wait()
+    finally:
+        for copy in copies:
+            copy.kill_group()
+            copy.end()
 
 
 def longest(items: Iterable[pytest.Item]) -> float:
@@ -181,6 +250,7 @@ def hear(session: pytest.Session, copies: dict[Connection, Copy], copy: Copy, sh
             hook.pytest_runtest_logreport(
                 report=pytest.TestReport(item.nodeid, item.location, {}, "failed", text, "call")
             )
+            hook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
             shares.give_back(copy.number, copy.given)
             start(session, copies, copy.number, directory)
         return

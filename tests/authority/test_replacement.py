@@ -96,6 +96,7 @@ def signing_in(users, hosts):
 
 @pytest.mark.long
 @pytest.mark.timeout(900)
+@pytest.mark.timed
 def test_no_sign_in_fails_and_joining_fencing_and_the_kit_work_afterward(new_host, tmp_path, monkeypatch):
     first, second, third = hosts = [new_host(f"vpn-{number}") for number in range(1, 4)]
     made = first.set_up(with_gateway(tmp_path)).document

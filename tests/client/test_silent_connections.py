@@ -95,6 +95,7 @@ def test_pings_find_a_silent_connection_within_ten_seconds_and_nodes_allow_them(
 
 
 @pytest.mark.parametrize("idle_s", [0, pytest.param(40, marks=pytest.mark.long)])
+@pytest.mark.timed
 async def test_all_streams_recover_from_a_silent_connection(relayed, idle_s):
     client, relay = relayed
     following = ReadEventsRequest(follow=True)
@@ -115,6 +116,7 @@ async def test_all_streams_recover_from_a_silent_connection(relayed, idle_s):
 
 
 @pytest.mark.long
+@pytest.mark.timed
 async def test_a_download_over_a_slow_link_is_not_taken_for_silence(relayed):
     client, relay = relayed
     relay.bytes_per_s = PARTS * PART_BYTES / 15

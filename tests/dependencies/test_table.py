@@ -17,7 +17,7 @@ from tests.support.debian_packages import program
 from tests.support.end_to_end.running import wait_for
 from tests.support.faults.network import programs, run
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(1500)]
+pytestmark = [pytest.mark.long, pytest.mark.timed, pytest.mark.timeout(1500)]
 
 TIMEOUTS_S = {"dns": 1.0, "ldap": 3.0, "radius": 2.0, "node": 2.5}  # the defaults
 ROLES = ("leader", "follower")

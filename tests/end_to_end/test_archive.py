@@ -61,6 +61,7 @@ class Writing:
 
 
 @pytest.mark.long
+@pytest.mark.timed
 async def test_acknowledged_changes_are_archived_in_seconds_although_leaders_are_killed(
     start: Start, tmp_path: Path
 ) -> None:
@@ -133,6 +134,7 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
 
 
 @pytest.mark.long
+@pytest.mark.timed
 async def test_a_full_disk_stops_no_sign_in(start: Start, small_disk: Path) -> None:
     cluster = with_archive(start, small_disk, "--nodes", "1")
     await cluster.until_serving(1)

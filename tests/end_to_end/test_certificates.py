@@ -151,6 +151,7 @@ async def test_certificates_of_another_cluster_expired_or_not_yet_valid(start: S
 
 
 @pytest.mark.long
+@pytest.mark.timed
 async def test_nodes_change_their_certificates_under_load_and_no_call_fails(start: Start) -> None:
     """Each client asks one node only, and repeats the calls that were cut off."""
     cluster = start()

@@ -99,6 +99,7 @@ async def until(condition: Callable[[], bool], process: Process) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.timed
 async def test_damage_to_a_running_nodes_files_is_repaired_and_sign_ins_go_on(
     machines: Machines, tmp_path: Path
 ) -> None:
@@ -149,6 +150,7 @@ async def nothing_was_lost(machines: Machines, number: int, sign_ins: int) -> No
 
 
 @pytest.mark.long
+@pytest.mark.timed
 async def test_a_stopped_node_with_damaged_data_recovers_from_the_others(machines: Machines) -> None:
     """Also if the recovery was interrupted after the cluster had removed the old member."""
     number, node = 3, machines.node(3)

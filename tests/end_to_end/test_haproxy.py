@@ -46,6 +46,7 @@ class Load:
 
 
 @pytest.mark.long
+@pytest.mark.timed
 async def test_nodes_die_and_drain_behind_it_and_no_sign_in_fails(proxy: tuple[Cluster, Proxy]) -> None:
     cluster, haproxy = proxy
     profile = cluster.profile.at(f"127.0.0.1:{haproxy.port}")

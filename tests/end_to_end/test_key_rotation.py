@@ -75,6 +75,7 @@ def keks_of(directory: Path) -> set[tuple[str, ...]]:
 
 @pytest.mark.long
 @pytest.mark.timeout(400)
+@pytest.mark.timed
 async def test_data_key_and_key_encryption_key_while_users_sign_in(machines: Machines, tmp_path: Path) -> None:
     await machines.until_serving()
     key = tmp_path / "next.key"

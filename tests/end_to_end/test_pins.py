@@ -73,6 +73,7 @@ def nothing_readable(cluster: Cluster, *secrets: str) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.timed
 async def test_many_pins_at_a_time_are_answered_or_refused_in_time(start: Start) -> None:
     """More sign-ins at once than a node has cores. A refused one is repeated with its request id, and accepted."""
     cluster = start()

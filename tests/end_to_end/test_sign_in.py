@@ -143,6 +143,7 @@ async def test_without_a_quorum_there_is_no_answer_and_with_it_again_there_is(st
 
 
 @pytest.mark.long
+@pytest.mark.timed
 async def test_a_node_that_is_stopped_under_load_fails_no_request(start: Start) -> None:
     cluster = start()
     users = [f"user-{n}" for n in range(10)]

@@ -42,6 +42,7 @@ class Load:
 
 
 @pytest.mark.long
+@pytest.mark.timed
 async def test_a_node_killed_and_one_stopped_under_a_stream_fail_no_call(start: Start) -> None:
     """A node is killed while it serves the stream. When it is back, the stream's next node gets SIGTERM."""
     cluster = start()
@@ -76,6 +77,7 @@ async def test_a_node_killed_and_one_stopped_under_a_stream_fail_no_call(start: 
 
 
 @pytest.mark.long
+@pytest.mark.timed
 async def test_a_front_end_loses_no_call_when_its_leader_freezes_dies_or_stops(start: Start) -> None:
     cluster = start()
     async with Client(cluster.profile, timeout_s=30.0, prefer_leader=True) as client:

@@ -108,6 +108,7 @@ async def problems(machines: Machines) -> list[str]:
 
 @pytest.mark.long
 @pytest.mark.timeout(400)  # sixteen starts and stops
+@pytest.mark.timed
 async def test_a_rolling_upgrade_and_the_way_back_while_everybody_signs_in(machines: Machines) -> None:
     old, new = (VERSION, False), (NEXT_VERSION, True)
     await machines.until_serving()

@@ -21,7 +21,7 @@ from tests.support.faults.proxy import Proxy
 from watchword.client import Client
 from watchword.profile import load_profile
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.long, pytest.mark.timed, pytest.mark.timeout(1200)]
 A_SECOND, USERS = 10, 200
 
 

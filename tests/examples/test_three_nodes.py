@@ -115,6 +115,7 @@ async def approved(client: Opened, challenge) -> bool:
 
 
 @long
+@pytest.mark.timed
 async def test_no_sign_in_fails_or_counts_twice_when_the_leader_fails(library, route) -> None:
     cluster, endpoints = route
     shop, load = add_shop(cluster), Load(USERS)
@@ -142,6 +143,7 @@ async def test_no_sign_in_fails_or_counts_twice_when_the_leader_fails(library, r
 
 
 @long
+@pytest.mark.timed
 async def test_hedging_replaces_the_failover_code(start: Callable[..., Cluster], tmp_path: Path) -> None:
     hedged = hedged_example(tmp_path / "hedged")
     cluster, load = start(), Load(["anna"])

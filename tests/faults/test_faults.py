@@ -36,6 +36,7 @@ OF_FIVE = (nemeses.no_majority, nemeses.all_killed)
 
 
 @pytest.mark.long
+@pytest.mark.timed
 async def test_three_nodes(tmp_path: Path) -> None:
     programs()
     summary = await history(tmp_path, 3, OF_THREE, Random(3))
@@ -44,6 +45,7 @@ async def test_three_nodes(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.timed
 async def test_five_nodes(tmp_path: Path) -> None:
     programs()
     summary = await history(tmp_path, 5, OF_FIVE, Random(5))

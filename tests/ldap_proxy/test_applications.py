@@ -90,6 +90,7 @@ def apache(url, directory, ca_file):
                 yield lambda *auth: browser.get(f"http://127.0.0.1:{port}/page", auth=auth).status_code
 
 
+@pytest.mark.timed
 def test_ldapsearch_and_apache_sign_in_while_a_node_is_killed(directory, start, tmp_path):
     packages("libsasl2-modules")
     cluster = start("--web", "--phones", "--no-samples")

@@ -66,6 +66,7 @@ async def until(condition, within_s, what, since=None):
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
+@pytest.mark.timed
 async def test_after_any_election_sign_ins_at_the_preferred_location_are_local_again(tmp_path, record_property):
     async with TwoLocations(tmp_path) as fleet, fleet.client() as operator:
         await enrol(operator, "alice")
@@ -120,6 +121,7 @@ async def test_after_any_election_sign_ins_at_the_preferred_location_are_local_a
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
+@pytest.mark.timed
 async def test_the_smaller_location_takes_over_and_fences_the_larger_one(tmp_path, record_property):
     async with TwoLocations(tmp_path) as fleet:
         async with fleet.client() as operator:

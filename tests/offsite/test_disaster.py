@@ -188,6 +188,7 @@ def far_s3(world):
 
 @pytest.mark.long
 @pytest.mark.timeout(900)
+@pytest.mark.timed
 def test_after_the_loss_of_both_locations_the_bucket_and_the_kit_bring_back_all_but_a_minute(
     world, far_s3, tmp_path, record_property
 ):

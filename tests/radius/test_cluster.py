@@ -233,6 +233,7 @@ async def test_a_new_cluster_exempts_networks_only_for_the_role(
 
 
 @pytest.mark.long
+@pytest.mark.timed
 async def test_upstream_attributes_survive_the_loss_of_a_server_and_a_node(site: Site, tmp_path: Path) -> None:
     """The upstream server sends a challenge first. Each response goes to the other RADIUS server. Before the last
     response, one of these servers and the leader are stopped. radclient prints the decrypted attributes."""
@@ -270,6 +271,7 @@ async def test_upstream_attributes_survive_the_loss_of_a_server_and_a_node(site:
 
 
 @pytest.mark.long
+@pytest.mark.timed
 async def test_500_gateways_get_their_answers_while_the_leader_dies(site: Site) -> None:
     """Each gateway sends its packet to both servers in turn until it has an answer. Half of the gateways begin when the
     leader is killed."""

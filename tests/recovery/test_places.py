@@ -92,6 +92,7 @@ main.main()
 
 @pytest.mark.long
 @pytest.mark.parametrize("target", [".", "-"])
+@pytest.mark.timed
 def test_a_backup_gives_up_when_the_local_disk_hangs(watchword, tmp_path, monkeypatch, target):
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     command = [sys.executable, "-c", WITH_A_HANGING_DISK, "backup", "create", target]

@@ -24,7 +24,7 @@ from tests.support.radius.asking import ACCEPT, CHALLENGE, STATE, Gateway, acces
 from tests.support.site.machines import SKIPPED, Site
 from watchword.v1.people_pb2 import Person, PersonChange
 
-pytestmark = [pytest.mark.timeout(1200), pytest.mark.long]
+pytestmark = [pytest.mark.timeout(1200), pytest.mark.long, pytest.mark.timed]
 
 HOST = "mfa.example.org"
 SECRET = "the-secret-of-both-applications-in-this-test"

@@ -92,6 +92,7 @@ async def until_held(server: Server, count: int) -> None:
 
 
 @pytest.mark.parametrize("takes_s", long_except([1, 45], 1))
+@pytest.mark.timed
 async def test_the_phone_rings_once_while_the_gateway_repeats_the_request_at_both_servers(
     org: Organization, tmp_path: Path, first: CallingServer, second: CallingServer, takes_s: int
 ) -> None:

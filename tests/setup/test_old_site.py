@@ -18,6 +18,7 @@ __all__ = ["new_host"]
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 
+@pytest.mark.timed
 def test_only_a_proof_stops_the_restore_and_each_names_the_ways_on(new_host, tmp_path):
     first, second, spare = new_host(), new_host("vpn-2"), new_host("spare")
     made, share = first.set_up(with_gateway(tmp_path)).document, tmp_path / "share"

@@ -86,6 +86,7 @@ async def under_load(users, machines):
 
 
 @pytest.mark.long
+@pytest.mark.timed
 async def test_no_change_fails_a_sign_in_on_three_machines(tmp_path):
     with Site(tmp_path, 3) as site:
         users = await with_vpn(site, *(f"user-{number}" for number in range(6)))

@@ -73,6 +73,7 @@ async def test_a_standby_does_not_bind_and_a_dead_center_is_reported(
 
 
 @pytest.mark.long
+@pytest.mark.timed
 async def test_a_standby_takes_over_and_a_frozen_connector_confirms_nothing(
     tmp_path: Path,
     start: Callable[..., Cluster],  # noqa: F811
