@@ -11,6 +11,14 @@ FAULTS_SECONDS ?= 600
 FUZZ_SECONDS ?= 180
 # Tests of real processes spend much of their time waiting: five at a time keep two cores busy.
 COPIES ?= 5
+# The long tests that assert a time need a quieter machine.
+TIMED_COPIES ?= 2
+# With RELEASES=all, `make test-long` starts the programs of all releases, and not only of the oldest and the last two.
+RELEASES ?=
+# With CONTINUE=1, a long suite leaves out the tests that have passed on this commit.
+CONTINUE ?=
+RESULTS ?= build/test-results
+SUITE ?= test-long
 # For `make flakes`. BASE is the last release.
 BASE ?= e20cdbb3
 ROUNDS ?= 10
@@ -23,7 +31,7 @@ export HELM ?= helm
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help install venv demo up quick quick-tests test test-all test-slow test-long flakes test-install test-site test-kubernetes docs pictures deb archive image chart node-library wheels checksums audit lint format proto soak power-cuts faults fuzz mutants bench clean
+.PHONY: help install venv demo up quick quick-tests test test-all test-slow test-long durations flakes test-install test-site test-kubernetes docs pictures deb archive image chart node-library wheels checksums audit lint format proto soak power-cuts faults fuzz mutants bench clean
 
 help:
 	@echo "make demo                    run the demo: a cluster with sample applications, users and a simulated phone"
@@ -33,12 +41,15 @@ help:
 	@echo "make test [TESTS=PATH]       run the linters and the quick tests, or all tests at PATH; make quick is an alias"
 	@echo "make test-slow               run the tests in tests/slow.txt; as root, this installs Debian packages"
 	@echo "make test-all                run both"
-	@echo "make test-long [TESTS=PATH]  run the scenarios that take over 10 s, and further cases of costly tests"
+	@echo "make test-long [TESTS=PATH]  run the scenarios that take over 10 s, and further cases of costly tests;"
+	@echo "                             RELEASES=all starts the programs of all releases, not only the oldest and the last two"
 	@echo "make test-install            install the package on machines with a real systemd, and test it (as root)"
 	@echo "make flakes [TESTS=PATH]     repeat the tests that changed since BASE=$(BASE), for ROUNDS=$(ROUNDS), beside BUSY=$(BUSY) processes;"
 	@echo "                             ARGS=--only-concurrent repeats only those that start processes or threads"
 	@echo "make test-site [TESTS=PATH]  run a site with default settings, as its users do (as root)"
 	@echo "make test-kubernetes         run the manual's commands on a real Kubernetes (as root)"
+	@echo "make test-long CONTINUE=1    leave out what has passed on this commit; also for test-install, -site and -kubernetes"
+	@echo "make durations [SUITE=NAME]  show the slowest tests of test-long, or of another of these four suites"
 	@echo "make docs                    build the documentation site: build/manual/index.html"
 	@echo "make pictures                take the manual's pictures anew, in the demo"
 	@echo "make deb                     build the packages for Debian and Ubuntu in dist/; ARGS=\"--arch arm64\" is for ARM"
@@ -112,18 +123,27 @@ flakes: install
 	.venv/bin/python -m tests.run --copies $(COPIES) -o console_output_style=classic -p tests.flakes \
 		--base $(BASE) --rounds $(ROUNDS) --busy $(BUSY) $(ARGS) $(or $(strip $(TESTS)),tests)
 
+# Each long suite writes its results to a folder with its name. With `exec`, a SIGTERM to make reaches the tests.
+RECORDED = -p tests.results --results=$(RESULTS)/$@ $(if $(filter 1,$(CONTINUE)),--continue) $(ARGS)
+# The tests of a file share their machines, and build on each other.
+ON_MACHINES = exec .venv/bin/python -m pytest -v -s --whole-files $(RECORDED)
+
 test-long: install
 	@.venv/bin/python -m tests.support.debian_packages
-	.venv/bin/python -m tests.run --copies 2 -m long $(or $(strip $(TESTS)),tests)
+	exec .venv/bin/python -m tests.run --copies $(COPIES) --timed-copies $(TIMED_COPIES) \
+		-m "long$(if $(filter all,$(RELEASES)),, and not weekly)" $(RECORDED) $(or $(strip $(TESTS)),tests)
 
 test-install: install
-	.venv/bin/python -m pytest -v -s --timeout 1800 $(or $(strip $(TESTS)),tests/install)
+	$(ON_MACHINES) --timeout 1800 $(or $(strip $(TESTS)),tests/install)
 
 test-site: install
-	.venv/bin/python -m pytest -v -s --timeout 3600 $(or $(strip $(TESTS)),tests/install/site)
+	$(ON_MACHINES) --timeout 3600 $(or $(strip $(TESTS)),tests/install/site)
 
 test-kubernetes: install
-	.venv/bin/python -m pytest -v -s --timeout 3600 $(or $(strip $(TESTS)),tests/install/kubernetes)
+	$(ON_MACHINES) --timeout 3600 $(or $(strip $(TESTS)),tests/install/kubernetes)
+
+durations: install
+	@.venv/bin/python -m tests.results $(RESULTS)/$(SUITE)
 
 docs: install
 	NO_MKDOCS_2_WARNING=1 .venv/bin/python -m mkdocs build

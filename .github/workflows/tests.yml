@@ -58,4 +58,4 @@ jobs:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v3
-      - run: make test-long
+      - run: make test-long RELEASES=all

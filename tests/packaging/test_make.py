@@ -21,11 +21,14 @@ def checkout(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def commands(checkout: Path, target: str) -> str:
+def commands(checkout: Path, *arguments: str) -> str:
     """What make would run."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("MAKE")}
+    # The make that runs this test exports the variables of its command line.
+    for name in ("CONTINUE", "RELEASES", "COPIES", "TIMED_COPIES", "RESULTS"):
+        environment.pop(name, None)
     done = subprocess.run(
-        ["make", "--dry-run", target], cwd=checkout, env=environment, capture_output=True, text=True, check=True
+        ["make", "--dry-run", *arguments], cwd=checkout, env=environment, capture_output=True, text=True, check=True
     )
     return done.stdout
 
@@ -54,3 +57,18 @@ def test_the_demo_says_at_once_that_it_needs_linux(checkout: Path) -> None:
     done = subprocess.run(["make", "demo"], cwd=checkout, env=environment, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout) == (2, "")
     assert "runs only on Linux, and this is Darwin" in done.stderr
+
+
+@pytest.mark.parametrize("suite", ["test-long", "test-install", "test-site", "test-kubernetes"])
+def test_each_long_suite_has_its_own_results_and_continues_only_on_request(checkout: Path, suite: str) -> None:
+    words = commands(checkout, suite).split()
+    assert f"--results=build/test-results/{suite}" in words
+    assert ("--whole-files" in words) == (suite != "test-long")
+    assert "--continue" not in words
+    assert "--continue" in commands(checkout, suite, "CONTINUE=1").split()
+
+
+def test_the_long_tests_spare_the_timed_ones_and_start_all_releases_on_request(checkout: Path) -> None:
+    assert "--copies 5 --timed-copies 2" in commands(checkout, "test-long")
+    assert '-m "long and not weekly"' in commands(checkout, "test-long")
+    assert '-m "long"' in commands(checkout, "test-long", "RELEASES=all")

@@ -8,17 +8,23 @@ from pathlib import Path
 
 import pytest
 
-from tests.released.releases import COMMAND_VERSIONS, StoredCluster
+from tests.released.releases import COMMAND_VERSIONS, StoredCluster, program_cases
 from tests.support.client.fake_cluster import authority, fake_cluster
 from tests.support.end_to_end.fake_time import warm
 from tests.support.kept_files import kept_path
-from tests.support.long import long_except
 
 __all__ = ["authority", "fake_cluster"]  # fixtures
 
 
-@pytest.fixture(scope="module", params=long_except(COMMAND_VERSIONS, [*COMMAND_VERSIONS][-1]))
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """In several copies, these tests would only wait for the lock of `stored`, and use up their time limits."""
+    if "stored" in getattr(item, "fixturenames", ()):
+        item.add_marker(pytest.mark.serial)
+
+
+@pytest.fixture(scope="module", params=program_cases(COMMAND_VERSIONS, [*COMMAND_VERSIONS][-1]))
 def version(request: pytest.FixtureRequest) -> str:
+    """The release whose program a test starts. A test of stored data sets its own cases."""
     release: str = request.param
     return release
 

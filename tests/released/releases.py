@@ -9,16 +9,18 @@ import os
 import subprocess
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+import pytest
 from packaging.version import Version
 
 from cluster.state.core.commands import VERSION
 from tests.support.end_to_end.fake_time import faketime
 from tests.support.end_to_end.running import COMMAND, WAIT_S, Process
+from tests.support.long import long_except
 
 HERE = Path(__file__).parent
 # The oldest release comes first.
@@ -34,6 +36,7 @@ COMMAND_VERSIONS = {
     "0.9.0": 13,
 }
 PREVIOUS = [release for release, known in COMMAND_VERSIONS.items() if known < VERSION][-1]  # upgrades begin here
+INTERMEDIATE = list(COMMAND_VERSIONS)[1:-2]  # all but the oldest and the last two
 PIN = "735219"
 TOTP_SECRET = "JBSWY3DPEHPK3PXPJBSWY3DPEHPK3PXP"
 DELETED_SECRET = "K5QXIY3IO5XXEZBAMRSWYZLUMVSCAMJT"
@@ -54,6 +57,19 @@ PRINTED = {
     "kiosk": "application show kiosk",
 }
 PORT = 17900  # the stored cluster's first port; `running.free_ports` gives it to no other test
+
+
+def program_cases(cases: Iterable[Any], *short: object) -> list[Any]:
+    """Like `long_except`, for a test that starts a release's program. Each case is a release, or begins with one.
+
+    The long cases of the releases between the oldest and the last two are also marked `weekly`. A test of stored data,
+    logs or backups uses `long_except` instead, so that every run has all releases.
+    """
+    marked = []
+    for case in long_except(cases, *short):
+        is_weekly = case.marks and case.values[0] in INTERMEDIATE
+        marked.append(pytest.param(*case.values, marks=[*case.marks, pytest.mark.weekly]) if is_weekly else case)
+    return marked
 
 
 def stored_archives(folder: Path = HERE) -> list[tuple[str, str]]:

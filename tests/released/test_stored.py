@@ -23,6 +23,7 @@ from tests.released.releases import (
     StoredCluster,
     missing,
     old_program,
+    program_cases,
     stored_archives,
 )
 from tests.support.end_to_end.running import COMMAND, Process, code, wait_for
@@ -228,8 +229,7 @@ async def decisions(stored: StoredCluster, version: int) -> dict[tuple[str, str]
     return {key: (each.rule, each.action) for key, each in found.items()}
 
 
-@pytest.mark.long
-@pytest.mark.parametrize(("version", "archive"), ARCHIVES_WITH_RULES)
+@pytest.mark.parametrize(("version", "archive"), program_cases(ARCHIVES_WITH_RULES))
 def test_stored_rules_decide_as_in_their_release(stored: StoredCluster, version: str, tmp_path: Path) -> None:
     """`tests/state/test_group_identities.py` compares random rules and directories with the releases too."""
     found = []

@@ -18,7 +18,7 @@ from cluster.state.core.commands import VERSION
 from cluster.state.core.digest import hash_to_show
 from datastore.files import RealFiles
 from datastore.header import header_of
-from tests.released.releases import COMMAND_VERSIONS, PIN, PREVIOUS, StoredCluster, old_program
+from tests.released.releases import COMMAND_VERSIONS, PIN, PREVIOUS, StoredCluster, old_program, program_cases
 from tests.support.end_to_end.running import BETWEEN_S, COMMAND, WAIT_S, code, wait_for
 
 pytestmark = pytest.mark.timeout(600)  # these tests wait for each other, and start many processes
@@ -146,8 +146,7 @@ def test_the_current_client_signs_users_in_at_released_nodes_and_during_their_up
             reinstall(stored, client, number)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("version", ["0.7.0"], scope="module")
+@pytest.mark.parametrize("version", program_cases(["0.7.0"]), scope="module")
 def test_digests_stay_comparable_and_the_data_keys_are_replaced(stored: StoredCluster, release: list[str]) -> None:
     def shown(program: Sequence[str]) -> set[str]:
         return {each["digest"] for each in stored.answer("status", program=program)["nodes"]}

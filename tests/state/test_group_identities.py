@@ -25,7 +25,7 @@ from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.settings.commands import SetSettings
 from cluster.state.users.commands import SetLocal, SetMembership, UnlockUser
 from cluster.state.users.fields import POSSIBLY
-from tests.released.releases import COMMAND_VERSIONS
+from tests.released.releases import COMMAND_VERSIONS, program_cases
 from tests.state import version_checks
 from tests.state.company import scoped_client
 from tests.state.grouped import MEMBER, OTHER, POSSIBLE, STRANGER, Grouped, rules_about
@@ -262,7 +262,7 @@ def is_reported(site, name):
 
 
 @pytest.mark.parametrize(
-    ("release", "seeds"), long_except([("0.4.0", 12), ("0.4.0", 300), ("0.3.0", 150)], ("0.4.0", 12))
+    ("release", "seeds"), program_cases([("0.4.0", 12), ("0.4.0", 300), ("0.3.0", 150)], ("0.4.0", 12))
 )
 def test_rules_decide_as_the_release_did_before_and_after_the_upgrade(release, seeds):
     sites = [at_random(COMMAND_VERSIONS[release], seed) for seed in range(seeds)]

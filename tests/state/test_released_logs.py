@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.state.handlers import CURRENT
-from tests.released.releases import COMMAND_VERSIONS
+from tests.released.releases import COMMAND_VERSIONS, program_cases
 from tests.state import released_logs
 from tests.state.version_checks import VERSIONS, checks_of, notices
 from tests.support.long import long_except
@@ -34,8 +34,7 @@ def test_each_version_check_has_a_log_that_fails_without_it(version: int) -> Non
     assert unnoticed == [], f"run: python -m tests.state.version_checks {version}"
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("release", COMMAND_VERSIONS)
+@pytest.mark.parametrize("release", program_cases(COMMAND_VERSIONS))
 def test_the_expected_values_are_those_of_the_archived_program(release: str) -> None:
     logs = released_logs.read(release)
     if (following := COMMAND_VERSIONS[release] + 1) in VERSIONS:

@@ -14,10 +14,9 @@ from cluster.state.rules.records import Action, Rule, Unenrolled
 from cluster.state.sessions.commands import RequestSetupLink
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in.commands import Exempt, Verify
-from tests.released.releases import COMMAND_VERSIONS
+from tests.released.releases import COMMAND_VERSIONS, program_cases
 from tests.state import version_checks
 from tests.state.version_scenarios import Recorder
-from tests.support.long import long_except
 from tests.support.state.fixtures import FRONTEND
 
 NAMES = ["anna", "ben", "carl", "new"]
@@ -72,7 +71,7 @@ WITH_RULES = [release for release, version in COMMAND_VERSIONS.items() if versio
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize(("release", "seeds"), long_except(product(WITH_RULES, (15, 300)), (WITH_RULES[-1], 15)))
+@pytest.mark.parametrize(("release", "seeds"), program_cases(product(WITH_RULES, (15, 300)), (WITH_RULES[-1], 15)))
 def test_rules_without_the_option_decide_as_in_each_release(release: str, seeds: int) -> None:
     """The release's own program replays the logs. Its digest covers all results and events."""
     version = COMMAND_VERSIONS[release]
