@@ -8,11 +8,13 @@ Two markers limit what runs together. With `--timed-copies`, the tests marked `t
 copies. Those marked `serial` share something, such as fixed ports, and all run in one copy.
 """
 
+import fcntl
 import gc
 import json
 import os
 import signal
 import tempfile
+import termios
 from collections import deque
 from collections.abc import Collection, Iterable
 from contextlib import suppress
@@ -74,9 +76,7 @@ class Copy:
         self.connection, own = Pipe()
         self.process = os.fork()
         if self.process == 0:
-            os.setpgid(0, 0)
-            restore_default_handlers()
-            CDLL(None).prctl(PR_SET_PDEATHSIG, int(signal.SIGINT))  # it also cleans up if the original is killed
+            leave_process_group()
             for each in (self, *others):
                 each.connection.close()
             run_copy(session, own, number, directory)
@@ -110,6 +110,16 @@ class Reports:
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         data = self._config.hook.pytest_report_to_serializable(config=self._config, report=report)
         self._connection.send_bytes(json.dumps(data).encode())
+
+
+def leave_process_group() -> None:
+    """From now on, this process is interrupted only by its parent, or by its parent's death."""
+    os.setpgid(0, 0)
+    restore_default_handlers()
+    CDLL(None).prctl(PR_SET_PDEATHSIG, int(signal.SIGINT))
+    # Outside the foreground group, a program that used the terminal would be stopped. So it gets none, as in CI.
+    with suppress(OSError), open("/dev/tty", "rb", buffering=0) as terminal:
+        fcntl.ioctl(terminal, termios.TIOCNOTTY)
 
 
 def run_copy(session: pytest.Session, connection: Connection, number: int, directory: str) -> None:

@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+from collections.abc import Sequence
 from itertools import accumulate
 from pathlib import Path
 
@@ -45,15 +46,26 @@ pytestmark = pytest.mark.KIND
 def test_first(): meet("KIND", COUNT)
 def test_second(): meet("KIND", COUNT)
 """
+WITH_TERMINAL = "import pty, sys; pty.spawn(sys.argv[1:], stdin_read=lambda _: b'')"
+NO_TERMINAL = """
+import pytest
+
+open("/dev/tty").close()  # the original has one
+
+@pytest.mark.parametrize("number", [1, 2])
+def test_it(number):
+    with pytest.raises(OSError):
+        open("/dev/tty").close()
+"""
 
 
-def run_pytest(folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
+def run_pytest(folder: Path, *arguments: str, launcher: Sequence[str] = ()) -> subprocess.CompletedProcess[str]:
     (folder / "pytest.ini").write_text("[pytest]\nmarkers =\n  plain\n  timed\n  serial\n")
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     environment |= {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTHONPATH": str(Path(__file__).parents[1])}
     command = [sys.executable, "-m", "pytest", "-qra", "-p", "no:cacheprovider", "-p", "tests.side_by_side"]
     return subprocess.run(
-        [*command, *arguments], env=environment, cwd=folder, capture_output=True, text=True, check=False
+        [*launcher, *command, *arguments], env=environment, cwd=folder, capture_output=True, text=True, check=False
     )
 
 
@@ -111,3 +123,9 @@ def test_timed_tests_run_after_all_others_in_fewer_copies(tmp_path: Path) -> Non
     assert [line.split()[1] for line in log] == ["plain"] * 16 + ["timed"] * 16
     assert most_at_once(log[:16]) == 4
     assert most_at_once(log[16:]) == 2
+
+
+def test_a_copy_has_no_terminal_that_could_stop_it(tmp_path: Path) -> None:
+    (tmp_path / "test_it.py").write_text(NO_TERMINAL)
+    ended = run_pytest(tmp_path, "--copies=2", "--color=no", launcher=[sys.executable, "-c", WITH_TERMINAL])
+    assert "2 passed" in ended.stdout, ended.stdout
