@@ -5,28 +5,22 @@ import os
 import re
 import signal
 import sys
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
 import httpx
 import pytest
-import tomli_w
 
-from cluster.node.logs import make_logger
 from cluster.state.core.commands import VERSION
-from frontends.web_server.configuration import load_configuration
-from frontends.web_server.running import run
-from tests.support.radius.asking import free_udp_ports
-from tests.support.radius.in_process import written
+from tests.support.api.listening import web_server
 from tests.support.rules.examples import rule
 from tests.support.services.direct_node import CLIENT_ROLES
 from tests.support.services.site import RecordingNode
 from tests.support.sign_in.attempts import ADDRESS, Attempt
 from tests.support.sign_in.company import NO_PIN, PIN_MODE, PIN_REQUIRED, Company, company
 from tests.support.sign_in.fixtures import without_delays
-from tests.support.web.in_process import BASE
 from watchword.methods import APP, CALL, CODE, TEXT
 from watchword.v1 import people_pb2 as people
 from watchword.v1.administration_pb2 import ROLE_FRONTEND
@@ -80,22 +74,6 @@ class Shop:
     async def call(self, method, fields):
         async with httpx.AsyncClient(headers={"authorization": f"Bearer {self.key}"}, trust_env=False) as client:
             return await client.post(f"{self.url}/api/v1/{method}", json=fields, timeout=30)
-
-
-@asynccontextmanager
-async def web_server(org, folder):
-    port, stop, ready = free_udp_ports(), asyncio.Event(), asyncio.Event()
-    written(folder / "state.key", "a secret of at least sixteen bytes")
-    options = {"listen": [f"127.0.0.1:{port}"], "base": BASE, "profile": str(org.profile("api"))}
-    file = written(folder / "web.toml", tomli_w.dumps(options | {"state_keys": ["file:state.key"], "api": {}}))
-    task = asyncio.create_task(run(load_configuration(file), make_logger(sys.stderr, "error"), stop, ready.set))
-    task.add_done_callback(lambda _: ready.set())
-    await ready.wait()
-    try:
-        yield f"http://127.0.0.1:{port}"
-    finally:
-        stop.set()
-        await task
 
 
 @pytest.fixture
