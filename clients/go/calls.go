@@ -87,6 +87,7 @@ type VerifyRequest struct {
 }
 
 // Verify checks a code. The cluster accepts each code only once.
+// An empty code, or one of over 128 bytes, is an error with the reason INVALID_FIELD.
 func (c *Client) Verify(ctx context.Context, r VerifyRequest) (Verification, error) {
 	var answer wire.VerifyResponse
 	err := c.call(ctx, "Authentication/Verify", &wire.VerifyRequest{

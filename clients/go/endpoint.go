@@ -3,6 +3,7 @@ package watchword
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"net"
 	"sort"
 	"sync"
@@ -109,6 +110,9 @@ func (e *endpoint) connect(ctx context.Context, _ string) (opened net.Conn, err 
 		return nil, err
 	}
 	addresses, err := net.DefaultResolver.LookupHost(ctx, host)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", noAddress, err)
+	}
 	sort.Strings(addresses)
 	for range addresses {
 		next := addresses[(e.turn.Add(1)-1)%uint32(len(addresses))]

@@ -23,6 +23,8 @@ var (
 	ErrRefused = errors.New("the call was refused")
 )
 
+const noAddress = "DNS gives no address for that name"
+
 // Error says why a call has no result. It never contains a passcode or a PIN.
 type Error struct {
 	Reason  string // a stable identifier from the manual's list of errors, such as "NO_QUORUM"
@@ -51,6 +53,7 @@ type failure struct {
 	err        *Error
 	code       codes.Code
 	isFromNode bool // and not from gRPC on this machine
+	hasCause   bool // the error says why there is no connection
 	retryAfter time.Duration
 }
 
@@ -58,8 +61,10 @@ type failure struct {
 func (f *failure) rank() int {
 	switch {
 	case f.err.Reason == olderIncarnation:
-		return 2
+		return 3
 	case f.isFromNode:
+		return 2
+	case f.hasCause:
 		return 1
 	}
 	return 0
@@ -76,6 +81,10 @@ func failureOf(ended *status.Status, address string) *failure {
 		f.err = &Error{"OVERLOADED", message, "try again later", ErrUnavailable}
 	case codes.Unavailable, codes.Aborted, codes.Canceled:
 		f.err = &Error{"NO_CONNECTION", message, "check the node, and the endpoints in the profile", ErrUnavailable}
+		if explained := explainNoConnection(ended.Message(), address); explained != nil {
+			f.err = explained
+			f.hasCause = true
+		}
 	}
 	for _, detail := range ended.Proto().GetDetails() {
 		f.isFromNode = true
@@ -90,6 +99,28 @@ func failureOf(ended *status.Status, address string) *failure {
 		}
 	}
 	return f
+}
+
+// explainNoConnection returns the error for a cause that has a remedy of its own, or else nil.
+// gRPC reports the errors of TLS and DNS only as text.
+func explainNoConnection(text, address string) *Error {
+	var message, advice string
+	switch {
+	case strings.Contains(text, "x509: certificate has expired or is not yet valid"):
+		message = "the certificate of " + address + " has expired or is not valid yet, according to this machine's clock"
+		advice = "if the clock is right, stop that node and run `watchword node renew --dir NODE_DIR` there"
+	case strings.Contains(text, "x509: "):
+		message = address + " has a certificate that the profile's CA did not issue, or not for this address"
+		advice = "use the profile of that cluster, and an address that is in the node's certificate; " +
+			"list a load balancer's in nodes.certificate_names of the site file; " +
+			"if the node's IP address has changed, run `watchword diagnose` on its machine"
+	case strings.Contains(text, noAddress):
+		message = "no connection to " + address + " (" + noAddress + ")"
+		advice = "check that name, and the name servers in /etc/resolv.conf"
+	default:
+		return nil
+	}
+	return &Error{"NO_CONNECTION", message, advice, ErrUnavailable}
 }
 
 func invalid(message string) *Error {

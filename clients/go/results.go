@@ -37,6 +37,7 @@ type Verification struct {
 	Accepted bool // admit the user
 	Advice   Advice
 	Groups   []string // after an acceptance
+	Method   Proof    // after an acceptance: the method that the user has used
 }
 
 // SetupLink says whether a link is emailed. The rules may offer none, or the user may have asked too often.
@@ -59,7 +60,7 @@ const (
 	KindAccept       Kind = "ACCEPT"
 	KindDeny         Kind = "DENY"
 	KindLocked       Kind = "LOCKED"
-	KindNoFactor     Kind = "NO_FACTOR"  // the user must ask the helpdesk
+	KindNoFactor     Kind = "NO_FACTOR"  // the user must ask the helpdesk; never offer to enroll
 	KindEmailLink    Kind = "EMAIL_LINK" // call RequestSetupLink
 )
 
@@ -83,6 +84,17 @@ const (
 	MethodPhoneCall   Method = "PHONE_CALL"
 	MethodTextMessage Method = "TEXT_MESSAGE"
 	MethodApp         Method = "APP" // an approval in the Watchword app
+)
+
+// Proof is the kind of code that Verify has accepted.
+type Proof string
+
+// The kinds of codes.
+const (
+	ProofCode         Proof = "CODE" // from an authenticator app or a hardware token
+	ProofTextMessage  Proof = "TEXT_MESSAGE"
+	ProofRecoveryCode Proof = "RECOVERY_CODE"
+	ProofBypass       Proof = "BYPASS" // a bypass code from the helpdesk
 )
 
 // Advice says how a sign-in can continue.
@@ -137,6 +149,7 @@ func verificationOf(answer *wire.VerifyResponse) Verification {
 		Accepted: answer.Decision == wire.Decision_DECISION_ACCEPT,
 		Advice:   adviceOf(answer.Advice),
 		Groups:   groupsOf(answer.Group, answer.FurtherGroups),
+		Method:   Proof(nameOf(wire.Proof_name, int32(answer.Method))),
 	}
 }
 

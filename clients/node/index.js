@@ -3,7 +3,7 @@
 import { Cluster } from './lib/cluster.js'
 import { invalid } from './lib/errors.js'
 import { Incarnations, readIncarnation } from './lib/incarnations.js'
-import { challengeOf, check, requestOf, requirementOf, verificationOf } from './lib/messages.js'
+import { challengeOf, check, codeVerificationOf, requestOf, requirementOf, verificationOf } from './lib/messages.js'
 import { readIdentity, readProfile } from './lib/profile.js'
 
 export { ProfileError, RefusedError, UnavailableError, WatchwordError } from './lib/errors.js'
@@ -67,7 +67,7 @@ export class Client {
   /** @param {api.VerifyRequest} fields */
   async verify(fields) {
     const request = requestOf(fields, { ...USER, passcode: 'string' })
-    return verificationOf(await this.#cluster.call('Authentication', 'Verify', request))
+    return codeVerificationOf(await this.#cluster.call('Authentication', 'Verify', request))
   }
 
   /** @param {api.ChangePinRequest} fields */
@@ -75,6 +75,10 @@ export class Client {
     const request = requestOf(fields, { ...USER, oldPin: 'string', code: 'string', newPin: 'string' })
     const { accepted, advice } = verificationOf(await this.#cluster.call('Authentication', 'ChangePin', request))
     return { changed: accepted, advice }
+  }
+
+  hasQuorum() {
+    return this.#cluster.hasQuorum()
   }
 
   close() {

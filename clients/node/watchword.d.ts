@@ -24,10 +24,18 @@ export class Client {
   await(request: { challengeId: string, attempt?: number }): Promise<Challenge>
   /** Ends a challenge because the user has left, or has chosen another method. */
   cancel(request: { challengeId: string }): Promise<void>
-  /** Checks a code. The cluster accepts each code only once. */
-  verify(request: VerifyRequest): Promise<Verification>
+  /**
+   * Checks a code. The cluster accepts each code only once.
+   * An empty code, or one of over 128 bytes, is a `RefusedError` with the reason `INVALID_FIELD`.
+   */
+  verify(request: VerifyRequest): Promise<CodeVerification>
   /** Replaces a user's PIN, after `CHANGE_PIN`. A rejection counts as a failed sign-in. */
   changePin(request: ChangePinRequest): Promise<{ changed: boolean, advice: Advice }>
+  /**
+   * Whether a node can sign users in, for the program's health check. It never rejects.
+   * It asks each endpoint once, for up to 2.5 seconds. The first quorum counts, so a silent node delays nothing.
+   */
+  hasQuorum(): Promise<boolean>
   /** Ends the calls in progress, and closes the connections. An idle client doesn't keep the process alive. */
   close(): void
 }
@@ -76,7 +84,10 @@ export type Method = '' | 'OATH_TOKEN' | 'PHONE_CALL' | 'TEXT_MESSAGE' | 'APP'
 export interface Requirement {
   /** Admit the user, whom a rule exempts. */
   accepted: boolean
-  /** After `SECOND_FACTOR`, call `begin` or `verify`. After `EMAIL_LINK`, call `requestSetupLink`. */
+  /**
+   * After `SECOND_FACTOR`, call `begin` or `verify`. After `EMAIL_LINK`, call `requestSetupLink`.
+   * Never offer to enroll after `NO_FACTOR`, which is also the answer after a lost phone.
+   */
   kind: '' | 'SECOND_FACTOR' | 'ACCEPT' | 'DENY' | 'LOCKED' | 'NO_FACTOR' | 'EMAIL_LINK'
   /** The rule that has matched, or "permitted_groups". */
   rule: string
@@ -91,6 +102,11 @@ export interface Verification {
   advice: Advice
   /** The user's groups, after an acceptance. */
   groups: string[]
+}
+
+export interface CodeVerification extends Verification {
+  /** After an acceptance: the method that the user has used. `CODE` is an authenticator app or a hardware token. */
+  method: '' | 'CODE' | 'TEXT_MESSAGE' | 'RECOVERY_CODE' | 'BYPASS'
 }
 
 export interface Challenge extends Verification {

@@ -45,7 +45,7 @@ def test_names_numbers_and_types_are_those_of_the_full_contract(small):
         return method.name, method.input_type, method.output_type, method.client_streaming, method.server_streaming
 
     pool = descriptor_pool.Default()
-    assert (len(small.dependency), len(small.service)) == (0, 2)
+    assert (len(small.dependency), len(small.service)) == (0, 3)
     for message in small.message_type:
         for field in message.field:
             field.ClearField("json_name")

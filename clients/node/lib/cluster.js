@@ -20,7 +20,20 @@ const REQUEST_BYTES_MAX = 64 * 1024
 const closed = () => new UnavailableError('CLOSED', 'the client is closed', 'open a new one')
 
 /** @type {(failure: Failure) => number} It is higher for a failure that explains more. */
-const rank = ({ error, isFromNode }) => error.reason === 'OLDER_INCARNATION' ? 2 : Number(Boolean(isFromNode))
+function rank({ error, isFromNode, hasCause }) {
+  if (error.reason === 'OLDER_INCARNATION') return 3
+  if (isFromNode) return 2
+  return hasCause ? 1 : 0
+}
+
+/** @type {(attempt: Attempt) => Promise<void>} It rejects unless the node reports a quorum. */
+async function requireQuorum(attempt) {
+  const { response, failure } = await attempt.ended
+  if (failure) throw failure.error
+  if (/** @type {{ quorum: boolean }} */ (response).quorum) return
+  attempt.leave() // behind a load balancer, the next check can then reach another node
+  throw new Error('the node has no quorum')
+}
 
 export class Cluster {
   #endpoints
@@ -56,11 +69,35 @@ export class Cluster {
   /** @type {(service: string, method: string, fields: object) => Promise<any>} */
   async call(service, method, fields) {
     if (this.#isClosed) throw closed()
+    return this.#failOver(this.#encode(service, method, fields), method !== 'Await')
+  }
+
+  async hasQuorum() {
+    if (this.#isClosed) return false
+    const request = this.#encode('Cluster', 'GetStatus', {})
+    const attempts = this.#endpoints.map((_, index) => this.#send(request, index))
+    const cancelAttempts = () => {
+      for (const attempt of attempts) attempt.cancel()
+    }
+    this.#calls.add(cancelAttempts)
+    try {
+      await Promise.any(attempts.map(requireQuorum))
+      return true
+    } catch {
+      return false
+    } finally {
+      this.#calls.delete(cancelAttempts)
+      cancelAttempts()
+    }
+  }
+
+  /** @type {(service: string, method: string, fields: object) => Request} */
+  #encode(service, method, fields) {
     const { requestSerialize, responseDeserialize: decode } = definition(service)[method]
     const bytes = requestSerialize(fields)
     if (bytes.length > REQUEST_BYTES_MAX) throw invalid(`a request must have at most ${REQUEST_BYTES_MAX} bytes`)
     const end = performance.now() + this.#timeoutMs
-    return this.#failOver({ path: `/watchword.v1.${service}/${method}`, bytes, decode, end }, method !== 'Await')
+    return { path: `/watchword.v1.${service}/${method}`, bytes, decode, end }
   }
 
   /**

@@ -1,9 +1,8 @@
-// Encodes and decodes the messages.
-import { fileURLToPath } from 'node:url'
-import { loadSync } from '@grpc/proto-loader'
+// Encodes and decodes the messages. The contract is a module, because a bundle has no files beside its source.
+import { fromJSON } from '@grpc/proto-loader'
+import descriptor from './descriptor.js'
 
-const file = fileURLToPath(new URL('../watchword_client.proto', import.meta.url))
-const contract = loadSync(file, { enums: String, longs: Number, defaults: true })
+const contract = fromJSON(descriptor, { enums: String, longs: Number, defaults: true })
 
 /** @type {(name: string) => any} */
 export const definition = name => contract[`watchword.client.${name}`]

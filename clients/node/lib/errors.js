@@ -2,6 +2,11 @@
 import grpc from '@grpc/grpc-js'
 import { definition } from './contract.js'
 
+// The wording of OpenSSL and Node.js when this client rejects a node's certificate.
+const CERTIFICATE_OUT_OF_DATE = /certificate has expired|certificate is not yet valid/
+const CERTIFICATE_REFUSED =
+  /self.signed certificate|unable to verify|issuer certificate|certificate signature failure|certificate's altnames/
+
 export class WatchwordError extends Error {
   /**
    * @param {string} reason
@@ -31,6 +36,7 @@ export const late = address => new UnavailableError('DEADLINE', `no answer in ti
  * @property {WatchwordError} error
  * @property {grpc.status} code
  * @property {boolean} [isFromNode] It does not come from gRPC on this machine.
+ * @property {boolean} [hasCause] The error says why there is no connection.
  * @property {number} [retryAfterMs]
  */
 
@@ -43,14 +49,39 @@ export const late = address => new UnavailableError('DEADLINE', `no answer in ti
 export function failureOf(status, address) {
   const [bytes] = status.metadata.get('grpc-status-details-bin')
   const [info, delay] = [detailOf(bytes, 'ErrorInfo'), detailOf(bytes, 'RetryInfo')?.retryDelay]
-  let error = withoutDetails(status, address)
+  const explained = status.code === grpc.status.UNAVAILABLE ? explainNoConnection(status.details, address) : undefined
+  let error = explained ?? withoutDetails(status, address)
   if (info) {
     const Kind = error instanceof UnavailableError ? UnavailableError : RefusedError
     const advice = info.metadata.next ?? ''
     error = new Kind(info.reason, advice ? status.details.replace(`; ${advice}`, '') : status.details, advice)
   }
   const retryAfterMs = delay ? delay.seconds * 1e3 + delay.nanos / 1e6 : 0
-  return { error, code: status.code, isFromNode: bytes !== undefined, retryAfterMs }
+  return { error, code: status.code, isFromNode: bytes !== undefined, hasCause: explained !== undefined, retryAfterMs }
+}
+
+/**
+ * Returns the error for a cause that has a remedy of its own. gRPC reports the errors of TLS and DNS only as text.
+ * @param {string} text
+ * @param {string} address
+ */
+function explainNoConnection(text, address) {
+  if (CERTIFICATE_OUT_OF_DATE.test(text)) {
+    const problem = `the certificate of ${address} has expired or is not valid yet, according to this machine's clock`
+    const advice = 'if the clock is right, stop that node and run `watchword node renew --dir NODE_DIR` there'
+    return new UnavailableError('NO_CONNECTION', problem, advice)
+  }
+  if (CERTIFICATE_REFUSED.test(text)) {
+    const problem = `${address} has a certificate that the profile's CA did not issue, or not for this address`
+    const advice = "use the profile of that cluster, and an address that is in the node's certificate; " +
+      "list a load balancer's in nodes.certificate_names of the site file; " +
+      "if the node's IP address has changed, run `watchword diagnose` on its machine"
+    return new UnavailableError('NO_CONNECTION', problem, advice)
+  }
+  if (text.includes('Name resolution failed')) {
+    const problem = `no connection to ${address} (DNS gives no address for that name)`
+    return new UnavailableError('NO_CONNECTION', problem, 'check that name, and the name servers in /etc/resolv.conf')
+  }
 }
 
 /** @type {(status: grpc.StatusObject, address: string) => WatchwordError} */

@@ -50,6 +50,12 @@ export const verificationOf = answer => ({
   groups: groupsOf(answer),
 })
 
+/** @type {(answer: any) => api.CodeVerification} */
+export const codeVerificationOf = answer => ({
+  ...verificationOf(answer),
+  method: nameOf(answer.method),
+})
+
 /** @type {(answer: any) => api.Challenge} */
 export const challengeOf = answer => ({
   ...verificationOf(answer),

@@ -61,6 +61,9 @@ func main() {
 		"Cancel": decoding(func(ctx context.Context, r watchword.AwaitRequest) (any, error) {
 			return nil, client.Cancel(ctx, r.ChallengeID)
 		}),
+		"HasQuorum": func(ctx context.Context, _ []byte) (any, error) {
+			return map[string]bool{"quorum": client.HasQuorum(ctx)}, nil
+		},
 		"Close":         func(context.Context, []byte) (any, error) { return nil, client.Close() },
 		"CancelContext": func(context.Context, []byte) (any, error) { cancelAll(); return nil, nil },
 	}

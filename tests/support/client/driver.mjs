@@ -12,5 +12,6 @@ await report(0, opening)
 for await (const line of createInterface({ input: process.stdin })) {
   const { id, method, fields } = JSON.parse(line)
   fields.session &&= Buffer.from(fields.session, 'base64')
-  report(id, opening.then(client => client[method[0].toLowerCase() + method.slice(1)](fields)))
+  const outcome = opening.then(client => client[method[0].toLowerCase() + method.slice(1)](fields))
+  report(id, method === 'HasQuorum' ? outcome.then(quorum => ({ quorum })) : outcome)
 }

@@ -83,6 +83,9 @@ class Opened:
     async def admits(self, user: str = "anna", passcode: str = "123456") -> bool:
         return (await self.call("Verify", user=user, passcode=passcode))["accepted"] is True
 
+    async def has_quorum(self) -> bool:
+        return (await self.call("HasQuorum"))["quorum"] is True
+
     async def sign_in(self, user: str, passcode: str) -> bool:
         await self.call("Assess", user=user)
         await self.call("Begin", user=user, session=secrets.token_hex(8))
@@ -102,6 +105,9 @@ def _translated() -> Iterator[None]:
 class _InPython(Opened):
     def __init__(self, client: Client) -> None:
         self._client = client
+
+    async def has_quorum(self) -> bool:
+        return await self._client.has_quorum()
 
     async def call(self, method: str, /, **fields: Any) -> dict[str, Any]:
         client, user = self._client, fields.get("user", "")

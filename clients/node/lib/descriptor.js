@@ -1,0 +1,467 @@
+// Generated from program.proto by clients/generate.sh. DO NOT EDIT.
+/** @type {any} */
+const descriptor = {
+  "nested": {
+    "watchword": {
+      "nested": {
+        "client": {
+          "options": {
+            "go_package": "watchword/internal/wire"
+          },
+          "nested": {
+            "Challenges": {
+              "methods": {
+                "Assess": {
+                  "requestType": "AssessRequest",
+                  "responseType": "Requirement"
+                },
+                "Begin": {
+                  "requestType": "BeginRequest",
+                  "responseType": "Challenge"
+                },
+                "Await": {
+                  "requestType": "AwaitRequest",
+                  "responseType": "Challenge"
+                },
+                "Cancel": {
+                  "requestType": "CancelRequest",
+                  "responseType": "CancelResponse"
+                },
+                "RequestSetupLink": {
+                  "requestType": "RequestSetupLinkRequest",
+                  "responseType": "RequestSetupLinkResponse"
+                }
+              }
+            },
+            "Authentication": {
+              "methods": {
+                "Verify": {
+                  "requestType": "VerifyRequest",
+                  "responseType": "VerifyResponse"
+                },
+                "ChangePin": {
+                  "requestType": "ChangePinRequest",
+                  "responseType": "ChangePinResponse"
+                }
+              }
+            },
+            "Cluster": {
+              "methods": {
+                "GetStatus": {
+                  "requestType": "GetStatusRequest",
+                  "responseType": "GetStatusResponse"
+                }
+              }
+            },
+            "AssessRequest": {
+              "fields": {
+                "requestId": {
+                  "type": "string",
+                  "id": 1
+                },
+                "userId": {
+                  "type": "string",
+                  "id": 2
+                },
+                "client": {
+                  "type": "ClientInfo",
+                  "id": 3
+                },
+                "needsFactor": {
+                  "type": "bool",
+                  "id": 5
+                },
+                "withoutPasskeys": {
+                  "type": "bool",
+                  "id": 9
+                }
+              }
+            },
+            "ClientInfo": {
+              "fields": {
+                "userAddress": {
+                  "type": "string",
+                  "id": 4
+                }
+              }
+            },
+            "Requirement": {
+              "fields": {
+                "kind": {
+                  "type": "RequirementKind",
+                  "id": 1
+                },
+                "lockedUntilMs": {
+                  "type": "int64",
+                  "id": 4
+                },
+                "rule": {
+                  "type": "string",
+                  "id": 5
+                },
+                "group": {
+                  "type": "string",
+                  "id": 8
+                },
+                "furtherGroups": {
+                  "type": "string",
+                  "id": 9
+                }
+              }
+            },
+            "RequirementKind": {
+              "values": {
+                "REQUIREMENT_KIND_UNSPECIFIED": 0,
+                "REQUIREMENT_KIND_SECOND_FACTOR": 1,
+                "REQUIREMENT_KIND_ACCEPT": 2,
+                "REQUIREMENT_KIND_DENY": 3,
+                "REQUIREMENT_KIND_LOCKED": 4,
+                "REQUIREMENT_KIND_NO_FACTOR": 5,
+                "REQUIREMENT_KIND_EMAIL_LINK": 6
+              }
+            },
+            "BeginRequest": {
+              "fields": {
+                "requestId": {
+                  "type": "string",
+                  "id": 1
+                },
+                "userId": {
+                  "type": "string",
+                  "id": 2
+                },
+                "session": {
+                  "type": "bytes",
+                  "id": 3
+                },
+                "method": {
+                  "type": "Method",
+                  "id": 4
+                },
+                "showsNumber": {
+                  "type": "bool",
+                  "id": 5
+                },
+                "pin": {
+                  "type": "string",
+                  "id": 6
+                },
+                "language": {
+                  "type": "string",
+                  "id": 7
+                },
+                "client": {
+                  "type": "ClientInfo",
+                  "id": 8
+                }
+              }
+            },
+            "AwaitRequest": {
+              "fields": {
+                "challengeId": {
+                  "type": "string",
+                  "id": 1
+                },
+                "attempt": {
+                  "type": "uint32",
+                  "id": 2
+                }
+              }
+            },
+            "Challenge": {
+              "fields": {
+                "challengeId": {
+                  "type": "string",
+                  "id": 1
+                },
+                "decision": {
+                  "type": "Decision",
+                  "id": 2
+                },
+                "method": {
+                  "type": "Method",
+                  "id": 3
+                },
+                "where": {
+                  "type": "string",
+                  "id": 4
+                },
+                "number": {
+                  "type": "string",
+                  "id": 5
+                },
+                "untilMs": {
+                  "type": "int64",
+                  "id": 6
+                },
+                "others": {
+                  "rule": "repeated",
+                  "type": "Method",
+                  "id": 7
+                },
+                "advice": {
+                  "type": "Advice",
+                  "id": 9
+                },
+                "attempt": {
+                  "type": "uint32",
+                  "id": 12
+                },
+                "reply": {
+                  "type": "bool",
+                  "id": 15
+                },
+                "group": {
+                  "type": "string",
+                  "id": 11
+                },
+                "furtherGroups": {
+                  "type": "string",
+                  "id": 14
+                }
+              }
+            },
+            "Decision": {
+              "values": {
+                "DECISION_UNSPECIFIED": 0,
+                "DECISION_ACCEPT": 1,
+                "DECISION_REJECT": 2,
+                "DECISION_CHALLENGE": 3,
+                "DECISION_PENDING": 4
+              }
+            },
+            "Method": {
+              "values": {
+                "METHOD_UNSPECIFIED": 0,
+                "METHOD_OATH_TOKEN": 1,
+                "METHOD_PHONE_CALL": 2,
+                "METHOD_TEXT_MESSAGE": 3,
+                "METHOD_APP": 4
+              }
+            },
+            "Advice": {
+              "values": {
+                "ADVICE_UNSPECIFIED": 0,
+                "ADVICE_TRY_AGAIN": 1,
+                "ADVICE_CHANGE_PIN": 2,
+                "ADVICE_OTHER_METHOD": 3,
+                "ADVICE_BEGIN_AGAIN": 4,
+                "ADVICE_ASK_PIN": 5
+              }
+            },
+            "VerifyRequest": {
+              "fields": {
+                "requestId": {
+                  "type": "string",
+                  "id": 1
+                },
+                "userId": {
+                  "type": "string",
+                  "id": 2
+                },
+                "passcode": {
+                  "type": "string",
+                  "id": 3
+                },
+                "client": {
+                  "type": "ClientInfo",
+                  "id": 5
+                }
+              }
+            },
+            "VerifyResponse": {
+              "fields": {
+                "decision": {
+                  "type": "Decision",
+                  "id": 1
+                },
+                "advice": {
+                  "type": "Advice",
+                  "id": 3
+                },
+                "group": {
+                  "type": "string",
+                  "id": 5
+                },
+                "furtherGroups": {
+                  "type": "string",
+                  "id": 6
+                },
+                "method": {
+                  "type": "Proof",
+                  "id": 7
+                }
+              }
+            },
+            "Proof": {
+              "values": {
+                "PROOF_UNSPECIFIED": 0,
+                "PROOF_CODE": 1,
+                "PROOF_TEXT_MESSAGE": 4,
+                "PROOF_RECOVERY_CODE": 5,
+                "PROOF_BYPASS": 6
+              }
+            },
+            "CancelRequest": {
+              "fields": {
+                "requestId": {
+                  "type": "string",
+                  "id": 1
+                },
+                "challengeId": {
+                  "type": "string",
+                  "id": 2
+                }
+              }
+            },
+            "CancelResponse": {
+              "fields": {}
+            },
+            "RequestSetupLinkRequest": {
+              "fields": {
+                "requestId": {
+                  "type": "string",
+                  "id": 1
+                },
+                "userId": {
+                  "type": "string",
+                  "id": 2
+                },
+                "client": {
+                  "type": "ClientInfo",
+                  "id": 3
+                },
+                "needsFactor": {
+                  "type": "bool",
+                  "id": 4
+                },
+                "byEmail": {
+                  "type": "bool",
+                  "id": 5
+                }
+              }
+            },
+            "RequestSetupLinkResponse": {
+              "fields": {
+                "granted": {
+                  "type": "bool",
+                  "id": 1
+                }
+              }
+            },
+            "ChangePinRequest": {
+              "fields": {
+                "requestId": {
+                  "type": "string",
+                  "id": 1
+                },
+                "userId": {
+                  "type": "string",
+                  "id": 2
+                },
+                "oldPin": {
+                  "type": "string",
+                  "id": 3
+                },
+                "code": {
+                  "type": "string",
+                  "id": 4
+                },
+                "newPin": {
+                  "type": "string",
+                  "id": 5
+                },
+                "client": {
+                  "type": "ClientInfo",
+                  "id": 6
+                }
+              }
+            },
+            "ChangePinResponse": {
+              "fields": {
+                "decision": {
+                  "type": "Decision",
+                  "id": 1
+                },
+                "advice": {
+                  "type": "Advice",
+                  "id": 3
+                }
+              }
+            },
+            "GetStatusRequest": {
+              "fields": {}
+            },
+            "GetStatusResponse": {
+              "fields": {
+                "quorum": {
+                  "type": "bool",
+                  "id": 3
+                }
+              }
+            },
+            "ErrorInfo": {
+              "fields": {
+                "reason": {
+                  "type": "string",
+                  "id": 1
+                },
+                "metadata": {
+                  "keyType": "string",
+                  "type": "string",
+                  "id": 3
+                }
+              }
+            },
+            "RetryInfo": {
+              "fields": {
+                "retryDelay": {
+                  "type": "Delay",
+                  "id": 1
+                }
+              },
+              "nested": {
+                "Delay": {
+                  "fields": {
+                    "seconds": {
+                      "type": "int64",
+                      "id": 1
+                    },
+                    "nanos": {
+                      "type": "int32",
+                      "id": 2
+                    }
+                  }
+                }
+              }
+            },
+            "Status": {
+              "fields": {
+                "details": {
+                  "rule": "repeated",
+                  "type": "Detail",
+                  "id": 3
+                }
+              },
+              "nested": {
+                "Detail": {
+                  "fields": {
+                    "typeUrl": {
+                      "type": "string",
+                      "id": 1
+                    },
+                    "value": {
+                      "type": "bytes",
+                      "id": 2
+                    }
+                  }
+                }
+              }
+            }
+          }
+        }
+      }
+    }
+  }
+}
+export default descriptor
