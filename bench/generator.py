@@ -40,7 +40,7 @@ class Generator:
     """The program, which is built in `directory` with Debian's packages."""
 
     def __init__(self, directory: Path) -> None:
-        assert Path(GO).exists(), "Go is missing: install the packages that docs/program.md names"
+        assert Path(GO).exists(), "Go is missing: install the packages that docs/program-reference.md names"
         self._program = directory / "load"
         variables = os.environ | {"GO111MODULE": "off", "GOPATH": "/usr/share/gocode"}
         subprocess.run(

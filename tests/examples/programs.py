@@ -70,7 +70,7 @@ class Terminal:
 @asynccontextmanager
 async def running(command: Sequence[str], folder: Path) -> AsyncIterator[Terminal]:
     pipe = asyncio.subprocess.PIPE
-    process = await asyncio.create_subprocess_exec(*command, folder, stdin=pipe, stdout=pipe)
+    process = await asyncio.create_subprocess_exec(*command, folder, cwd=folder.parent, stdin=pipe, stdout=pipe)
     try:
         yield Terminal(process)
     finally:

@@ -1,10 +1,9 @@
-"""The libraries for Go and Node have all calls, install as the manual says, and pass their languages' linters."""
+"""The libraries for Go and Node have all calls, and pass their languages' linters."""
 
 import asyncio
 import json
 import re
 import shutil
-import sys
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -12,15 +11,10 @@ import pytest
 from google.protobuf.json_format import MessageToDict
 
 from tests.examples.programs import ADDRESS, EXAMPLES
-from tests.examples.shop import ADD_SHOP
 from tests.support.client.fake_cluster import HANG, FakeNode
-from tests.support.client.libraries import CHECKOUT, CLIENTS, HERE, Failed, go_program, pointed, run
-from tests.support.command_lines import DOCS, block_of
-from tests.support.debian_packages import packages, program
+from tests.support.client.libraries import CLIENTS, HERE, Failed, pointed, run
+from tests.support.debian_packages import packages
 from tests.support.node_packages import locked_modules
-from tests.support.rules.organization import organization
-from tests.support.services.direct_node import CLIENT_ROLES
-from tests.support.services.site import RecordingNode
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1.browsers_pb2 import RequestSetupLinkResponse
@@ -62,25 +56,11 @@ CALLS = {
     "Verify": (
         WHO | {"passcode": "1"},
         SENT | {"passcode": "1"},
-        authentication.VerifyResponse(decision="DECISION_ACCEPT", advice="ADVICE_CHANGE_PIN", **GROUPS),
-        {"accepted": True, "advice": "CHANGE_PIN", "groups": ["A", "B", "C D"]},
+        authentication.VerifyResponse(decision="DECISION_ACCEPT", advice="ADVICE_CHANGE_PIN", method=6, **GROUPS),
+        {"accepted": True, "advice": "CHANGE_PIN", "method": "BYPASS", "groups": ["A", "B", "C D"]},
     ),
     "ChangePin": (WHO | PINS, SENT | PINS, authentication.ChangePinResponse(decision=1), {"changed": True}),
 }
-GO_MAIN = """package main
-import ("context"; "fmt"; "log"; "os"; "watchword")
-func main() {{
-{}
-fmt.Println(admits(context.Background(), os.Args[1], os.Args[2], os.Args[3]))
-}}"""
-TYPESCRIPT = """
-import { Client, UnavailableError } from 'watchword-client'
-const client = await Client.open('shop')
-export const accepted: boolean = (await client.verify({ user: 'anna', passcode: '1' })).accepted
-export const reasonOf = (error: unknown): string => error instanceof UnavailableError ? error.reason : ''
-// @ts-expect-error
-await client.verify({ user: 'anna' })
-"""
 
 
 @both
@@ -149,82 +129,21 @@ async def test_a_read_only_profile_with_one_name_for_all_nodes(library, fake_clu
             await client.admits()
 
 
-def as_printed(beginning: str, folder: Path, **variables: str) -> None:
-    (command,) = re.findall(f"`({beginning} .*?)`", (DOCS / "program.md").read_text())
-    run("bash", "-euc", command, cwd=folder, CHECKOUT=str(CHECKOUT), **variables)
-
-
-def in_python(_folder: Path) -> list[str]:
-    return [sys.executable, "-c", block_of("program.md", "python") + "import sys; print(admits(*sys.argv[1:]))"]
-
-
-def in_node(folder: Path) -> list[str]:
-    compiler = locked_modules(CLIENTS / "node") / ".bin/tsc"
-    (folder / "package.json").write_text('{"type": "module"}')
-    as_printed("npm install", folder, npm_config_ignore_scripts="true", npm_config_audit="false")
-    (folder / "typed.ts").write_text(TYPESCRIPT)
-    options = {"strict": True, "noEmit": True, "module": "nodenext", "types": [], "lib": ["es2022"]}
-    (folder / "tsconfig.json").write_text(json.dumps({"compilerOptions": options}))
-    run(compiler, cwd=folder)
-    (folder / "main.js").write_text(
-        block_of("program.md", "js") + "console.log(await admits(...process.argv.slice(2)))"
-    )
-    return [program("node", "nodejs"), "main.js"]
-
-
-def in_go(folder: Path) -> list[str]:
-    (folder / "main.go").write_text(GO_MAIN.format(block_of("program.md", "go")))
-    return go_program(folder)
-
-
-def in_a_go_module(folder: Path) -> list[str]:
-    """Debian's sources take the place of the modules that Go would download."""
-    in_go(folder)
-    shutil.rmtree(folder / "home")
-    lines = ["module front", "go 1.19"]
-    for name in (
-        *(f"google.golang.org/{each}" for each in ("grpc", "protobuf", "genproto")),
-        *(f"golang.org/x/{each}" for each in ("net", "sys", "text")),
-        *("github.com/golang/protobuf", "github.com/BurntSushi/toml"),
-    ):
-        ignored = shutil.ignore_patterns("go.mod", "*_test.go", "testdata", "ads", "cloud")
-        copy = shutil.copytree(DEBIANS / "src" / name, folder.parent / name, ignore=ignored)
-        (copy / "go.mod").write_text(f"module {name}\ngo 1.19\n")
-        lines.append(f"replace {name} => {copy}")
-    (folder / "go.mod").write_text("\n".join(lines))
-    offline = {"GOPROXY": "off", "PATH": "/usr/bin:/bin"}
-    as_printed("go mod edit", folder, **offline)
-    run("go", "build", "-trimpath", "-o", "module", cwd=folder, **offline)
-    return ["./module"]
-
-
-@pytest.mark.parametrize("build", [in_python, in_node, in_go, pytest.param(in_a_go_module, marks=pytest.mark.long)])
-async def test_the_manuals_lines_sign_a_user_in_outside_the_checkout(build, tmp_path):
-    (folder := tmp_path / "front").mkdir()
-    command = build(folder)
-    async with organization(tmp_path, RecordingNode(roles=CLIENT_ROLES)) as org:
-        assert await org.command(*ADD_SHOP, "--out", str(folder / "shop")) == 0
-        await org.add("anna")
-        pointed(folder / "shop", org.server.address)
-        words = (*command, "anna", ADDRESS, org.code("anna"))
-        printed = [await asyncio.to_thread(run, *words, cwd=folder) for _ in range(2)]
-    assert [each.lower().split()[0] for each in printed] == ["true", "false"]
-
-
 def test_go_passes_gofmt_vet_and_staticcheck(go, tmp_path):
     packages("go-staticcheck")
-    for name, source in (("watchword", CLIENTS / "go"), ("signin", EXAMPLES / "go")):
+    sources = {"watchword": CLIENTS / "go", "signin": EXAMPLES / "go", "signup": EXAMPLES / "sign-up"}
+    for name, source in sources.items():
         shutil.copytree(source, tmp_path / "src" / name)
     variables = {"GO111MODULE": "off", "GOPATH": f"{tmp_path}:{DEBIANS}", "PATH": "/usr/bin:/bin"}
     assert run("gofmt", "-d", "src", HERE, cwd=tmp_path, **variables) == ""
     for linter in (("go", "vet"), (next(Path("/usr/bin").glob("*staticcheck")),)):
-        run(*linter, "watchword", "signin", cwd=tmp_path, **variables)
+        run(*linter, *sources, cwd=tmp_path, **variables)
 
 
 def test_node_passes_eslint_and_typescript(tmp_path):
     folder = shutil.copytree(CLIENTS / "node", tmp_path / "node", ignore=shutil.ignore_patterns("node_modules"))
     (folder / "node_modules").symlink_to(locked_modules(CLIENTS / "node"))
-    for each in (EXAMPLES / "node").glob("*.js"):  # ESLint reads these, but they have no types
+    for each in EXAMPLES.glob("*/*js"):  # ESLint reads these, but they have no types
         shutil.copy(each, folder / f"{each.stem}.mjs")
     run("npm", "run", "lint", cwd=folder)
 

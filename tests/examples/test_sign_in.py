@@ -149,6 +149,7 @@ async def test_the_manuals_python_function_signs_users_in(org: Organization, tmp
         for user, code, accepted in (("anna", WRONG, False), ("anna", org.code("anna"), True), ("carl", "", False)):
             typed.put_nowait(code)
             assert await page["sign_in"](client, user, ADDRESS, screen) is accepted
+        assert await page["sign_in"](client, "anna", ADDRESS, screen) is False, "the last, empty code is still queued"
         assert await page["sign_in"](client, "anna", "198.51.100.7", screen) is True
         waiting = asyncio.create_task(page["sign_in"](client, "dora", ADDRESS, screen))
         await approve(

@@ -5,24 +5,22 @@ import secrets
 import warnings
 from pathlib import Path
 
-from flask import Flask, redirect, render_template_string, request, session
+from flask import Flask, flash, redirect, render_template_string, request, session
 from werkzeug.security import check_password_hash
 
-from watchword.blocking import BlockingClient
-from watchword.client import AccessContext
-from watchword.errors import TruthWarning, WatchwordError
-from watchword.profile import load_profile
+from watchword import AccessContext, BlockingClient, InvalidArgument, TruthWarning, WatchwordError, load_profile
 
 warnings.simplefilter("error", TruthWarning)
 app = Flask(__name__)
 app.config["SESSION_COOKIE_SAMESITE"] = "Lax"
 app.config.from_prefixed_env()  # FLASK_SECRET_KEY signs the session, which ties a challenge to its user
-watchword = BlockingClient(load_profile("shop/client.toml"))  # each worker connects at its first call
+watchword = BlockingClient(load_profile("shop"))  # each worker connects at its first call
 passwords = json.loads(Path("passwords.json").read_text())  # replace this with your own accounts
 
 PAGE = """<!doctype html><title>Shop</title><p>{{ text }}</p>
+{% for notice in get_flashed_messages() %}<p>{{ notice }}</p>{% endfor %}
 {% if fields %}<form method="post" action="{{ action }}">{% for name in fields %}
-<label>{{ name }} <input name="{{ name }}" type="{{ 'text' if name == 'Username' else 'password' }}"></label>
+<label>{{ name }} <input name="{{ name }}" type="{{ 'text' if name == 'Username' else 'password' }}" required></label>
 {% endfor %}<button>Continue</button></form>{% endif %}"""
 
 
@@ -60,7 +58,10 @@ def second_factor():
         return redirect("/")
     if "Code" in request.form:
         verified = watchword.verify(user, request.form["Code"], access=access())
-        return finish(accepted=verified.accepted, why="the code was rejected; see `watchword user show`")
+        response = finish(accepted=verified.accepted, why="the code was rejected; see `watchword user show`")
+        if verified.method == "RECOVERY_CODE":
+            flash("You used a recovery code.")
+        return response
     if "challenge" in session:
         challenge = watchword.await_(session["challenge"], timeout_s=5)
     else:
@@ -85,6 +86,11 @@ def finish(*, accepted, why):
         return page("Sign-in failed.", "/", "Username", "Password"), 403
     session["user"] = user
     return redirect("/")
+
+
+@app.errorhandler(InvalidArgument)
+def invalid(error):
+    return finish(accepted=False, why=error)  # such as an empty code, which is no outage
 
 
 @app.errorhandler(WatchwordError)

@@ -61,7 +61,13 @@ func SignIn(ctx context.Context, client *watchword.Client, user, ipAddress strin
 			screen.Show("We sent a code to " + challenge.Where + ".")
 		}
 		typed := watchword.VerifyRequest{User: user, UserAddress: ipAddress, Passcode: screen.Ask("Code")}
+		if typed.Passcode == "" {
+			return refuse(user, "the code is empty"), nil
+		}
 		verified, err := client.Verify(ctx, typed)
+		if verified.Method == watchword.ProofRecoveryCode {
+			screen.Show("You used a recovery code.")
+		}
 		return verified.Accepted || refuse(user, "the code was not accepted"), err
 	}
 	return challenge.Accepted || refuse(user, "the challenge failed"), nil

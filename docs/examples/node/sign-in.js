@@ -26,7 +26,10 @@ export async function signIn(client, user, userAddress, screen) {
   const needsCode = challenge.decision === 'CHALLENGE'
   if (needsCode || challenge.advice === 'OTHER_METHOD') {
     if (needsCode && challenge.method === 'TEXT_MESSAGE') screen.show(`We sent a code to ${challenge.where}.`)
-    const verified = await client.verify({ ...who, passcode: await screen.ask('Code') })
+    const passcode = await screen.ask('Code')
+    if (!passcode) return refuse(user, 'the code is empty')
+    const verified = await client.verify({ ...who, passcode })
+    if (verified.method === 'RECOVERY_CODE') screen.show('You used a recovery code.')
     return verified.accepted || refuse(user, 'the code was not accepted')
   }
   return challenge.accepted || refuse(user, 'the challenge failed')

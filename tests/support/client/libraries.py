@@ -45,7 +45,7 @@ def node_program(main: Path) -> list[str]:
 
 def go_program(folder: Path, flags: str = "") -> list[str]:
     """Builds a program with the manual's commands for Debian, and returns the command that runs it."""
-    page = (CHECKOUT / "docs/program.md").read_text()
+    page = (CHECKOUT / "docs/program-reference.md").read_text()
     ((wanted, script),) = re.findall(r"```bash\napt-get install ((?:.*\\\n)*.*)\n((?s:.*?))```", page)
     packages(*wanted.replace("\\", "").split(), "gcc", "libc6-dev")
     cache = run("/usr/bin/go", "env", "GOCACHE", cwd=folder).strip()
