@@ -13,16 +13,13 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from bench import browsers, endurance, etcd, front_ends, generator, open_loop, organization, released
+from bench import browsers, endurance, etcd, front_ends, generator, library_load, open_loop, organization, released
 from bench.cluster_under_test import SOURCE, ClusterUnderTest, running
 from bench.expectations import ENDURANCE_MEMORY_RATIO_MAX, Expectation
 from bench.figures import CpuMeter, median
 from bench.load import CAPACITY_CALLERS
-from bench.population import IdleUsers
-from bench.rounds import Figure, Load, Round, alternate, one_round
+from bench.rounds import Figure, Load, Round, alternate
 from bench.sign_ins import USERS
-from bench.stream import profile_of, streaming
-from watchword.client import Client
 from watchword.problems import current_statuses
 
 CALLERS = 16
@@ -66,6 +63,7 @@ TARGETS = {
     "single/release": Target("single calls a second, of the last release", "ratio", RELEASE_RATIO_MIN),
     "session-entries": Target("log entries of SAML with a session", "count", 1, at_least=False),
     "status/user-list": Target("`status`, of `user list`", "p50_ratio", 1.15, at_least=False),
+    "library/release": Target("the client library, of the last release's", "ratio", RELEASE_RATIO_MIN),
     "library/etcd": Target("the client library, of etcd's puts", "ratio", 0.8),
     "password-and-code/code": Target("nodes' time for a VPN sign-in, of a code's", "cpu_ratio", 4.0, at_least=False),
 }
@@ -176,13 +174,16 @@ async def hour(directory: Path, _rounds: int) -> AsyncIterator[list[Figure]]:
 
 
 async def client_library(directory: Path, rounds: int) -> AsyncIterator[list[Figure]]:
-    """`Client.verify` with a client for each node, as the load on etcd has."""
+    """Compare `Client.verify` with etcd's puts, and with the last release's client at the same nodes."""
+    last_release_source = await asyncio.to_thread(released.unpack, directory)
     async with AsyncExitStack() as stack:
-        enter, cluster = stack.enter_async_context, await _start(stack, directory / "nodes", USERS)
-        members, go = await enter(etcd.running(directory / "etcd")), generator.Generator(directory)
-        clients = [await enter(Client(profile_of(cluster, name), timeout_s=30.0)) for name in cluster.endpoints]
-        own = partial(one_round, streaming(IdleUsers(USERS), clients), SINGLE_CALLERS, SINGLE_CALLS, cluster.pids())
-        puts = partial(go.round, members, "put", SINGLE_CALLERS, SINGLE_CALLS, at_all=True)
+        cluster = await _start(stack, directory / "nodes", 2 * USERS)
+        own = await stack.enter_async_context(library_load.running(SOURCE, cluster, 0))
+        async with library_load.running(last_release_source, cluster, USERS) as old:
+            yield await alternate(old, {"library/release": own}, rounds)
+        members = await stack.enter_async_context(etcd.running(directory / "etcd"))
+        go = generator.Generator(directory)
+        puts = partial(go.round, members, "put", library_load.CALLERS, library_load.CALLS, at_all=True)
         yield await alternate(puts, {"library/etcd": own}, rounds)
 
 

@@ -21,6 +21,7 @@ from hypothesis import HealthCheck, settings
 
 import tools  # noqa: F401 - it configures gRPC as for the server, whose code runs in this process
 from tests.parts import is_quick_part
+from watchword.transport.choice import mark_as_own_process
 
 MACHINE = "machine:"
 SKIPS = "WATCHWORD_SKIPS"
@@ -32,6 +33,7 @@ pytest.register_assert_rewrite("tests.support")
 
 # As in `watchword` itself. With the default, tests that make many objects spend much time on collections.
 gc.set_threshold(20_000)
+mark_as_own_process()  # tests/support/client/transports.py changes this for some folders
 sys.modules.setdefault("sniffio", None)  # otherwise httpx searches the disk for it with each request
 
 # Tests don't measure speed. Hypothesis would, outside CI, and fail on a busy machine or while it fills its caches.

@@ -18,6 +18,7 @@ from typing import Any, Final
 from agent.machine.resolver import shorten_resolver_timeout
 from agent.trial import confinement
 from cluster.state.site.declarations import BY_COMMAND
+from watchword.transport.choice import mark_as_own_process
 
 _PR_SET_PDEATHSIG: Final = 1
 _UNIT_SOCKETS: Final = Path("/run/watchword-sockets")  # where the units mount them
@@ -119,6 +120,7 @@ def main() -> None:
     if sys.argv[1:]:  # a child must not outlive a killed agent: the next agent would find its ports taken
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, int(signal.SIGTERM))
     shorten_resolver_timeout()
+    mark_as_own_process()
     mode, *command, file = sys.argv[1:] or _arguments_of_unit()
     if limits := confinement.limits_in(Path(file).parent):
         confinement.confine(limits)

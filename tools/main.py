@@ -20,6 +20,7 @@ from typer.exceptions import TyperException
 from agent.machine.resolver import shorten_resolver_timeout
 from tools.output import ExitCode, Output
 from tools.session import HELP_OPTIONS, Group, JsonOption, ProfileOption, Session, VerboseOption, begin_group, command
+from watchword.transport.choice import mark_as_own_process
 from watchword.version import __version__
 
 HELP = """Watchword: multi-factor authentication on your own servers.
@@ -303,6 +304,7 @@ def main() -> NoReturn:
     # A fatal signal logs the files and lines of each thread's stack, without any values.
     faulthandler.enable(2)
     shorten_resolver_timeout()
+    mark_as_own_process()
     gc.set_threshold(NEW_OBJECTS)
     sys.modules.update(dict.fromkeys(UNUSED_MODULES))  # type: ignore[arg-type]  # None makes an import fail
     for stream in (sys.stdout, sys.stderr):

@@ -4,12 +4,12 @@ import time
 from collections.abc import Collection, Sequence
 
 from watchword.calls import Calls
+from watchword.challenge_calls import LOOK_S
 from watchword.v1 import app_pb2 as app
 from watchword.v1 import store_app_pb2 as store
 from watchword.verification import text
 
 WAIT_S = 60.0
-LOOK_S = 1.0  # the shortest timeout in which a node can respond
 
 
 class AppCalls(Calls):

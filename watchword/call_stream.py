@@ -10,7 +10,7 @@ from contextlib import suppress
 from contextvars import Context
 from dataclasses import dataclass
 from itertools import count, islice
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, TypeAlias, cast
 from weakref import WeakSet
 
 import grpc
@@ -20,6 +20,7 @@ from google.protobuf.message import Message
 from watchword.batching import CLIENT_SHARE, Batching
 from watchword.grpc_errors import is_nodes_own, local_error, rpc_error_of
 from watchword.incarnation import Metadata
+from watchword.transport.interface import Channel
 from watchword.v1.calls_pb2 import CallBatch, CallResult, CallResults, StreamedCall
 from watchword.v1.calls_pb2_grpc import CallsStub
 from watchword.verify_stream import BATCH_BYTES_MAX, END_S_MAX, WRITE_ERRORS, wait_for_change
@@ -50,9 +51,9 @@ Outcome: TypeAlias = CallResult | grpc.aio.AioRpcError | None  # None: the strea
 class SharingChannel:
     """Wraps a channel for the generated stubs, and makes their unary calls on a stream where that is possible."""
 
-    def __init__(self, channel: grpc.aio.Channel) -> None:
+    def __init__(self, channel: Channel) -> None:
         self._channel = channel
-        self._begin = CallsStub(channel).Stream
+        self._begin = CallsStub(cast("grpc.aio.Channel", channel)).Stream
         self._carried: dict[object, tuple[str, Callable[[bytes], Any]]] = {}
         self._streams: list[_Stream] = []  # only the last one takes calls
         self._other_streams: WeakSet[grpc.aio.Call] = WeakSet()
@@ -70,9 +71,8 @@ class SharingChannel:
 
         return begin
 
-    @property
-    def is_connected(self) -> bool:
-        return self._channel.get_state() is grpc.ChannelConnectivity.READY
+    def needs_replacement(self) -> bool:
+        return self._channel.needs_replacement()
 
     @property
     def has_streams(self) -> bool:

@@ -1,6 +1,6 @@
 """The base class of the mixins that make up `watchword.client.Client`."""
 
-from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterator
 from contextlib import contextmanager
 from typing import TypeVar, cast
 
@@ -8,11 +8,12 @@ import grpc
 import grpc.aio
 from google.protobuf.message import Message
 
-from watchword import errors, runtime
+from watchword import errors
 from watchword.call_stream import SharingChannel
 from watchword.failover import FailoverPolicy
 from watchword.incarnation import IncarnationMemory
-from watchword.shared_name import name_in, target_of
+from watchword.transport import grpc_core, interface
+from watchword.transport.interface import Channel
 from watchword.v1.administration_pb2_grpc import AdministrationStub
 from watchword.v1.api_keys_pb2_grpc import ApiKeysStub
 from watchword.v1.app_pb2_grpc import AppStub
@@ -32,31 +33,11 @@ from watchword.v1.store_app_pb2_grpc import StoreAppStub
 
 TIMEOUT_S_MAX = 30.0  # the cluster remembers request ids for 60 s, so a retry within this time is safe
 
-# A connection that has been silent for the first time is pinged, and closed unless it answers within the second. That
-# ends all its calls and streams, and the next call connects again. Nodes of all releases allow a ping every 5 s.
-PING_AFTER_MS = 5_500
-PING_TIMEOUT_MS = 3_500
-
-CHANNEL_OPTIONS: tuple[tuple[str, int], ...] = (
-    ("grpc.keepalive_time_ms", PING_AFTER_MS),
-    ("grpc.keepalive_timeout_ms", 5_000),  # in effect, only for data that TCP does not acknowledge
-    ("grpc.http2.ping_timeout_ms", PING_TIMEOUT_MS),
-    ("grpc.keepalive_permit_without_calls", 1),
-    ("grpc.http2.max_pings_without_data", 0),  # no limit: a client that only listens sends no data
-    # gRPC would also ping during a download, to size its window. On a slow link, the answer waits behind the data and
-    # misses the timeout. So the window has a fixed size.
-    ("grpc.http2.bdp_probe", 0),
-    ("grpc.http2.lookahead_bytes", 4 * 1024 * 1024),
-    # Retries and waits are the task of `watchword.failover`.
-    ("grpc.enable_retries", 0),
-    ("grpc.initial_reconnect_backoff_ms", 100),
-    ("grpc.min_reconnect_backoff_ms", 2_000),
-    ("grpc.max_reconnect_backoff_ms", 1_000),
-    # Otherwise a new channel would share the connection of the one that it replaces.
-    ("grpc.use_local_subchannel_pool", 1),
-    # Passcodes must not pass through a proxy that happens to be set in the environment.
-    ("grpc.enable_http_proxy", 0),
-)
+# Programs may import these from here.
+CHANNEL_OPTIONS = grpc_core.CHANNEL_OPTIONS
+PING_AFTER_MS = interface.PING_AFTER_MS
+PING_TIMEOUT_MS = interface.PING_TIMEOUT_MS
+channel_to = grpc_core.channel_to
 
 
 # A node compares a new PIN with earlier ones by slow hashes. On a busy node that takes seconds, and after a failover
@@ -67,20 +48,12 @@ Request = TypeVar("Request", bound=Message)
 Response = TypeVar("Response", bound=Message)
 
 
-def channel_to(endpoint: str, fallback: Sequence[str]) -> tuple[str, tuple[tuple[str, int | str], ...]]:
-    """The target and the options of a channel. Also at a `fallback` address, TLS checks the endpoint's name."""
-    target, named = target_of(endpoint, fallback)
-    return target, (*CHANNEL_OPTIONS, ("grpc.default_authority", named)) if named else CHANNEL_OPTIONS
-
-
 class Stubs:
     """The services of one endpoint, over one channel that connects when it is first used."""
 
-    def __init__(self, endpoint: str, credentials: grpc.ChannelCredentials, fallback: Sequence[str] = ()) -> None:
-        target, options = channel_to(endpoint, fallback)
-        self.name, self.fallback = name_in(endpoint), frozenset(fallback)
-        runtime.use.add(opened := grpc.aio.secure_channel(target, credentials, options=options))
-        self.endpoint, self.channel = endpoint, SharingChannel(opened)
+    def __init__(self, endpoint: str, transport_channel: Channel) -> None:
+        self.endpoint = endpoint
+        self.channel = SharingChannel(transport_channel)
         channel = cast("grpc.aio.Channel", self.channel)
         self.authentication = AuthenticationStub(channel)
         self.administration = AdministrationStub(channel)

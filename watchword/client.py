@@ -13,8 +13,8 @@ import asyncio
 import secrets
 import time
 import weakref
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
+from contextlib import asynccontextmanager, suppress
 from datetime import UTC, datetime
 from types import TracebackType
 from typing import NamedTuple, Self, TypeVar, cast
@@ -64,6 +64,7 @@ from watchword.self_service_calls import SelfServiceCalls
 from watchword.shared_name import SharedName
 from watchword.site_calls import SiteCalls
 from watchword.token_calls import TokenCalls
+from watchword.transport.interface import CATCH_UP_S
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2, challenges_pb2
 from watchword.v1 import cluster_pb2 as cluster
@@ -105,6 +106,21 @@ class _Undecided(NamedTuple):
 
     error: errors.Unavailable | None
     retry_after_s: float = 0.0
+
+
+@asynccontextmanager
+async def _silence_timeout(timeout_s: float | None) -> AsyncIterator[None]:
+    """Like `asyncio.timeout`, but what has arrived while the event loop was blocked still counts."""
+    if timeout_s is None:
+        yield
+        return
+    loop = asyncio.get_running_loop()
+    async with asyncio.timeout(None) as timeout:
+        timer = loop.call_later(timeout_s, lambda: timeout.reschedule(loop.time() + CATCH_UP_S))
+        try:
+            yield
+        finally:
+            timer.cancel()
 
 
 class Client(
@@ -490,11 +506,11 @@ class Client(
         async def read(stubs: Stubs) -> AsyncGenerator[Response, None]:
             call = begin(stubs)
             try:
-                async with asyncio.timeout(open_s):
+                async with _silence_timeout(open_s):
                     if metadata := await call.initial_metadata():  # a node that refuses the call sends none
                         self._incarnations.check(metadata, stubs.endpoint)
                 while True:
-                    async with asyncio.timeout(silence_s):
+                    async with _silence_timeout(silence_s):
                         message = await call.read()
                     self._incarnations.check(metadata, stubs.endpoint)
                     if message is grpc.aio.EOF:

@@ -3,20 +3,16 @@
 An endpoint may be a load balancer, which chooses a node for each connection. A node that is cut off from its peers
 keeps its connections open, so only a new connection reaches another one. The former connection stays open until its
 calls have ended.
-
-Connections are made by name. While DNS fails, one that is not established is replaced by one to the name's last good
-addresses.
 """
 
 import asyncio
 import math
+import os
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final
-
-import grpc
 
 from watchword import errors, runtime
 from watchword.calls import TIMEOUT_S_MAX, Stubs
@@ -24,14 +20,25 @@ from watchword.credentials import CredentialFiles, Credentials
 from watchword.failover import ReconnectBudget
 from watchword.lookups import lookups
 from watchword.shared_name import name_in
+from watchword.transport import grpc_core
+from watchword.transport.choice import uses_grpc_core
+from watchword.transport.interface import Transport
 
 # The reasons with which a node says that another one would do better. With the others, it may only be busy.
 UNFIT: Final = frozenset({"NO_QUORUM", "OLDER_INCARNATION", "STOPPING", "OUT_OF_SERVICE", "CATCHING_UP", "NOT_FILLED"})
 SILENT: Final = frozenset({errors.NoAnswerInTime.reason, "OUTCOME_UNKNOWN"})
 LINGER_S: Final = TIMEOUT_S_MAX  # no single call takes longer
-LOOKUP_AGAIN_S: Final = 1.0
+LOOKUP_AGAIN_S: Final = grpc_core.LOOKUP_AGAIN_S
 FILES_AGAIN_S: Final = 1.0
 FILES_WAIT_S: Final = 0.1  # a call doesn't wait any longer for a slow disk
+
+
+def _choose_transport() -> Transport:
+    if uses_grpc_core():
+        return grpc_core.CoreChannel
+    from watchword.transport.h2_channel import H2Channel  # noqa: PLC0415 - commands start sooner without h2
+
+    return H2Channel
 
 
 class Connections:
@@ -44,7 +51,10 @@ class Connections:
         self.credentials = credentials
         self.files = files
         self._on_new = on_new
+        self._open_channel = _choose_transport()
+        # The event loop and the process that have made the connections.
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._process_id = 0
         self._current: dict[str, Stubs] = {}
         self._retired: dict[Stubs, asyncio.Task[None]] = {}
         self._budgets = defaultdict[str, ReconnectBudget](ReconnectBudget)
@@ -53,6 +63,8 @@ class Connections:
     def check(self) -> None:
         """Raise an error unless the connections work in this process and its running event loop."""
         runtime.check_process()
+        if self._loop is not None and self._process_id != os.getpid():
+            raise runtime.forked()
         if self._loop is not None and self._loop is not asyncio.get_running_loop():
             raise errors.UnsupportedRuntime(
                 "this client belongs to another event loop, which may be closed",
@@ -82,17 +94,13 @@ class Connections:
     def to(self, endpoint: str) -> Stubs:
         """The connection for a call that begins now."""
         self.check()
-        if (stubs := self._current.get(endpoint)) and stubs.name and not stubs.channel.is_connected:
-            lookups.begin(stubs.name, LOOKUP_AGAIN_S)
-            if stubs.fallback != frozenset(lookups.fallback(stubs.name)):
-                self._retire(stubs)
+        if (stubs := self._current.get(endpoint)) and stubs.channel.needs_replacement():
+            self._retire(stubs)
         if endpoint not in self._current:
-            self._loop, pem = asyncio.get_running_loop(), self.credentials
+            self._loop = asyncio.get_running_loop()
+            self._process_id = os.getpid()
             self._on_new()
-            if name := name_in(endpoint):
-                lookups.begin(name, LOOKUP_AGAIN_S)
-            tls = grpc.ssl_channel_credentials(pem.ca, pem.key, pem.certificate)
-            self._current[endpoint] = Stubs(endpoint, tls, lookups.fallback(name))
+            self._current[endpoint] = Stubs(endpoint, self._open_channel(endpoint, self.credentials))
         return self._current[endpoint]
 
     def use(self, credentials: Credentials) -> None:

@@ -124,6 +124,7 @@ class NoConnection(Unavailable):
 
     reason = "NO_CONNECTION"
     refused = False  # whether the machine answered, but nothing listens on the port
+    closed_at_once = False  # whether the connection was accepted and then closed, as a node does at its limit
 
 
 class NoAnswerInTime(Unavailable):

@@ -1,6 +1,5 @@
 """Translates gRPC's status codes and google.rpc details into the errors of this library."""
 
-import re
 from dataclasses import dataclass, field
 
 import grpc
@@ -12,14 +11,16 @@ from google.rpc import error_details_pb2, status_pb2
 from watchword import errors
 from watchword.lookups import DNS_ADVICE, lookups
 from watchword.shared_name import name_in
+from watchword.transport.grpc_core import read_failure
+from watchword.transport.interface import CallFailed, Cause, Failure
 
 _DETAILS_KEY = "grpc-status-details-bin"
-# BoringSSL's wording, in gRPC's messages, when this client rejects a node's certificate.
-_CERTIFICATE_REFUSED = re.compile(r"CERTIFICATE_VERIFY_FAILED|certificate signature failure|[Hh]ostname [Vv]erif")
-# gRPC's wording for attempts that never had a connection, and so sent nothing.
-_NEVER_CONNECTED = re.compile(r"failed to connect to all addresses|connections to all backends failing|DNS resolution")
-_NOT_RESOLVED = re.compile(r"DNS resolution|errors resolving")
 _RENEW = "if the clock is right, stop that node and run `watchword node renew --dir NODE_DIR` there"
+_USE_OTHER_PROFILE = (
+    "use the profile of that cluster, and an address that is in the node's certificate; list a load balancer's in"
+    " nodes.certificate_names of the site file; if the node's IP address has changed, run `watchword diagnose` on its"
+    " machine"
+)
 _NO_QUORUM = "NO_QUORUM"
 _NEXT = "next"  # the key of ErrorInfo's metadata with the advice
 
@@ -60,11 +61,13 @@ class Details:
     fields: list[tuple[str, str]] = field(default_factory=list)
     preconditions: list[str] = field(default_factory=list)
     retry_after_s: float = 0.0
+    failure: Failure = field(default_factory=Failure)  # what the transport knows
 
 
 def details_of(error: grpc.aio.AioRpcError) -> Details:
     """The google.rpc details of an error. Details that can't be decoded are ignored, since the status code suffices."""
     details = Details(message=error.details() or "")
+    details.failure = error.failure if isinstance(error, CallFailed) else read_failure(details.message)
     for key, value in error.trailing_metadata() or ():
         if key != _DETAILS_KEY or not isinstance(value, bytes):
             continue
@@ -130,12 +133,12 @@ def rpc_error_of(status: status_pb2.Status, metadata: tuple[tuple[str, str | byt
     """The error in a result of a stream, as a single call would have raised it."""
     trailing = grpc.aio.Metadata(*metadata, (_DETAILS_KEY, status.SerializeToString()))
     code = _CODES.get(status.code, grpc.StatusCode.UNKNOWN)
-    return grpc.aio.AioRpcError(code, grpc.aio.Metadata(), trailing, status.message)
+    return CallFailed(code, grpc.aio.Metadata(), trailing, status.message)
 
 
 def local_error(code: grpc.StatusCode, message: str) -> grpc.aio.AioRpcError:
     """An error as gRPC on this machine would raise it."""
-    return grpc.aio.AioRpcError(code, grpc.aio.Metadata(), grpc.aio.Metadata(), message)
+    return CallFailed(code, grpc.aio.Metadata(), grpc.aio.Metadata(), message)
 
 
 _CODES = {code.value[0]: code for code in grpc.StatusCode}
@@ -189,32 +192,37 @@ def _build_unavailable_error(code: grpc.StatusCode, details: Details, endpoint: 
         )
     if details.reason:
         return errors.Unavailable(f"{endpoint} answered: {details.message}", reason=details.reason, advice=details.next)
-    error = errors.NoConnection(
-        f"no connection to {endpoint} ({_short(details.message)})",
-        advice="check that the node is running, and the endpoints in the profile",
-    )
-    if "certificate has expired" in details.message:
-        error = errors.NoConnection(
-            f"the certificate of {endpoint} has expired, according to this machine's clock",
-            advice=_RENEW,
-        )
-    elif "certificate is not yet valid" in details.message:
-        error = errors.NoConnection(
-            f"the certificate of {endpoint} is not valid yet, according to this machine's clock", advice=_RENEW
-        )
-    elif _NOT_RESOLVED.search(details.message):
-        why = no_address or f"DNS gives no address for {name_in(endpoint)}"
-        error = errors.NoConnection(f"no connection to {endpoint} ({why})", advice=DNS_ADVICE)
-    elif _CERTIFICATE_REFUSED.search(details.message):
-        error = errors.NoConnection(
-            f"{endpoint} has a certificate that the profile's CA did not issue, or not for this address",
-            advice="use the profile of that cluster, and an address that is in the node's certificate; list a load"
-            " balancer's in nodes.certificate_names of the site file; if the node's IP address has changed, run"
-            " `watchword diagnose` on its machine",
-        )
-    error.refused = "Connection refused" in details.message
-    error.not_sent = _NEVER_CONNECTED.match(details.message) is not None
+    problem, advice = _explain_cause(details, endpoint, no_address)
+    error = errors.NoConnection(problem, advice=advice)
+    error.refused = details.failure.cause is Cause.CONNECTION_REFUSED
+    error.closed_at_once = details.failure.cause is Cause.CLOSED_AT_ONCE
+    error.not_sent = details.failure.not_sent
     return error
+
+
+def _explain_cause(details: Details, endpoint: str, no_address: str) -> tuple[str, str]:
+    """Return why there is no connection, and what to do. `no_address` says why a lookup has failed, if one has."""
+    match details.failure.cause:
+        case Cause.CERTIFICATE_EXPIRED:
+            return f"the certificate of {endpoint} has expired, according to this machine's clock", _RENEW
+        case Cause.CERTIFICATE_NOT_YET_VALID:
+            return f"the certificate of {endpoint} is not valid yet, according to this machine's clock", _RENEW
+        case Cause.NO_ADDRESS:
+            why = no_address or f"DNS gives no address for {name_in(endpoint)}"
+            return f"no connection to {endpoint} ({why})", DNS_ADVICE
+        case Cause.CERTIFICATE_NOT_TRUSTED:
+            problem = f"{endpoint} has a certificate that the profile's CA did not issue, or not for this address"
+            return problem, _USE_OTHER_PROFILE
+        case Cause.CLOSED_AT_ONCE:
+            return (
+                f"no connection to {endpoint} (it closes new connections at once)",
+                "check that the node is running, and look for connections_full in its log",
+            )
+        case Cause.CONNECTION_REFUSED | Cause.OTHER:
+            return (
+                f"no connection to {endpoint} ({_short(details.message)})",
+                "check that the node is running, and the endpoints in the profile",
+            )
 
 
 _SHORT = 160

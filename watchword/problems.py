@@ -3,7 +3,6 @@
 Both nodes and clients use this module, since only a client can tell that no node answers.
 """
 
-import re
 from collections.abc import Iterable, Iterator, Mapping
 from copy import copy
 from functools import partial
@@ -34,8 +33,6 @@ BIND_NAME_REFUSED: Final = "it refuses ldap.bind_name, or its password"
 ACCOUNT_REFUSED: Final = "refuses the account"
 ENDS_CRITICAL_MS: Final = 3 * 86_400_000  # before a credential expires
 ARCHIVE_LAGS_MS: Final = 10 * 60_000
-# gRPC's wording if the other side accepts a connection, and closes it before the TLS handshake has ended.
-_CLOSED_AT_ONCE: Final = re.compile(r"Handshake (read|write) failed")
 _MAY_BE_FULL: Final = (
     "closes new connections at once, as a node does at its limit of connections: look for connections_full in the"
     " node's log"
@@ -171,7 +168,7 @@ def certificate_ends(client: str, until_ms: int, now_ms: int, advice: str) -> Si
 
 def _closes_at_once(answer: GetStatusResponse | WatchwordError | None) -> bool:
     """Whether an endpoint behaves like a full node. So does a load balancer that has no node left."""
-    return isinstance(answer, NoConnection) and _CLOSED_AT_ONCE.search(answer.message) is not None
+    return isinstance(answer, NoConnection) and answer.closed_at_once
 
 
 def _why_away(peer: NodeStatus, answer: GetStatusResponse | WatchwordError | None, *, is_explained: bool) -> str:

@@ -1,4 +1,7 @@
-"""Refuses a call at once where gRPC would crash or hang: it needs real threads, and its own don't survive a fork."""
+"""Refuses a call at once where it would crash or hang: the client needs real threads, and none survives a fork.
+
+Most of this concerns only processes in which the client uses gRPC's C core.
+"""
 
 import gc
 import os
@@ -21,7 +24,7 @@ FORK_SUPPORT: Final = "GRPC_ENABLE_FORK_SUPPORT"
 
 
 class _Use:
-    """What this process has started of gRPC, and whether it was forked from one in which that was running."""
+    """What this process has started of the C core, and whether it was forked from one in which that was running."""
 
     def __init__(self) -> None:
         # gRPC runs a thread for as long as any channel is in memory, even a closed one.
@@ -51,8 +54,9 @@ class _Use:
             self._may_run = is_running
         if self._channels and self._children_may_abort:
             warnings.warn(
-                "a Watchword client is in use, so gRPC can abort this subprocess or forked child; start the program"
-                f" with {FORK_SUPPORT}=0, or with GRPC_POLL_STRATEGY=poll if forked children make other gRPC calls",
+                "a Watchword client uses gRPC's C core, which can abort this subprocess or forked child; start the"
+                f" program with {FORK_SUPPORT}=0, or with GRPC_POLL_STRATEGY=poll if forked children make other gRPC"
+                " calls",
                 RuntimeWarning,
                 stacklevel=2,
             )
@@ -78,20 +82,20 @@ if hasattr(os, "register_at_fork"):
 
 
 def check_process() -> None:
-    """Raise an error that names the way out, unless gRPC can work in this process."""
+    """Raise an error that names the way out, unless the client can work in this process."""
     if use.is_broken:
         raise forked()
     gevent = sys.modules.get("gevent.monkey")
     if gevent is not None and gevent.is_module_patched("threading"):
         raise errors.UnsupportedRuntime(
-            "gRPC does not work in a process that gevent has patched",
+            "the client does not work in a process that gevent has patched",
             advice="use real threads, such as gunicorn's --threads, or call the HTTP API",
         )
 
 
 def forked() -> errors.Unavailable:
     error = errors.Unavailable(
-        "a client was used before this process was forked, so gRPC does not work here",
+        "a client was used before this process was forked, so calls do not work here",
         reason="CLOSED",
         advice="make the first call after the fork, or run gunicorn without --preload",
     )

@@ -17,12 +17,18 @@ AGAIN_S: Final = 10.0  # the least time between two lookups
 _AT: Final = " at "
 
 
+def split_endpoint(endpoint: str) -> tuple[str, str]:
+    """Return HOST:PORT, and the IP address to connect to instead of the host (empty if there is none)."""
+    host_and_port, _, address = endpoint.partition(_AT)
+    return host_and_port, address
+
+
 def target_of(endpoint: str, fallback: Sequence[str] = ()) -> tuple[str, str]:
     """Return gRPC's target, and the name to verify in the certificate (empty if that is the target).
 
     `fallback` has the IP addresses to use instead of DNS.
     """
-    named, _, address = endpoint.partition(_AT)
+    named, address = split_endpoint(endpoint)
     addresses, port = (address,) if address else fallback, named.rpartition(":")[2]
     if not addresses:
         return endpoint, ""

@@ -166,6 +166,8 @@ RESULTS_MAX: Final = 1_024  # in one message
 RESULTS_BYTES_MAX: Final = 512 * 1024  # of the request ids or responses in one message, approximately
 # A stream ends if the client does not read a response within this time.
 STREAM_WRITE_S_MAX: Final = 10.0
+# The same for backups, exports and events. Their readers may wait for a slow disk or a pipe.
+DOWNLOAD_WRITE_S_MAX: Final = 120.0
 # The interval between checks of the roles of a stream's client. The stream ends if a role was revoked.
 STREAM_ROLES_INTERVAL_S: Final = 0.25
 

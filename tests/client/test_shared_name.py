@@ -1,4 +1,4 @@
-"""A profile with one DNS name for all nodes. The name is localhost, which gRPC itself resolves to the first node."""
+"""A profile with one DNS name for all nodes. The name is localhost, which the C core resolves to the first node."""
 
 import socket
 from contextlib import nullcontext
@@ -41,7 +41,7 @@ def two_nodes(cluster, second_name="localhost"):
 async def test_a_call_leaves_a_node_that_keeps_its_connection(fake_cluster, monkeypatch, failure):
     first, second, profile = two_nodes(fake_cluster)
     first.answers["Verify"] = [failure]
-    record(monkeypatch, "127.0.0.2", "127.0.0.1")
+    record(monkeypatch, "127.0.0.1", "127.0.0.2")
     async with Client(profile, policy=FailoverPolicy(attempt_s_max=1.0)) as client:
         assert (await client.verify("alice", "123456")).accepted
         assert first.asked("Verify")[0] == second.asked("Verify")[0]

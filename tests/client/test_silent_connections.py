@@ -77,7 +77,7 @@ class Relay:
 
 
 @pytest.fixture
-async def relayed(authority, tmp_path):
+async def relayed(authority, tmp_path, transport):
     node = Node()
     services = Services(node, AdministrationServicer(), ClusterServicer(), backup=node, events=node)
     async with run_server(authority, lambda _uri: frozenset(Role), lambda _gate, _log: services) as server:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from tests.support.client.transports import as_users_program
 from tests.support.end_to_end.fixtures import start
 
-__all__ = ["start"]  # fixtures
+__all__ = ["as_users_program", "start"]  # fixtures

@@ -7,10 +7,11 @@ import pytest
 from tests.examples.programs import go_example, node_example
 from tests.support.client.fake_cluster import authority, fake_cluster
 from tests.support.client.libraries import LANGUAGES, Library
+from tests.support.client.transports import as_users_program
 from tests.support.end_to_end.fixtures import start
 from tests.support.haproxy import proxy
 
-__all__ = ["authority", "fake_cluster", "proxy", "start"]  # fixtures
+__all__ = ["as_users_program", "authority", "fake_cluster", "proxy", "start"]  # fixtures
 
 
 @pytest.fixture(scope="session")

@@ -1,7 +1,6 @@
 """The Python client, installed outside the checkout: in gunicorn with Flask and Django, in pytest, and with tracing."""
 
 import json
-import os
 import re
 import shutil
 import socket
@@ -20,7 +19,7 @@ from werkzeug.security import generate_password_hash
 from tests.examples.programs import EXAMPLES, ROOT
 from tests.examples.shop import ADD_SHOP
 from tests.support.client.libraries import run
-from tests.support.end_to_end.running import COMMAND, SECRET_BYTES, WAIT_S, Cluster, code, free_ports
+from tests.support.end_to_end.running import COMMAND, SECRET_BYTES, WAIT_S, Cluster, code
 from tests.support.long import long_except
 from tests.support.packaging.environments import Environment, wheel
 from watchword.blocking import BlockingClient
@@ -46,20 +45,37 @@ settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["127.0.0.1"])
 app = get_wsgi_application()
 """
 TRACED = """
+import sys
+from opentelemetry import trace
 from opentelemetry.instrumentation.grpc import GrpcAioInstrumentorClient
+from opentelemetry.instrumentation.utils import suppress_instrumentation
 from opentelemetry.sdk.trace import SpanProcessor, TracerProvider
-from watchword.blocking import BlockingClient
-from watchword.profile import load_profile
+from watchword import BlockingClient, WatchwordError, load_profile
 
 class Printer(SpanProcessor):
     def on_start(self, span, parent_context=None): print(span.name.split("/")[-1], span.parent is not None)
 
+    def on_end(self, span):
+        if span.name.endswith(("GetStatus", "GetUser")):
+            print("ended", span.name, span.kind.name, span.status.status_code.name, *sorted(span.attributes.items()))
+
 provider = TracerProvider()
 provider.add_span_processor(Printer())
-GrpcAioInstrumentorClient().instrument(tracer_provider=provider)
+if sys.argv[1] == "own provider":
+    GrpcAioInstrumentorClient().instrument(tracer_provider=provider)
+else:
+    trace.set_tracer_provider(provider)
+if sys.argv[1] == "global provider":
+    GrpcAioInstrumentorClient().instrument()
 with BlockingClient(load_profile("shop/client.toml")) as client, client.stream() as verifier:
     with provider.get_tracer("shop").start_as_current_span("page"):
         client.verify("nobody", "1"), verifier.verify("nobody", "1"), client.get_status()
+        try:
+            client.get_user("nobody")
+        except WatchwordError:
+            pass
+        with suppress_instrumentation():
+            client.get_status()
 """
 _numbers = count()
 
@@ -163,8 +179,7 @@ def test_the_flask_example_signs_users_in(python, shop, users, mode: str) -> Non
     ],
 )
 def test_where_grpc_cannot_work_the_log_names_the_way_out(python, shop, users, mode, at_import, way_out) -> None:
-    without_forks = "import os; os.environ['GRPC_ENABLE_FORK_SUPPORT'] = '0'"  # as the manual says for such a fork
-    (shop / "changed.py").write_text(f"{without_forks}\nfrom app import app, watchword\n{at_import}")
+    (shop / "changed.py").write_text(f"from app import app, watchword\n{at_import}")
     with gunicorn(python, shop, mode, "changed") as browse, browse() as browser:
         assert {with_password(browser, user).status_code for user in users} == {503}
         assert "Sign in." in browser.get("/").text
@@ -195,13 +210,17 @@ def test_the_simulated_app_approves_and_a_new_user_gets_a_link(python, tmp_path:
                 assert ("Hello" in browser.get("/").text) is (user == "app-yes")
 
 
-@pytest.mark.long
-def test_the_manuals_fixture(python, tmp_path: Path) -> None:
-    shutil.copy(EXAMPLES / "pytest/test_sign_in.py", tmp_path)
-    path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
-    assert "1 passed" in run(python, "-m", "pytest", cwd=tmp_path, PATH=path, TEST_PORT=str(free_ports()))
+def traced(shop, provider: str, **variables: str) -> list[str]:
+    return sorted(run(sys.executable, "-c", TRACED, provider, cwd=shop, **variables).splitlines())
 
 
-def test_shared_streams_are_in_no_callers_trace(shop) -> None:
-    spans = set(run(sys.executable, "-c", TRACED, cwd=shop).splitlines())
-    assert spans == {"page False", "Stream False", "VerifyStream False", "GetStatus True"}
+def test_both_transports_make_the_same_spans_and_shared_streams_are_in_no_callers_trace(shop) -> None:
+    spans = traced(shop, "global provider")
+    begun = {span for span in spans if not span.startswith("ended")}
+    assert begun == {"page False", "Stream False", "VerifyStream False", "GetStatus True", "GetUser True"}
+    assert spans.count("GetStatus True") == 1
+    assert set(spans) == set(traced(shop, "own provider", WATCHWORD_GRPC_CORE="1"))
+
+
+def test_a_program_that_does_not_trace_grpc_gets_no_spans_of_calls(shop) -> None:
+    assert traced(shop, "not instrumented") == ["page False"]

@@ -16,6 +16,7 @@ TARGETS = (
     "frames",
     "handlers",
     "http",
+    "http2",
     "imports",
     "join_token",
     "journal",

@@ -4,6 +4,9 @@ from collections.abc import Iterator
 import pytest
 
 from tests.install.machines import Lab
+from tests.support.client.transports import as_users_program
+
+__all__ = ["as_users_program"]  # fixtures
 
 # `make test-site` and `make test-kubernetes` run these, by naming their folders.
 collect_ignore = ["site", "kubernetes"]

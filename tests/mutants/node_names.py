@@ -4,7 +4,7 @@ from cluster.node.certificates import renewal, x509
 from cluster.services.site import node_names
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
-from watchword import calls
+from watchword.transport import grpc_core
 
 _RENEWAL = "node/test_certificate_renewal.py::test_"
 _COME_AND_GO = f"{_RENEWAL}names_come_and_go_and_the_nodes_own_stay"
@@ -32,7 +32,7 @@ _ROWS = (
         "DID NOT RAISE",
     ),
     (
-        ("give_way_to_addresses", calls.channel_to, " if named else ", " if False else "),
+        ("give_way_to_addresses", grpc_core.channel_to, " if named else ", " if False else "),
         "client/test_shared_name.py::test_an_address_needs_a_certificate_for_the_name",
         "DID NOT RAISE",
     ),

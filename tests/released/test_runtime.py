@@ -39,26 +39,42 @@ asyncio.run(client.close())
 OLD, NEW = "blocking.verify('alice')", "BlockingClient(profile).verify('alice')"
 IN_LOOP, FORKED = "asyncio.run(client.verify('alice'))", "CLOSED make the first call after the fork"
 OWN_CHANNEL = "import grpc, watchword.runtime as r; r.ENDING_S = 0.1; own = grpc.insecure_channel('127.0.0.1:1')"
+CORE = {"WATCHWORD_GRPC_CORE": "1"}
+# What the program does first, its call, and what it prints with our own transport and with the C core.
+SECOND_LOOP = "UNSUPPORTED_RUNTIME use watchword.blocking.BlockingClient"
 CASES = {
-    "created before a fork": ("fork()", OLD, "True"),
-    "used before a fork": (f"{OLD}; fork()", OLD, FORKED),
-    "another one was used before a fork": (f"{OLD}; fork()", NEW, FORKED),
-    "another one was closed before a fork": (f"{OLD}; blocking.close(); fork()", NEW, "True"),
-    "gRPC outlasts the closed one": (f"{OLD}; {OWN_CHANNEL}; blocking.close(); fork()", NEW, FORKED),
-    "a second loop": (IN_LOOP, IN_LOOP, "UNSUPPORTED_RUNTIME use watchword.blocking.BlockingClient"),
-    "closed in each loop": ("asyncio.run(once())", "asyncio.run(once())", "True"),
+    "created before a fork": ("fork()", OLD, "True", "True"),
+    "used before a fork": (f"{OLD}; fork()", OLD, FORKED, FORKED),
+    "used in a loop before a fork": (f"{IN_LOOP}; fork()", IN_LOOP, FORKED, FORKED),
+    "another one was used before a fork": (f"{OLD}; fork()", NEW, "True", FORKED),
+    "another one was closed before a fork": (f"{OLD}; blocking.close(); fork()", NEW, "True", "True"),
+    "a second loop": (IN_LOOP, IN_LOOP, SECOND_LOOP, SECOND_LOOP),
+    "closed in each loop": ("asyncio.run(once())", "asyncio.run(once())", "True", "True"),
 }
 
 
-@pytest.mark.parametrize(("before", "call", "said"), CASES.values(), ids=CASES)
-def test_a_call_works_or_names_the_way_out(fake_cluster, before: str, call: str, said: str) -> None:
+def check_outcome(fake_cluster, before: str, call: str, said: str, *, uses_core: bool) -> None:
     (node,) = fake_cluster.start(1)
     node.answers["Verify"] = [authentication.VerifyResponse(decision=authentication.DECISION_ACCEPT)]
     command = [sys.executable, "-c", PROGRAM.format(before=before, call=call), fake_cluster.profile_path()]
-    environment = {"GRPC_ENABLE_FORK_SUPPORT": "0"} if said == FORKED else {}
+    environment = dict(CORE) if uses_core else {}
+    if uses_core and said == FORKED:
+        environment["GRPC_ENABLE_FORK_SUPPORT"] = "0"
     done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=100, check=False)
     assert (done.returncode, done.stdout[: len(said)]) == (0, said), done.stdout + done.stderr
     assert "RuntimeWarning" not in done.stderr
+    assert uses_core or "Traceback" not in done.stderr
+
+
+@pytest.mark.parametrize("uses_core", [False, True], ids=["h2", "core"])
+@pytest.mark.parametrize("case", CASES)
+def test_a_call_works_or_names_the_way_out(fake_cluster, case: str, uses_core: bool) -> None:
+    before, call, with_h2, with_core = CASES[case]
+    check_outcome(fake_cluster, before, call, with_core if uses_core else with_h2, uses_core=uses_core)
+
+
+def test_a_call_is_refused_if_the_core_outlasts_a_closed_client(fake_cluster) -> None:
+    check_outcome(fake_cluster, f"{OLD}; {OWN_CHANNEL}; blocking.close(); fork()", NEW, FORKED, uses_core=True)
 
 
 @pytest.mark.parametrize(
@@ -69,10 +85,10 @@ def test_a_call_works_or_names_the_way_out(fake_cluster, before: str, call: str,
     ],
     ids=["fork", "uvloop"],
 )
-def test_a_child_of_a_used_client_causes_a_warning_unless_the_variable_was_set_in_time(fake_cluster, child) -> None:
+def test_with_the_core_a_child_causes_a_warning_unless_the_variable_was_set_in_time(fake_cluster, child) -> None:
     (node,) = fake_cluster.start(1)
     node.answers["Verify"] = [authentication.VerifyResponse(decision=authentication.DECISION_ACCEPT)]
     before = f"os.environ['GRPC_ENABLE_FORK_SUPPORT'] = '0'; {OLD}; {child}"
     command = [sys.executable, "-c", PROGRAM.format(before=before, call=OLD), fake_cluster.profile_path()]
-    done = subprocess.run(command, env={}, capture_output=True, text=True, timeout=100, check=True)
+    done = subprocess.run(command, env=CORE, capture_output=True, text=True, timeout=100, check=True)
     assert "subprocess or forked child; start the program with GRPC_ENABLE_FORK_SUPPORT=0" in done.stderr

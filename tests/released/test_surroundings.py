@@ -85,12 +85,13 @@ def test_a_programs_own_grpc_calls_work_after_a_fork(run):
 
 @pytest.mark.parametrize("first", ["grpc", "watchword.client"])
 @pytest.mark.parametrize("setting", ["GRPC_ENABLE_FORK_SUPPORT=0", "GRPC_POLL_STRATEGY=poll"])
-def test_children_survive_with_each_of_the_manuals_settings(fake_cluster, first, setting):
+def test_with_the_core_children_survive_with_each_of_the_manuals_settings(fake_cluster, first, setting):
     """Release 0.7.0 made the first setting itself, which broke the calls of the test above."""
     assert f"`{setting}`" in (HERE.parents[1] / "docs/client.md").read_text()
     fake_cluster.start(1)[0].answers["Verify"] = [VerifyResponse()]
     command = [sys.executable, "-c", CHILDREN.format(first=first), fake_cluster.profile_path()]
-    done = subprocess.run(command, env=dict([setting.split("=")]), capture_output=True, text=True, check=False)
+    variables = dict([setting.split("=")], WATCHWORD_GRPC_CORE="1")
+    done = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
     assert (done.returncode, "RuntimeWarning" in done.stderr) == (0, False), done.stderr
 
 

@@ -132,7 +132,8 @@ def test_a_directory_is_judged_by_when_its_next_run_is_due(pause_s, due_s) -> No
 def test_a_running_node_that_closes_new_connections_may_be_full() -> None:
     peer = cluster.NodeStatus(id="b", address="b:1", role=cluster.NODE_ROLE_FOLLOWER)
     leading = cluster.GetStatusResponse(quorum=True, node=cluster.NodeStatus(id="a", address="a:1"), peers=[peer])
-    closed = NoConnection("no connection to b:1 (Handshake read failed (Socket closed))", advice="check that it runs")
+    closed = NoConnection("no connection to b:1", advice="check that it runs")
+    closed.closed_at_once = True
     (problem,) = of_cluster({"a:1": leading, "b:1": closed})
     assert problem.text.startswith("b (b:1) is running, but closes new connections at once")
     assert "connections_full" in problem.text

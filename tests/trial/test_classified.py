@@ -40,7 +40,8 @@ CONNECTIONS = {
     "frontends/radius/sockets.py": "answers",
     "frontends/radius/upstream_servers.py": "checks passwords; the other servers are LEFT_OUT, or get nothing",
     "frontends/sign_in/binds.py": "checks passwords",
-    "watchword/calls.py": "to the nodes of the profile, which is the trial's own",
+    "watchword/transport/connection.py": "only in users' programs",
+    "watchword/transport/grpc_core.py": "to the nodes of the profile, which is the trial's own",
 }
 
 

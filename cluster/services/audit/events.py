@@ -47,7 +47,7 @@ class EventsService(events_pb2_grpc.EventsServicer):
         pseudonym: Callable[[str], str],
         *,
         node: str = "",
-        write_s: float = limits.STREAM_WRITE_S_MAX,
+        write_s: float = limits.DOWNLOAD_WRITE_S_MAX,
     ) -> None:
         self._source = source
         self._pseudonym = pseudonym

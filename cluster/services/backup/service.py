@@ -40,7 +40,7 @@ class BackupService(backup_pb2_grpc.BackupServicer):
         gateway: StateGateway,
         source: BackupSource,
         *,
-        write_s: float = limits.STREAM_WRITE_S_MAX,
+        write_s: float = limits.DOWNLOAD_WRITE_S_MAX,
     ) -> None:
         self._gateway = gateway
         self._source = source

@@ -1,0 +1,63 @@
+"""Mutants for the Python client's own transport."""
+
+from tests.mutants.credentials import editing
+from tests.mutants.mutant import Mutant, Test
+from watchword.transport import call, connection, h2_channel, session, tls, wire
+
+_SESSION = "client/test_session.py::test_"
+_TRANSPORT = "client/test_transport.py::test_"
+_ONLY_IF_OK = f"{_SESSION}a_response_counts_only_if_it_is_whole_alone_and_ok"
+
+# The name, the function with the text to replace, the test, and its complaint.
+_ROWS = (
+    (
+        ("takes_a_common_name", tls.make_tls_context, "common_name = False", "common_name = True"),
+        "client/test_tls.py::test_a_common_name_is_no_nodes_name[h2]",
+        "assert False",
+    ),
+    (
+        ("takes_a_missing_status_for_ok", wire.decode_status, "StatusCode.UNKNOWN", "StatusCode.OK"),
+        _ONLY_IF_OK,
+        "DID NOT RAISE",
+    ),
+    (
+        ("does_not_wait_for_the_status", call.Call._read_only_response, " or await self.read() is not EOF", ""),
+        _ONLY_IF_OK,
+        "DID NOT RAISE",
+    ),
+    (
+        ("gives_goaway_to_h2", session.Session.receive, "frame_type == _GOAWAY", "False"),
+        f"{_SESSION}goaway_ends_only_the_calls_that_the_node_has_ignored",
+        "GOAWAY has ended",
+    ),
+    (
+        ("opens_the_window_after_goaway", session.Session.request_more, "if self.takes_calls", "if True"),
+        f"{_SESSION}after_goaway_the_window_opens_only_when_the_node_needs_it",
+        "may have closed its socket",
+    ),
+    (
+        ("keeps_any_number_of_answers", connection.Connection.flush, "if self._is_socket_full and", "if False and"),
+        f"{_SESSION}a_peer_that_pings_without_reading_loses_its_connection",
+        "assert False",
+    ),
+    (
+        ("uses_its_parents_socket", connection.Connection._is_usable_here, "os.getpid() == self._process_id", "True"),
+        f"{_SESSION}a_forked_child_neither_writes_to_the_socket_nor_closes_it",
+        "bytearray",
+    ),
+    (
+        ("logs_headers", session.Session._using_h2.__wrapped__, "set(True)", "set(False)"),
+        f"{_TRANSPORT}a_debug_log_has_no_api_key_and_keeps_other_connections",
+        "hpack",
+    ),
+    (
+        ("streams_in_the_callers_loop", h2_channel.H2Channel.unary_stream, "_begin_in_background", "_dialer.begin"),
+        f"{_TRANSPORT}streams_survive_a_blocked_event_loop_at_an_impatient_node[h2]",
+        "NoConnection",
+    ),
+)
+
+MUTANTS = tuple(
+    Mutant(f"transport_{name}", "the client fails closed", editing(*edit), Test(f"tests/{test}"), complaint)
+    for (name, *edit), test, complaint in _ROWS
+)
