@@ -3,6 +3,7 @@
 import re
 from dataclasses import dataclass
 from hashlib import sha256
+from http import HTTPStatus
 from typing import Final
 
 from msgspec import Struct
@@ -32,16 +33,25 @@ _CAUSES: Final = (
     ("connection refused", "connection refused"),
     ("timeout|deadline exceeded", "no answer within the timeout"),
 )
+# rclone's words for a connection that was never made, and for an HTTP status. Newer releases write "StatusCode".
+_NOT_CONNECTED: Final = "no such host|dial tcp|proxyconnect|TLS handshake|couldn't connect SSH"
+_STATUS: Final = re.compile(r"status ?code: ([0-9]{3})", re.IGNORECASE)
 
 
 class StoreFailed(ServerFailed):
     """A request to the storage has failed. `detail` is the end of the original message.
 
     `is_lasting`: the server has refused, so that repeating the request is useless.
+    `is_answered`: the server works, and has refused this request.
+    `may_be_stored`: nothing shows that the server hasn't carried out the request.
     """
 
     def __init__(self, detail: str, *, is_lasting: bool = False) -> None:
         self.is_lasting = is_lasting or any(re.search(pattern, detail) for pattern, _ in _LASTING_CAUSES)
+        status = int(found[1]) if (found := _STATUS.search(detail)) else 0
+        self.is_answered = self.is_lasting or status // 100 == 4 or status == HTTPStatus.NOT_IMPLEMENTED
+        is_unavailable = status == HTTPStatus.SERVICE_UNAVAILABLE or re.search(_NOT_CONNECTED, detail)
+        self.may_be_stored = not self.is_answered and not is_unavailable
         causes = (cause for pattern, cause in _CAUSES if re.search(pattern, detail))
         super().__init__(next(causes, "rclone has failed; `watchword site check` shows its message"))
         self.detail = "".join(each if each.isprintable() else " " for each in detail[-DETAIL_CHARACTERS_MAX:]).strip()

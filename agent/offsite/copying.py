@@ -23,6 +23,7 @@ from structlog.typing import FilteringBoundLogger
 
 from agent.offsite import names
 from agent.offsite.access import Access, StoreFailed
+from agent.offsite.pauses import UploadPauses
 from agent.offsite.progress import Progress
 from agent.offsite.store import LONG_S, SECRET_BYTES_MAX, Store, rclone_path, secret_in
 from cluster.node.backup.folder import CLOCK_DIFFERENCE_MS_MAX
@@ -220,17 +221,21 @@ class Service:
 
     def _repeat(self, what: str, work: Callable[[], None]) -> None:
         failures = 0
+        pauses = UploadPauses(self._interval_s, self._store.is_down)
         while True:
             began_s = time.monotonic()
+            may_be_stored = False
             try:
                 work()
                 failures, self._problems[what] = 0, ""
+                pauses.note_success()
             except (StoreFailed, DatastoreError, OSError) as error:
+                may_be_stored = isinstance(error, StoreFailed) and error.may_be_stored
                 failures, problem = failures + 1, problem_in(error, self._folder)
                 if problem != self._problems[what]:
                     self._log.error("offsite_failed", why=problem, detail=getattr(error, "detail", ""))
                 self._problems[what] = problem if failures >= FAILURES_REPORTED else ""
-            time.sleep(max(0.0, began_s + self._interval_s - time.monotonic()))
+            pauses.wait_for_next_round(began_s, may_be_stored=may_be_stored)
 
 
 def serve(access: Access, directory: Path) -> int:

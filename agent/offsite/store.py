@@ -106,8 +106,28 @@ class Store:
         return folder
 
     def put(self, file: Path, name: str, timeout_s: float = LONG_S) -> None:
-        """Upload a file. Nothing is listed or read, so the cost doesn't depend on what the storage holds."""
-        self._run("copyto", "--no-check-dest", str(file), f"{self._remote}/{name}", timeout_s=timeout_s)
+        """Upload a file. Nothing is listed or read, so the cost doesn't depend on what the storage holds.
+
+        rclone must not take the ETag for the file's MD5, which it isn't in a bucket that encrypts by KMS. It still
+        sends Content-MD5, with which the server checks the contents before it stores them.
+        """
+        flags = ("--no-check-dest", "--ignore-checksum")
+        self._run("copyto", *flags, str(file), f"{self._remote}/{name}", timeout_s=timeout_s)
+
+    def is_down(self) -> bool:
+        """Whether a bucket's server fails a request that stores nothing. A refusal shows that it works.
+
+        An SFTP server isn't asked, because an upload's own error says if the login has failed.
+        """
+        if self._options.is_sftp:
+            return False
+        try:
+            self._keeps_versions()
+        except StoreFailed as error:
+            return not error.is_answered
+        except OSError:  # rclone can't be started, which the next upload reports
+            return False
+        return False
 
     def versions(self) -> Iterator[Stored]:
         """All files. With S3 that includes every version that was overwritten, or hidden by a delete marker."""
@@ -166,10 +186,12 @@ class Store:
         if self._options.is_sftp:
             return ""
         with suppress(StoreFailed):
-            bucket = f"offsite:{self._options.path.parts[1]}"
-            is_versioned = b"Enabled" in self._run("backend", "versioning", bucket, timeout_s=SHORT_S)
-            return "" if is_versioned else "the bucket keeps no versions, so the account can overwrite files"
+            return "" if self._keeps_versions() else "the bucket keeps no versions, so the account can overwrite files"
         return "the server does not tell the account whether the bucket keeps versions"
+
+    def _keeps_versions(self) -> bool:
+        bucket = f"offsite:{self._options.path.parts[1]}"
+        return b"Enabled" in self._run("backend", "versioning", bucket, timeout_s=SHORT_S)
 
     def _put_note(self, name: str) -> None:
         self.put(Path(self._file(name, b"Watchword has checked its access with this file.\n")), name, SHORT_S)

@@ -3,6 +3,7 @@
 import json
 import re
 import subprocess
+from base64 import b64encode
 from contextlib import contextmanager
 from dataclasses import dataclass
 
@@ -28,12 +29,14 @@ class Minio:
 
 
 @contextmanager
-def minio_server(folder):
+def minio_server(folder, *, encrypts_by_kms=False):
     program("rclone", "rclone")
     server, client = conda_program("minio-server", "2025", "minio"), conda_program("minio-client", "2025", "mc")
     address = f"127.0.0.1:{(port := free_ports())}"
     environment = {"HOME": str(folder), "MINIO_ROOT_USER": "owner", "MINIO_ROOT_PASSWORD": SECRET}
     environment |= {"MINIO_BROWSER": "off", "MINIO_UPDATE": "off", "MC_HOST_it": f"http://owner:{SECRET}@{address}"}
+    if encrypts_by_kms:
+        environment["MINIO_KMS_SECRET_KEY"] = f"copies:{b64encode(bytes(range(32))).decode()}"
 
     def mc(words):
         subprocess.run([client, *words.split()], env=environment, cwd=folder, check=True, timeout=100)
@@ -43,6 +46,8 @@ def minio_server(folder):
         mc("ready it")
         mc(f"mb --with-lock it/{BUCKET}")
         mc(f"retention set --default compliance 30d it/{BUCKET}")
+        if encrypts_by_kms:
+            mc(f"encrypt set sse-kms copies it/{BUCKET}")
         policy = json.loads(re.search(r'(?s)(\{"Version".*?)```', MANUAL)[1])
         for statement in policy["Statement"]:
             name = statement.pop("Principal")["AWS"].rpartition("-")[2]

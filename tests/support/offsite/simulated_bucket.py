@@ -1,8 +1,10 @@
 """An S3 bucket in this process, for what no real server here can show: a month of files, and providers' faults."""
 
 import threading
+from base64 import b64encode
 from bisect import bisect, insort
 from contextlib import contextmanager
+from hashlib import md5
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, urlsplit
 
@@ -20,6 +22,8 @@ class SimulatedBucket(ThreadingHTTPServer):
     breaks_after_bytes = -1
     obeys_ranges = True
     has_generations = False  # Google Cloud Storage has these in place of version IDs
+    encrypts_by_kms = False  # the ETag of an upload then isn't its MD5
+    status_after_storing = 200
     request_queue_size = 64
 
     def __init__(self):
@@ -28,6 +32,10 @@ class SimulatedBucket(ThreadingHTTPServer):
 
     def refusal(self, path):
         """The status and the error code with which a request is refused, if it is."""
+
+    def in_transit(self, contents):
+        """What arrives of an upload."""
+        return contents
 
     def put(self, file, name, _timeout_s=0):
         self.contents[name] = file.read_bytes()
@@ -66,9 +74,18 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_PUT(self):
         name = urlsplit(self.path).path[len("/bucket/") :]
-        self.server.contents[name] = self.rfile.read(int(self.headers["Content-Length"]))
-        insort(self.server.names, name)
-        self.answer(200, b"")
+        bucket = self.server
+        contents = bucket.in_transit(self.rfile.read(int(self.headers["Content-Length"])))
+        digest = md5(contents, usedforsecurity=False).digest()
+        if self.headers["Content-MD5"] not in (None, b64encode(digest).decode()):
+            self.answer(400, b"<Error><Code>BadDigest</Code></Error>")
+            return
+        bucket.contents[name] = contents
+        insort(bucket.names, name)
+        self.send_response(bucket.status_after_storing)
+        self.send_header("ETag", f'"{(digest[::-1] if bucket.encrypts_by_kms else digest).hex()}"')
+        self.send_header("Content-Length", "0")
+        self.end_headers()
 
     def do_GET(self):
         bucket, url = self.server, urlsplit(self.path)
