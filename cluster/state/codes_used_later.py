@@ -1,8 +1,8 @@
 """Collects the codes that were used after the point in time to which a cluster is restored.
 
 A restore to an earlier time drops the later entries, and with them the fact that codes were used. If these entries can
-still be read, `LaterUse` collects the last used position of each token. That includes tokens that were deleted later,
-because the restored state may still have them.
+still be read, `LaterTokenUse` collects the last used position of each token. That includes tokens that were deleted
+later, because the restored state may still have them.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ SKIPPED_CODES_MAX: Final = 200
 
 
 @dataclass(slots=True)
-class LaterUse:
+class LaterTokenUse:
     """The latest known use of each token, by its key. `stamp_ms` is the latest known stamp.
 
     - `highest` is the number of the last incarnation that this accounts for, and `unread` counts those that could not
@@ -45,7 +45,7 @@ class LaterUse:
     tokens: dict[bytes, Token] = field(default_factory=dict)
     highest: int = 0
     unread: int = 0
-    unproven: LaterUse | None = None
+    unproven: LaterTokenUse | None = None
     exposed: set[tuple[str, bytes]] = field(default_factory=set)
 
     def watch(self, state: State) -> None:

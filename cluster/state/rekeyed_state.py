@@ -21,7 +21,7 @@ from cluster.state.break_in.fates import TABLES_BY_FATE, Fate
 from cluster.state.break_in.records import BREAK_IN, EXPOSED_VALUES, RECOVERIES, BreakIn
 from cluster.state.challenges.records import LEASE_OF
 from cluster.state.clients.records import CONNECTORS, ISSUING_KEY, ROLES, IssuingKey
-from cluster.state.codes_used_later import LaterUse
+from cluster.state.codes_used_later import LaterTokenUse
 from cluster.state.core.records import RequestKey
 from cluster.state.core.requests import CLIENTS, REQUESTS
 from cluster.state.core.store import REQUEST_KEY, SINGLE, TABLES, Table, Transaction
@@ -63,7 +63,7 @@ def signing_keys(state: State) -> list[str]:
     return sorted(name for name in used if name in SIGNING_KEYS.values() or name.startswith(SAML_KEY))
 
 
-def rekey(state: State, new: NewKeys, later: LaterUse | None = None) -> State:
+def rekey(state: State, new: NewKeys, later: LaterTokenUse | None = None) -> State:
     """Return the state with new keys. `state` comes from `reincarnate`, and is unchanged."""
     draft, now_ms = state.draft(), state.position.stamp_ms
     (member_id,) = state.keys(MEMBERS)
@@ -116,7 +116,7 @@ def mark_secrets(later: State) -> set[tuple[str, bytes]]:
     return {*draft.writes, *((table.name, key) for table in digests for key in later.keys(table))}
 
 
-def _note_later_secrets(later: LaterUse, draft: Transaction) -> None:
+def _note_later_secrets(later: LaterTokenUse, draft: Transaction) -> None:
     """Mark the secrets from after the recovery point as exposed, in case the operator stores them again."""
     for table, key in sorted(later.exposed):
         draft.write(TABLES[table], key, True)

@@ -2,7 +2,7 @@
 
 The source is an earlier state. It does not know which codes were used between then and the loss of the cluster. So
 every code that may have been used in between is *closed*, which means revoked or skipped: see `Options` and `Closed`.
-Later entries that can still be read are also taken into account (`LaterUse`).
+Later entries that can still be read are also taken into account (`LaterTokenUse`).
 """
 
 from collections import Counter, defaultdict
@@ -19,7 +19,7 @@ from cluster.state.break_in.cleaning import LINKS_AND_SESSIONS
 from cluster.state.challenges.records import CHALLENGES, REACHED, USER_CHALLENGES
 from cluster.state.clients.leases import epoch_floor
 from cluster.state.clients.records import CERTIFICATES_KEPT, LEASES, REPLACEMENT, ROLES, IssuedCertificate, Step
-from cluster.state.codes_used_later import LaterUse, advancing
+from cluster.state.codes_used_later import LaterTokenUse, advancing
 from cluster.state.core import digest, features
 from cluster.state.core.commands import VERSION
 from cluster.state.core.requests import CLIENTS, GENERATION_MS, REQUESTS
@@ -147,7 +147,7 @@ class Closed:
 
 
 def reincarnate(
-    state: State, successor: Successor, options: Options, later: LaterUse | None = None
+    state: State, successor: Successor, options: Options, later: LaterTokenUse | None = None
 ) -> tuple[State, Closed]:
     """Return the restored state, at the index of `state`, and a report of what was closed. `state` is unchanged.
 
@@ -155,7 +155,7 @@ def reincarnate(
     """
     assert successor.incarnation_counter > state.identity.incarnation_counter, "a restore begins a new incarnation"
     assert 0 <= options.counter_jump <= COUNTER_JUMP_MAX, "the jump is within its bounds"
-    work = _Work(state, successor, options, later or LaterUse())
+    work = _Work(state, successor, options, later or LaterTokenUse())
     tables: dict[str, list[Record]] = {name: [] for name in work.tables}
     for record in work.records():
         tables[record[0]].append(record)
@@ -174,7 +174,7 @@ def _differs(state: State, name: str, records: list[Record]) -> bool:
 class _Work:
     """Converts the records one by one. A table without a method here stays as it is."""
 
-    def __init__(self, state: State, successor: Successor, options: Options, later: LaterUse) -> None:
+    def __init__(self, state: State, successor: Successor, options: Options, later: LaterTokenUse) -> None:
         behind_ms = max(state.position.stamp_ms, later.stamp_ms) - successor.now_ms
         if behind_ms > CLOCK_BEHIND_MAX_MS and not options.accept_earlier_clock:
             raise ClockIsEarlier(behind_ms)

@@ -13,7 +13,7 @@ from cluster.node.storage.replay import Until
 from cluster.node.storage.state_file import write_snapshot
 from cluster.state.break_in import site_secrets
 from cluster.state.break_in.records import EXPOSED_VALUES
-from cluster.state.codes_used_later import LaterUse
+from cluster.state.codes_used_later import LaterTokenUse
 from cluster.state.core import features
 from cluster.state.restored_state import UNPROVEN_CODES_MAX
 from cluster.state.sign_in.commands import Verify
@@ -29,7 +29,7 @@ from tests.recovery.restored_site import JUMP, RestoredSite
 from tools.output import Output
 from tools.restore import memory, timed_files
 from tools.restore.fetching import Wanted
-from tools.restore.later import UNREAD_JUMPS_MAX
+from tools.restore.later_histories import UNREAD_JUMPS_MAX
 from tools.restore.preparation import Purpose, prepare
 from tools.restore.request import Request
 from tools.times import moment
@@ -126,12 +126,12 @@ def test_an_old_file_needs_no_replay_of_the_archive_and_a_deleted_token_keeps_it
     site.work()
     site.sign_in("ben", 25)
     site.work()
-    replayed, watched = [], LaterUse._watched
+    replayed, watched = [], LaterTokenUse._watched
 
     def watching(use, handler):
         return watched(use, lambda *words: replayed.append(words[1]) or handler(*words))
 
-    monkeypatch.setattr(LaterUse, "_watched", watching)
+    monkeypatch.setattr(LaterTokenUse, "_watched", watching)
     restore(site, site.copies[1])
     assert [site.token(each).counter for each in ("anna", "ben")] == [30 + JUMP, 25 + JUMP]
     assert {each.user_id for each in replayed if isinstance(each, Verify)} == {"ben"}

@@ -8,7 +8,7 @@ from msgspec.msgpack import encode
 from cluster.state.browsers.commands import RecheckSignIn
 from cluster.state.clients.commands import PutConnector
 from cluster.state.clients.records import CONNECTORS
-from cluster.state.codes_used_later import LaterUse
+from cluster.state.codes_used_later import LaterTokenUse
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Reason
 from cluster.state.core.store import DISCARDED, OF_A_USER, TABLES
@@ -248,7 +248,7 @@ def test_a_cluster_restore_closes_the_codes_of_deleted_users(site):
     assert made.driver.verify("anna", hotp(20)).reason is Reason.ACCEPTED
     assert (made.driver.state.count(RECOVERY_CODES), made.closed.jumped) == (0, [])
     site.ok(DeleteUser("anna"))
-    (later := LaterUse()).take(site.state)
+    (later := LaterTokenUse()).take(site.state)
     assert later.tokens[token_id.encode()].counter == 1
 
 

@@ -11,7 +11,7 @@ from cluster.node.errors import DirectoryError
 from cluster.node.restore.histories import Choice
 from cluster.node.restore.source import recover_source
 from cluster.node.restore.state_copy import Recovered
-from cluster.state.codes_used_later import LaterUse
+from cluster.state.codes_used_later import LaterTokenUse
 from cluster.state.members.foreign_entries import ForeignEntry
 from datastore.backups.files import BackupFiles
 from datastore.recipients import OpeningKeys
@@ -19,7 +19,7 @@ from tools.failover.place import Place
 from tools.output import Output
 from tools.progress import Progress
 from tools.restore.keys import Keys
-from tools.restore.later import End, gather
+from tools.restore.later_histories import HistoryEnd, gather
 from tools.restore.request import Request, Source
 from tools.times import moment
 from watchword.errors import one_line
@@ -36,7 +36,7 @@ def folder_side(place: Place, own: Recovered, foreign: ForeignEntry) -> Recovere
         return recover_source(BackupFiles(), place.node.backups, keys, on_progress=progress.part, choice=choice)
 
 
-def with_later_entries(place: Place, own: Recovered, output: Output) -> tuple[Recovered, list[End]]:
+def with_later_entries(place: Place, own: Recovered, output: Output) -> tuple[Recovered, list[HistoryEnd]]:
     """Take the used codes from the entries that the node has missed, and show their other changes."""
     keys, directory = OpeningKeys(tuple(place.keks())), place.node.directory
     source = Source(directory, keys, Choice(now_ms=system_wall_ms()), BackupFiles())
@@ -50,12 +50,12 @@ def with_later_entries(place: Place, own: Recovered, output: Output) -> tuple[Re
             output.note(f"  {one_line(each.text)}")
     if later.warnings and not later.ends:
         output.note("warning: the backup folder can't be read, so it is not known whether it has later changes.")
-    return replace(own, later=gathered.later and LaterUse(tokens=gathered.later.tokens)), later.ends
+    return replace(own, later=gathered.later and LaterTokenUse(tokens=gathered.later.tokens)), later.ends
 
 
 def with_used_codes(own: Recovered, folder: Recovered) -> Recovered:
     """The node's state, with what a new incarnation must know about the folder's history."""
-    later = LaterUse(folder.state.position.stamp_ms)
+    later = LaterTokenUse(folder.state.position.stamp_ms)
     later.take(folder.state, own.state)
     highest = max(own.highest_incarnation, folder.highest_incarnation)
     return replace(own, later=later, highest_incarnation=highest)

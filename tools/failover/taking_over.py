@@ -28,7 +28,7 @@ from tools.failover.folder_side import folder_side, with_later_entries, with_use
 from tools.failover.place import Place
 from tools.output import ExitCode, Output, command_line
 from tools.prompt import confirmed, is_interactive
-from tools.restore.later import End
+from tools.restore.later_histories import HistoryEnd
 from tools.restore.report import closed_lines, document_of
 from tools.session import Session
 from tools.times import duration, moment
@@ -75,7 +75,7 @@ async def fail_over(place: Place, session: Session, *, counter_jump: int, yes: b
     return ExitCode.OK
 
 
-def _with_folder(place: Place, own: Recovered, output: Output) -> tuple[Recovered, list[End]]:
+def _with_folder(place: Place, own: Recovered, output: Output) -> tuple[Recovered, list[HistoryEnd]]:
     """If the backup folder has later entries or another history, the codes that were used there are closed too."""
     if (foreign := foreign_entry(own.state)) is None:
         return with_later_entries(place, own, output)
@@ -164,7 +164,7 @@ def _consequences(place: Place, recovered: Recovered, others: list[GetStatusResp
 
 
 def _write_new_files(
-    place: Place, recovered: Recovered, others: list[GetStatusResponse], ends: list[End], counter_jump: int
+    place: Place, recovered: Recovered, others: list[GetStatusResponse], ends: list[HistoryEnd], counter_jump: int
 ) -> dict[str, Any]:
     fence, now_ms = fence_files.read_fence(place.node.directory), system_wall_ms()
     planned = takeover(

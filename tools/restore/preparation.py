@@ -34,7 +34,7 @@ from tools.restore import from_offsite, memory, recovery_key_files, site_folder
 from tools.restore.addresses import site_file_of
 from tools.restore.fetching import Fetched, Wanted, trusted_keys
 from tools.restore.keys import Keys
-from tools.restore.later import Later, gather
+from tools.restore.later_histories import LaterFindings, gather
 from tools.restore.report import LISTED_MAX
 from tools.restore.request import Request, Source
 from tools.times import duration
@@ -56,7 +56,7 @@ class Prepared:
     recovered: Recovered
     warnings: tuple[str, ...]
     failures: tuple[str, ...] = ()
-    later: Later = field(default_factory=Later)
+    later: LaterFindings = field(default_factory=LaterFindings)
 
 
 def prepare(request: Request, purpose: Purpose, output: Output, now_ms: int) -> Prepared:
@@ -69,7 +69,7 @@ def prepare(request: Request, purpose: Purpose, output: Output, now_ms: int) -> 
             size = memory.backup_bytes(source.path, source.choice, until) * (2 if has_later_state else 1)
             memory.check(size, output, writes_node=purpose is Purpose.DRILL)
         output.note(f"Reading and verifying {request.source or 'the copies'}.")
-        recovered, later = read(source, request), Later()
+        recovered, later = read(source, request), LaterFindings()
         if purpose is not Purpose.DRILL:
             recovered, later = gather(request, source, recovered, output)
     used = str(source.path / recovered.file) if source.fetched else recovered.file, *recovered.archives
@@ -207,7 +207,7 @@ def _check_age(recovered: Recovered, wanted: Wanted, now_ms: int, *, was_off: bo
         )
 
 
-def _revived_kits(recovered: Recovered, later: Later, keys: Keys) -> Iterator[str]:
+def _revived_kits(recovered: Recovered, later: LaterFindings, keys: Keys) -> Iterator[str]:
     """A warning if kits work again that the later data has retired, or that the request's kit has succeeded."""
     then = _kits(recovered.state)
     retired = {each.subject for end in later.ends for each in end.undone if each.kind == "client_revoked"}

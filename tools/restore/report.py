@@ -25,7 +25,7 @@ from frontends.site import reading
 from tools.output import Output, command_line, program
 from tools.restore.addresses import site_file_of
 from tools.restore.differences import Change
-from tools.restore.later import End
+from tools.restore.later_histories import HistoryEnd
 from tools.restore.site_folder import folder_of
 from tools.times import duration, moment
 from watchword.errors import one_line
@@ -35,7 +35,7 @@ NOT_FENCED = "A restore does not stop former nodes that still run: stop them, or
 
 
 def document_of(
-    recovered: Recovered, plan: Plan, made: Restoration, now_ms: int, ends: Sequence[End] = ()
+    recovered: Recovered, plan: Plan, made: Restoration, now_ms: int, ends: Sequence[HistoryEnd] = ()
 ) -> dict[str, Any]:
     """The report for --json, which docs/backup-reference.md describes."""
     closed, at = made.closed, recovered.state.position
@@ -91,7 +91,7 @@ def counted(counts: dict[str, int]) -> str:
     return ", ".join(f"{count:,} {what.removesuffix('s') if count == 1 else what}" for what, count in counts.items())
 
 
-def _undone(ends: Sequence[End]) -> dict[str, Any]:
+def _undone(ends: Sequence[HistoryEnd]) -> dict[str, Any]:
     """Each change of the later histories once, and as proven if any proves it. Both values are None without any."""
     if not ends:
         return {"undone": None, "compared_until": None}

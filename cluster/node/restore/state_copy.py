@@ -11,7 +11,7 @@ from cluster.node.progress import OnProgress, no_progress
 from cluster.node.restore.histories import History
 from cluster.node.storage.replay import Until
 from cluster.state.apply import State
-from cluster.state.codes_used_later import LaterUse
+from cluster.state.codes_used_later import LaterTokenUse
 from datastore.backups.listing import IncarnationFiles
 from datastore.datafile import DataFileSummary, Identity, read_data_file
 from datastore.errors import Damaged, StorageFailed, WrongKey
@@ -47,7 +47,7 @@ class Recovered:
     newest_index: int | None = None
     newest_stamp_ms: int | None = None
     passed_over: tuple[str, ...] = ()
-    later: LaterUse = field(default_factory=LaterUse)
+    later: LaterTokenUse = field(default_factory=LaterTokenUse)
     unrecognized: tuple[str, ...] = ()
     hiding: tuple[str, ...] = ()
     summary: DataFileSummary | None = None

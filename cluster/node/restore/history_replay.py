@@ -1,0 +1,314 @@
+"""Lists what folders and stopped nodes hold of a cluster's histories, and replays one history across these places.
+
+Unlike the reading of a source, a replay never refuses. It gets as far as it can, and notes what it had to leave out.
+
+For example, the backup folder has a backup at entry 100 and the archive up to entry 180, and a stopped node's journal
+has the entries 150 to 200. The replay loads the backup, applies the archive, and takes the last 20 entries from the
+journal. If the archive ended at entry 140, the replay would stop there, and go on with the next backup or data file.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+from cluster.node.backup.log_positions import ENTRIES_AT_EACH_END, Piece, points_of
+from cluster.node.directory import journal_directory
+from cluster.node.errors import NodeError
+from cluster.node.progress import OnProgress, no_progress
+from cluster.node.restore.archive_source import apply_archives, count_entries
+from cluster.node.restore.histories import Choice, History, histories_of
+from cluster.node.restore.source import data_files_of
+from cluster.node.restore.state_copy import StateCopy, read_copy
+from cluster.node.restore.survey import survey
+from cluster.node.storage.replay import EVERYTHING, Until, replay
+from cluster.state.apply import State
+from cluster.state.codes_used_later import shows_all_use
+from cluster.state.tokens.records import TOKENS
+from datastore.backups.files import retry_if_removed
+from datastore.backups.listing import BackupFile, IncarnationFiles, list_archives, list_directory
+from datastore.backups.names import backup_name_within, parse_backup_name
+from datastore.errors import DatastoreError, WrongKey
+from datastore.files import Files
+from datastore.generations import place_in
+from datastore.header import Identity, header_of
+from datastore.journal_recovery import read_log
+from datastore.wrapping import Opens
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class HistoryFiles:
+    """The files that one place has of one history. `last_index` may rest on names alone.
+
+    A node's data files stand in `holding` as its backups, and its journal takes the place of the archive.
+    """
+
+    files: Files
+    place: Path
+    history: History
+    holding: IncarnationFiles
+    last_index: int
+    is_node: bool = False
+
+    @classmethod
+    def from_name(cls, files: Files, place: Path, history: History) -> HistoryFiles:
+        """A history of which the place has nothing that can be read."""
+        return cls(files, place, history, IncarnationFiles(history.counter, history.prefix), 0)
+
+    def agrees_with(self, other: HistoryFiles) -> bool:
+        """Whether both can belong to one history."""
+        if self.history.incarnation != other.history.incarnation:
+            return False
+        return all(self.history.line.admits(point) for piece in other.history.pieces for point in piece.points)
+
+    def list_key_ids(self) -> Iterator[tuple[int, tuple[str, ...]]]:
+        """The keys in the headers, by log index.
+
+        Older archive and data files may have been sealed again with newer keys. So a node counts only with its newest
+        data file, and the keys of all archive files count as if they had been used just before the last entry.
+        """
+        if self.is_node:
+            for newest in self.holding.backups[-1:]:
+                yield self.last_index, newest.key_ids
+            return
+        for backup in self.holding.backups:
+            yield backup.index, backup.key_ids
+        all_key_ids: set[str] = set()
+        for archive in self.holding.archives:
+            try:
+                key_ids = header_of(self.files, archive.path).kek_ids
+            except DatastoreError:
+                continue
+            all_key_ids.update(key_ids)
+            if archive is self.holding.archives[-1]:
+                yield archive.last_index - 1, tuple(all_key_ids)
+                yield archive.last_index, key_ids
+
+
+class ReadProblem(NamedTuple):
+    """Why some files of a place were left out."""
+
+    place: Path
+    reason: str
+
+
+# Listing
+
+
+def list_folder_histories(
+    files: Files, folder: Path, keys: Opens, choice: Choice, surveyed: Mapping[History, IncarnationFiles] | None = None
+) -> list[HistoryFiles]:
+    """The histories of the choice's cluster, including those of damaged and renamed backups. Raises DatastoreError."""
+    listing = list_directory(files, str(folder), choice.cluster_id)
+    holdings = surveyed or survey(files, listing.holdings, keys, choice)
+    found = []
+    for history, holding in holdings.items():
+        if history.cluster_id in {"", choice.cluster_id}:
+            ends = [backup.index for backup in holding.backups]
+            ends += [archive.last_index for archive in holding.archives]
+            found.append(HistoryFiles(files, folder, history, holding, max(ends)))
+
+    # A backup that can't be read, or that was renamed, still shows by its name that an incarnation has existed.
+    unreadable_names = [os.path.basename(path) for path, _ in listing.unreadable]
+    for file_name in (*listing.others, *unreadable_names):
+        name = parse_backup_name(backup_name_within(file_name) or "")
+        if name is None or not choice.cluster_id.startswith(name.cluster_prefix):
+            continue
+        if all(known.history.counter != name.incarnation_counter for known in found):
+            found.append(HistoryFiles.from_name(files, folder, History("", name.incarnation_counter, "")))
+    return found
+
+
+def list_node_history(files: Files, directory: Path, keys: Opens, choice: Choice) -> Iterator[HistoryFiles]:
+    """The history of a stopped node of the choice's cluster. Raises DatastoreError after yielding what can be read."""
+    data_files = []
+    identity = None
+    header_error = None
+    for path in data_files_of(files, directory):
+        try:
+            header = header_of(files, path)
+            identity, index = place_in(header, path)
+        except DatastoreError as error:
+            header_error = error
+        else:
+            data_files.append(BackupFile(index, path, header.kek_ids))
+    if identity is not None and identity.cluster_id == choice.cluster_id:
+        yield from _list_with_journal(files, directory, keys, identity, sorted(data_files))
+    elif header_error is not None:
+        raise header_error
+
+
+def _list_with_journal(
+    files: Files, directory: Path, keys: Opens, identity: Identity, data_files: Sequence[BackupFile]
+) -> Iterator[HistoryFiles]:
+    holding = IncarnationFiles(identity.incarnation_counter, identity.incarnation_id[:8], (), tuple(data_files))
+    history = next(iter(survey(files, [holding], keys)))
+    journal = journal_directory(directory)
+    journal_error = None
+    try:
+        last_entries = read_log(files, journal, identity, keys).entries[-ENTRIES_AT_EACH_END:]
+        if last_entries:
+            journal_end = Piece(journal, tuple(points_of(last_entries)), False)
+            history = histories_of(history, [*history.pieces, journal_end])[0]
+    except DatastoreError as error:
+        journal_error = error
+    last_index = max(history.last_index, data_files[-1].index)
+    yield HistoryFiles(files, directory, history, holding, last_index, is_node=True)
+    if journal_error is not None and not history.needs_key:  # the replay reports a missing key, if it needs this node
+        raise journal_error
+
+
+def group_by_history(found: Iterable[HistoryFiles]) -> list[list[HistoryFiles]]:
+    """Group the files of all places, oldest incarnation first. Those from before a fork belong to both histories."""
+    groups: list[list[HistoryFiles]] = []
+    for part in sorted(found, key=lambda part: (part.history.counter, -(part.history.written_ms or 0))):
+        fitting = [group for group in groups if all(member.agrees_with(part) for member in group)]
+        for group in fitting:
+            group.append(part)
+        if not fitting:
+            groups.append([part])
+    return groups
+
+
+# Replaying
+
+
+@dataclass(slots=True)
+class HistoryReplay:
+    """Replays one history from its `parts`, which are the files that each place has of it.
+
+    - `check_room` is called before a backup is loaded, and may raise NodeError.
+    - `may_skip_to` says whether the newest backup of a place may stand for all entries before it.
+
+    Afterward, `problems` has all that was left out, `lacks_key` says whether another key could have read more, and
+    `has_advanced` whether any backup or entry was read.
+    """
+
+    parts: Sequence[HistoryFiles]
+    keys: Opens
+    check_room: Callable[[HistoryFiles, str], None]
+    on_progress: OnProgress = no_progress
+    may_skip_to: Callable[[Path], bool] = lambda _place: False
+    problems: list[ReadProblem] = field(default_factory=list)
+    lacks_key: bool = False
+    has_advanced: bool = False
+
+    def replay_to_end(self, start: StateCopy | None, on_load: Callable[[State], None]) -> StateCopy | None:
+        """Continue `start`, which changes, or else the first backup. After a gap, go on with the next backup.
+
+        `on_load` gets each state that is loaded, before any entry is applied to it. Returns None if there is no state.
+        """
+        copy = start
+        obstacles = []
+        if copy is not None:
+            copy = self._skip_to_newest_backup(copy, on_load)
+            obstacles = self._apply_entries(copy, EVERYTHING)
+        for backup, part in self._list_backups():
+            if copy is not None and backup.index <= copy.state.position.index:
+                continue
+            loaded = self._load_or_note_problem(part, backup)
+            if loaded is None:
+                continue
+            self.has_advanced = True
+            on_load(loaded.state)
+            copy = self._skip_to_newest_backup(loaded, on_load)
+            obstacles = self._apply_entries(copy, EVERYTHING)
+        self.problems += obstacles  # only the last ones, since a backup has bridged the others
+        return copy
+
+    def replay_to_index(self, index: int, known: StateCopy | None = None) -> StateCopy | None:
+        """The state at exactly this entry, or None. `known` is a state of this history, which is not changed."""
+        copy = self._load_nearest_before(index, known)
+        if copy is None:
+            return None
+        self._apply_entries(copy, Until(index))
+        return copy if copy.state.position.index == index else None
+
+    def _load_nearest_before(self, index: int, known: StateCopy | None) -> StateCopy | None:
+        if known is not None and known.state.position.index > index:
+            known = None
+        known_index = -1 if known is None else known.state.position.index
+        for backup, part in reversed(self._list_backups()):
+            if known_index < backup.index <= index:
+                loaded = self._load_or_note_problem(part, backup)
+                if loaded is not None:
+                    return loaded
+        return None if known is None else replace(known, state=known.state.copy())
+
+    def _skip_to_newest_backup(self, copy: StateCopy, on_load: Callable[[State], None]) -> StateCopy:
+        """Return the newest backup if it shows the same as the entries before it, and is quicker. Otherwise `copy`."""
+        # Loading a token takes less time than applying an entry.
+        quicker_after = copy.state.position.index + copy.state.count(TOKENS)
+        for backup, part in reversed(self._list_backups()):
+            if backup.index <= quicker_after or not self.may_skip_to(part.place):
+                continue
+            try:
+                loaded = self._load(part, backup)
+            except (DatastoreError, NodeError):
+                continue  # the replay reports what it needs and can't read
+            if not shows_all_use(copy.state, loaded.state):
+                return copy
+            self.has_advanced = True
+            on_load(loaded.state)
+            return loaded
+        return copy
+
+    def _list_backups(self) -> list[tuple[BackupFile, HistoryFiles]]:
+        """The backups of all places, oldest first."""
+        backups = [(backup, part) for part in self.parts for backup in part.holding.backups]
+        return sorted(backups, key=lambda pair: pair[0])
+
+    def _load(self, part: HistoryFiles, backup: BackupFile) -> StateCopy:
+        self.check_room(part, backup.path)
+        return read_copy(part.files, backup.path, self.keys, EVERYTHING, self.on_progress)
+
+    def _load_or_note_problem(self, part: HistoryFiles, backup: BackupFile) -> StateCopy | None:
+        try:
+            return self._load(part, backup)
+        except (DatastoreError, NodeError) as error:
+            self.lacks_key |= isinstance(error, WrongKey)
+            self.problems.append(ReadProblem(part.place, error.problem))
+            return None
+
+    def _apply_entries(self, copy: StateCopy, until: Until) -> list[ReadProblem]:
+        """Apply the entries of all places until none has the next one. Returns why the rest can't be applied."""
+        while True:
+            reached = copy.state.position.index
+            obstacles = self._apply_from_next_place(copy, until)
+            if copy.state.position.index == reached:
+                return obstacles
+            self.has_advanced = True
+
+    def _apply_from_next_place(self, copy: StateCopy, until: Until) -> list[ReadProblem]:
+        """Apply the entries of the first place that continues `copy`. Returns the errors on the way."""
+        reached = copy.state.position.index
+        obstacles = []
+        for part in self.parts:
+            if part.last_index <= reached:
+                continue
+            try:
+                retry_if_removed(partial(self._apply_from, part, copy, until))
+            except (DatastoreError, NodeError) as error:
+                self.lacks_key |= isinstance(error, WrongKey)
+                reason = f"{error.problem}, so it is not known which codes were used after entry {reached}"
+                obstacles.append(ReadProblem(part.place, reason))
+            if copy.state.position.index > reached:
+                break
+        return obstacles
+
+    def _apply_from(self, part: HistoryFiles, copy: StateCopy, until: Until) -> None:
+        if part.is_node:
+            journal = journal_directory(part.place)
+            log = read_log(part.files, journal, copy.identity, self.keys)
+            replay(copy.state, log.entries, journal, until)
+            return
+        folder = str(part.place)
+        holding = part.holding
+        if not part.history.branch:  # a running site keeps merging its archive files
+            holding = replace(holding, archives=list_archives(part.files, folder, copy.identity))
+        on_entry = count_entries(holding, copy, self.on_progress)
+        apply_archives(part.files, holding, copy, self.keys, folder, until, on_entry)

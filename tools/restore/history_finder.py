@@ -1,0 +1,146 @@
+"""Finds a cluster's histories in the source, in the site's backup folders, and in renamed node directories.
+
+No place can stop a restore. One that is unreadable or doesn't answer becomes a warning, and what it has shown until
+then still counts.
+"""
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from cluster.node.errors import DataRefusedError
+from cluster.node.events.earlier import KEPT_PREFIX
+from cluster.node.restore.archive_source import ARCHIVE, UNREAD_INCARNATIONS_MAX
+from cluster.node.restore.history_replay import HistoryFiles, list_folder_histories, list_node_history
+from cluster.node.restore.source import NODE
+from cluster.node.restore.state_copy import Recovered
+from datastore.backups.files import retry_if_removed
+from datastore.errors import DatastoreError
+from datastore.files import Stamp
+from tools.output import Output
+from tools.restore import memory, timed_files
+from tools.restore.recovery_key_files import SkippingFiles
+from tools.restore.request import Request, Source
+from tools.restore.site_folder import folder_of, former_folders
+from tools.restore.timed_files import TimedFiles
+from tools.restore.trails import renamed_directories
+
+FOLDERS_MAX: Final = 8  # later data may name any number of them, and each may stall
+
+
+class HistoryFinder:
+    """Collects in `found` what each place has of each history. `keys` are those that may open these files."""
+
+    def __init__(self, request: Request, source: Source, recovered: Recovered, output: Output) -> None:
+        self.keys = source.keys if request.wanted.recovery_key_files else request.keys.opening
+        self.found: list[HistoryFiles] = []
+        self._request = request
+        self._source = source
+        self._recovered = recovered
+        self._output = output
+        self._choice = replace(source.choice, cluster_id=recovered.identity.cluster_id)
+        self._problems: dict[Path, str] = {}
+        self._timed_files: dict[Path, TimedFiles] = {}
+        self._searched_folders: set[Path] = set()
+
+    def search_known_places(self) -> None:
+        """Search every place that is known before any later data is read."""
+        self._search_source()
+        if self._request.node_directory is not None:
+            for directory in renamed_directories(self._request.node_directory):
+                self._search(directory, partial(self._list_node, directory))
+        site_folder = folder_of(self._recovered.state)
+        if site_folder is not None:
+            self.search_folders([site_folder], must_exist=True)
+        self.search_folders(former_folders(self._recovered.state))
+
+    def search_folders(self, folders: Iterable[Path], *, must_exist: bool = False) -> bool:
+        """Search the backup folders that are new. Returns whether any of them has files of the cluster."""
+        count_before = len(self.found)
+        for folder in folders:
+            if folder not in self._searched_folders and len(self._searched_folders) < FOLDERS_MAX:
+                self._searched_folders.add(folder)
+                self._search(folder, partial(self._list_folder, folder, must_exist=must_exist))
+        return len(self.found) > count_before
+
+    def check_room(self, part: HistoryFiles, backup_path: str) -> None:
+        """Raises DataRefusedError if a backup outside the source doesn't fit into the memory."""
+        stamp = part.files.stamp(backup_path)
+        available_bytes = memory.available_bytes()
+        if part.place == self._source.path or stamp is None or available_bytes is None:
+            return
+        needed_bytes = memory.needed_bytes(stamp.size_bytes, has_files_in_memory=False)
+        try:
+            memory.check_fits(needed_bytes, available_bytes)
+        except memory.TooLittleMemory as error:
+            raise DataRefusedError(error.message) from error
+
+    def note_problem(self, place: Path, reason: str) -> None:
+        """Note that a place could not be read completely. Its first reason is kept."""
+        self._problems.setdefault(place, reason)
+
+    def list_warnings(self) -> list[str]:
+        reasons = dict(self._problems)
+        for place, files in self._timed_files.items():
+            if files.has_stalled:
+                reasons[place] = f"it has not answered for {timed_files.ANSWER_S:.0f} seconds"
+        return [
+            f"later data in {place} can't be read ({reason}), so used codes and undone changes may be overlooked; make"
+            " it readable if you can, and if only that place shows an earlier restore, use --incarnation"
+            for place, reason in reasons.items()
+        ]
+
+    def _search_source(self) -> None:
+        """A single backup has nothing after its own state."""
+        files = self._source.files
+        path = self._source.path
+        if self._recovered.kind == NODE:
+            self._search(path, partial(list_node_history, files, path, self.keys, self._choice))
+        elif self._recovered.kind == ARCHIVE:
+            surveyed = self._recovered.histories
+            self._search(path, partial(list_folder_histories, files, path, self.keys, self._choice, surveyed))
+            if isinstance(files, SkippingFiles):  # the names and headers of the skipped files still count
+                self._search(path, partial(list_folder_histories, TimedFiles(), path, self.keys, self._choice))
+        if self._source.fetched is not None:  # the off-site storage may have histories that were not fetched
+            stored = [HistoryFiles.from_name(files, path, history) for history in self._source.fetched.histories]
+            self._search(path, lambda: stored)
+
+    def _search(self, place: Path, list_histories: Callable[[], Iterable[HistoryFiles]]) -> None:
+        # A file's name may be forged, and must not use up the numbers.
+        highest_believed = self._recovered.identity.incarnation_counter + UNREAD_INCARNATIONS_MAX
+        try:
+            for part in retry_if_removed(list_histories):
+                if part.history.counter <= highest_believed:
+                    self.found.append(part)
+        except DatastoreError as error:
+            self.note_problem(place, error.problem)
+
+    def _list_node(self, directory: Path) -> Iterator[HistoryFiles]:
+        """A failover keeps the files of the incarnation before it in a subfolder."""
+        files = self._timed_files.setdefault(directory, TimedFiles())
+        if not files.timed(str(directory), directory.is_dir):
+            return
+        subfolders = [directory / name for name in files.list(str(directory)) if name.startswith(KEPT_PREFIX)]
+        for node_directory in (directory, *subfolders):
+            yield from list_node_history(files, node_directory, self.keys, self._choice)
+
+    def _list_folder(self, folder: Path, *, must_exist: bool) -> list[HistoryFiles]:
+        files = self._timed_files.setdefault(folder, TimedFiles(folder))
+        histories = []
+        stamp = files.stamp(str(folder))
+        if stamp is not None:
+            if self._is_source(stamp):
+                return []
+            self._output.note(f"Looking for later data in {folder}.")
+            histories = list_folder_histories(files, folder, self.keys, self._choice)
+        if must_exist and not histories:
+            self.note_problem(folder, "the site's backup folder is not mounted, or has no backups")
+        return histories
+
+    def _is_source(self, folder_stamp: Stamp) -> bool:
+        try:
+            return folder_stamp.is_same_file(self._source.files.stamp(str(self._source.path)))
+        except DatastoreError:
+            return False

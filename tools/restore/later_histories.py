@@ -1,0 +1,415 @@
+"""Gathers what happened after the recovery point, in every history of the cluster that this machine can reach.
+
+The invariant: a history that goes on after the recovery point is either *read* or *counted*. If it is read, the new
+incarnation refuses its used codes, and the report lists its changes. If it can't be read, counter-based tokens jump
+once more for it. In both cases, the new incarnation gets a higher number, and nothing that is found here stops the
+restore, except a date in the source that is ahead of this machine's clock.
+
+For example, a user is disabled on Wednesday. On Friday the site is restored to Monday, runs for an hour, and is then
+restored to Tuesday:
+
+    incarnation 1    Monday ---- Tuesday (recovery point) ---- Wednesday ---- Friday
+    incarnation 2       `---- an hour on Friday
+
+Incarnation 1 is replayed from the recovery point, and shows the disabled user. Incarnation 2 is replayed from its
+*fork* on Monday, and shows the codes of that hour. It also lacks Tuesday's new users, but it has lacked them since the
+fork, so they are not listed as deleted. The new incarnation gets the number 3.
+
+Data is *proven* if a key-encryption key opens it and there was no break-in. Each history is first replayed with those
+keys alone, so that a forged file can't hide anything.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from cluster.node.backup.folder import CLOCK_DIFFERENCE_MS_MAX
+from cluster.node.backup.log_positions import Point
+from cluster.node.progress import OnProgress
+from cluster.node.restore.archive_source import ARCHIVE
+from cluster.node.restore.history_replay import HistoryFiles, HistoryReplay, ReadProblem, group_by_history
+from cluster.node.restore.retired_keys import SiteKeys
+from cluster.node.restore.state_copy import Recovered, StateCopy
+from cluster.node.storage.replay import EVERYTHING
+from cluster.state.apply import State
+from cluster.state.break_in.exposure import open_break_in
+from cluster.state.codes_used_later import LaterTokenUse
+from cluster.state.members import reads as member_reads
+from cluster.state.members.origins import origins_of
+from cluster.state.members.records import Member, Origin
+from cluster.state.rekeyed_state import mark_secrets
+from cluster.state.restored_state import Options, Successor, reincarnate
+from datastore.header import header_of, incarnation_name
+from datastore.recipients import OpeningKeys
+from tools.output import Output
+from tools.progress import Progress
+from tools.restore.differences import Change, list_undone
+from tools.restore.history_finder import HistoryFinder
+from tools.restore.request import Request, Source
+from tools.restore.site_folder import folder_of, former_folders
+from tools.times import moment
+
+UNREAD_JUMPS_MAX: Final = 4  # so that the skipped codes are still recognized, and lock nobody out
+
+HistoryParts = Sequence[HistoryFiles]  # the files of one history, in all places
+
+
+@dataclass(frozen=True, slots=True)
+class HistoryEnd:
+    """The last state of a later history, with the changes that the restore undoes, and where its site ran.
+
+    `is_rekeyed`: it is another incarnation, whose restore has replaced the keys after a break-in.
+    """
+
+    incarnation: int
+    stamp_ms: int
+    is_proven: bool
+    undone: list[Change]
+    folder: Path | None
+    addresses: list[str]
+    is_rekeyed: bool
+
+
+@dataclass(slots=True)
+class LaterFindings:
+    """The findings, apart from those that shape the new state. These are in `Recovered.later`."""
+
+    ends: list[HistoryEnd] = field(default_factory=list)
+    keys: SiteKeys = field(default_factory=SiteKeys)
+    warnings: list[str] = field(default_factory=list)
+
+
+class _OtherIncarnation(NamedTuple):
+    """A later history of another incarnation than the restored one. It has no ends if it could not be read."""
+
+    number: int
+    ends: list[HistoryEnd]
+
+
+def gather(request: Request, source: Source, recovered: Recovered, output: Output) -> tuple[Recovered, LaterFindings]:
+    """Returns `recovered` with the highest incarnation and the used codes, and the other findings."""
+    finder = HistoryFinder(request, source, recovered, output)
+    finder.search_known_places()
+    while True:
+        with Progress("later data") as progress:
+            scan = _LaterHistoryScan(request, source, recovered, finder, progress.part)
+            scan.read_later_histories()
+        # The later data may say that the share has moved. The histories then go on there, so they are read again.
+        has_found_more = finder.search_folders(scan.named_folders)
+        if not has_found_more:
+            return scan.conclude()
+
+
+class _LaterHistoryScan:
+    """One pass over the histories that the finder has found. `named_folders` are the backup folders that they name."""
+
+    def __init__(
+        self, request: Request, source: Source, recovered: Recovered, finder: HistoryFinder, on_progress: OnProgress
+    ) -> None:
+        self.named_folders: list[Path] = []
+        self._request = request
+        self._source = source
+        self._recovered = recovered
+        self._finder = finder
+        self._on_progress = on_progress
+        self._own = recovered.identity
+        self._recovery_point = recovered.state.position
+        self._now_ms = source.choice.now_ms or 0
+        self._histories = group_by_history(finder.found)
+        self._findings = LaterFindings()
+        self._proven_use = LaterTokenUse()
+        self._unproven_use = LaterTokenUse()
+        self._problems: list[ReadProblem] = []
+        self._other_incarnations: list[_OtherIncarnation] = []
+
+    def read_later_histories(self) -> None:
+        for parts in self._select_later_histories():
+            history = parts[0].history
+            count_before = len(self._findings.ends)
+            try:
+                self._read_history(parts)
+            except Exception as error:  # noqa: BLE001 - forged records may break any assumption
+                self._finder.note_problem(parts[0].place, f"comparing it has failed: {type(error).__name__}")
+            if history.incarnation != self._own.name:
+                self._other_incarnations.append(_OtherIncarnation(history.counter, self._findings.ends[count_before:]))
+
+    def conclude(self) -> tuple[Recovered, LaterFindings]:
+        numbers = [part.history.counter for part in self._finder.found]
+        highest = max([self._recovered.highest_incarnation, *numbers])
+        use = self._count_jumps(highest)
+        passed_over = self._assign_problems()
+        self._note_keys()
+        warnings = [*self._finder.list_warnings(), *self._suggest_better_sources()]
+        self._findings.warnings += dict.fromkeys(warnings)
+        recovered = replace(self._recovered, highest_incarnation=highest, later=use, passed_over=passed_over)
+        return recovered, self._findings
+
+    # Step 1: select the histories that go on after the recovery point
+
+    def _select_later_histories(self) -> list[list[HistoryFiles]]:
+        return [parts for parts in self._histories if self._is_later(parts)]
+
+    def _is_later(self, parts: HistoryParts) -> bool:
+        """Whether this history goes on after the recovery point.
+
+        Clocks may have been wrong. So a higher number counts at any date, and no date in the future counts.
+        """
+        if self._is_restored_history(parts):
+            return any(part.last_index > self._recovery_point.index for part in parts)
+        history = parts[0].history
+        if history.counter < self._own.incarnation_counter:
+            written_ms = history.written_ms or 0
+            return self._recovery_point.stamp_ms < written_ms <= self._now_ms + CLOCK_DIFFERENCE_MS_MAX
+        if history.prefix:
+            return True
+        # Only a backup's name shows this history, and that lacks the incarnation's ID. It may be a known incarnation.
+        known_numbers = {part.history.counter for part in self._finder.found if part.history.prefix}
+        return history.counter != self._own.incarnation_counter and history.counter not in known_numbers
+
+    def _is_restored_history(self, parts: HistoryParts) -> bool:
+        """Whether the recovery point can lie in this history."""
+        at = self._recovery_point
+        point = Point(at.index, at.term, at.stamp_ms, at.running_digest)
+        return all(part.history.incarnation == self._own.name and part.history.line.admits(point) for part in parts)
+
+    # Step 2: replay each of them, and collect its used codes
+
+    def _read_history(self, parts: HistoryParts) -> None:
+        """Replay a history with the keys that prove it, and again with all keys if those can read more."""
+        keys = self._finder.keys
+        fork = self._recovered.copy if self._is_restored_history(parts) else self._find_fork(parts)
+        if keys.keks and not self._request.is_after_break_in:
+            replay = self._new_replay(parts, OpeningKeys(keys.keks))
+            # Skipping loads a second state, and only the places outside the source are checked for memory.
+            replay.may_skip_to = lambda place: place != self._source.path
+            self._replay_to_end(replay, fork, is_proven=True)
+            has_recovery_key = keys.keks != keys.keys
+            if not (replay.lacks_key and has_recovery_key):
+                self._problems += replay.problems
+                return
+        replay = self._new_replay(parts, keys)
+        self._replay_to_end(replay, fork, is_proven=False)
+        self._problems += replay.problems
+
+    def _new_replay(self, parts: HistoryParts, keys: OpeningKeys) -> HistoryReplay:
+        return HistoryReplay(parts, keys, self._finder.check_room, self._on_progress)
+
+    def _find_fork(self, parts: HistoryParts) -> StateCopy | None:
+        """The state at which another history began, or parted from the restored one. None if it can't be read."""
+        located = self._locate_fork(parts)
+        if located is None:
+            return None
+        incarnation, index = located
+        keys = self._finder.keys
+        if self._recovered.file not in keys.opened_by_recovery_key:
+            keys = OpeningKeys(keys.keks)  # a forged fork would hide changes, so it needs the restored data's proof
+
+        candidates = [parts]
+        if incarnation != parts[0].history.incarnation:
+            candidates += [other for other in self._histories if other[0].history.incarnation == incarnation]
+        candidates.append([])  # without any files, the recovered state itself may be the fork
+        for candidate in candidates:
+            has_recovered_state = incarnation == self._own.name and self._is_restored_history(candidate)
+            known = self._recovered.copy if has_recovered_state else None
+            fork = self._new_replay(candidate, keys).replay_to_index(index, known)
+            if fork is not None:
+                return fork
+        return None
+
+    def _locate_fork(self, parts: HistoryParts) -> tuple[str, int] | None:
+        """The incarnation and the log index of a history's fork."""
+        incarnation = parts[0].history.incarnation
+        for origin in origins_of(self._recovered.state).values():
+            if _parent_of(origin) == incarnation:  # the restored history descends from it
+                return incarnation, origin.index
+        if incarnation == self._own.name:  # the nodes were reverted to snapshots
+            return incarnation, self._find_last_shared_index(parts)
+        own_origin = _origin_of(parts)
+        if own_origin is None:
+            return None
+        return _parent_of(own_origin), own_origin.index
+
+    def _find_last_shared_index(self, parts: HistoryParts) -> int:
+        """The end of the last file that belongs both to this history and to the restored one, or 0."""
+        restored_parts = [part for part in self._finder.found if self._is_restored_history([part])]
+        shared_ends = _list_file_ends(parts) & _list_file_ends(restored_parts)
+        return max((end.index for end in shared_ends), default=0)
+
+    def _replay_to_end(self, replay: HistoryReplay, fork: StateCopy | None, *, is_proven: bool) -> None:
+        use = self._proven_use if is_proven else self._unproven_use
+
+        def on_load(state: State) -> None:
+            use.take(state, self._recovered.state)
+            use.watch(state)
+
+        start = None
+        if fork is not None and fork.identity.name == replay.parts[0].history.incarnation:
+            start = replace(fork, state=fork.state.copy())
+            on_load(start.state)
+        last = replay.replay_to_end(start, on_load)
+        if last is None:
+            return
+        if fork is self._recovered.copy and not replay.has_advanced:
+            return  # nothing after the recovery point could be read
+
+        stamp_ms = last.state.position.stamp_ms
+        if not is_proven:
+            stamp_ms = min(max(stamp_ms, 0), self._now_ms)
+        # This date can stop the restore, so it counts only if the source itself has later data.
+        if any(part.place == self._source.path and self._is_later([part]) for part in replay.parts):
+            use.stamp_ms = max(use.stamp_ms, stamp_ms)
+        self._note_end(replay.parts, fork, last.state, stamp_ms, is_proven=is_proven)
+
+    # Step 3: compare its last state with the restored one
+
+    def _note_end(
+        self, parts: HistoryParts, fork: StateCopy | None, last: State, stamp_ms: int, *, is_proven: bool
+    ) -> None:
+        self._findings.keys.note_state(last)
+        if self._request.is_after_break_in:
+            self._proven_use.exposed |= mark_secrets(last)
+        end = HistoryEnd(
+            incarnation=parts[0].history.counter,
+            stamp_ms=stamp_ms,
+            is_proven=is_proven,
+            undone=self._list_undone(parts, fork, last),
+            folder=folder_of(last),
+            addresses=[member.client_address for member in member_reads.members(last).values()],
+            is_rekeyed=self._is_rekeyed(parts, last),
+        )
+        self._findings.ends.append(end)
+        self.named_folders += former_folders(last)
+
+    def _list_undone(self, parts: HistoryParts, fork: StateCopy | None, last: State) -> list[Change]:
+        """The changes that a history has made itself. What it has inherited at its fork is none of them."""
+        inherited = None
+        parted_ms = self._recovery_point.stamp_ms
+        if fork is None:
+            origin = _origin_of(parts)
+            if origin is not None:
+                parted_ms = min(parted_ms, origin.last_ms)
+        elif fork is not self._recovered.copy:
+            inherited = _apply_restore(fork.state, keeps_codes=False)
+        return list_undone(last, self._restored_state, inherited, self._now_ms, parted_ms)
+
+    @cached_property
+    def _restored_state(self) -> State:
+        return _apply_restore(self._recovered.state, keeps_codes=self._request.keeps_one_time_codes)
+
+    def _is_rekeyed(self, parts: HistoryParts, last: State) -> bool:
+        break_in = open_break_in(last)
+        origin = _origin_of(parts)
+        if break_in is None or origin is None:
+            return False
+        return parts[0].history.counter > self._own.incarnation_counter and break_in.keys_ms == origin.at_ms
+
+    # Step 4: account for what could not be read, and for the keys
+
+    def _count_jumps(self, highest: int) -> LaterTokenUse:
+        """Return all used codes, with the number of incarnations for which counters must jump instead."""
+        without_proof = self._count_unread(highest, needs_proof=True)
+        unread = self._count_unread(highest, needs_proof=False)
+        if unread > UNREAD_JUMPS_MAX:
+            self._findings.warnings.append(
+                f"file names suggest {unread} later incarnations that can't be read, and counter-based tokens skip the"
+                f" codes of only {UNREAD_JUMPS_MAX}; if the site was really restored that often, raise --counter-jump"
+            )
+        unproven = replace(self._unproven_use, highest=highest, unread=min(unread, UNREAD_JUMPS_MAX))
+        return replace(
+            self._proven_use, highest=highest, unread=min(without_proof, UNREAD_JUMPS_MAX), unproven=unproven
+        )
+
+    def _count_unread(self, highest: int, *, needs_proof: bool) -> int:
+        """The number of later incarnations that were not read.
+
+        A number without any file counts too, unless an incarnation that was read has already jumped for it. For
+        example, if 1 is restored, 3 was read and 5 is unreadable, then 4 and 5 count, but 2 doesn't.
+        """
+        unread = 0
+        highest_read = self._own.incarnation_counter
+        for other in self._other_incarnations:
+            if any(end.is_proven or not needs_proof for end in other.ends):
+                highest_read = max(highest_read, other.number)
+            else:
+                unread += 1
+        with_files = {other.number for other in self._other_incarnations}
+        without_files = set(range(highest_read + 1, highest + 1)) - with_files
+        return unread + len(without_files)
+
+    def _assign_problems(self) -> tuple[str, ...]:
+        """Return the problems of the source, which count as its damage. Those of other places become warnings."""
+        passed_over = list(self._recovered.passed_over)
+        skips_on_purpose = self._request.wanted.recovery_key_files == "skip"
+        for problem in self._problems:
+            if problem.place == self._source.path and not skips_on_purpose:
+                passed_over.append(problem.reason)
+            else:
+                self._finder.note_problem(problem.place, problem.reason)
+        return tuple(dict.fromkeys(passed_over))
+
+    def _note_keys(self) -> None:
+        """Note the keys of the restored state, and those in all headers, which need no key to be read."""
+        keys = self._findings.keys
+        keys.note_state(self._recovered.state)
+        if self._recovered.summary is not None:  # the source is a single file
+            header = header_of(self._source.files, self._recovered.file)
+            keys.note_file(self._own.incarnation_counter, self._recovery_point.index, header.kek_ids)
+        for part in self._finder.found:
+            for index, key_ids in part.list_key_ids():
+                keys.note_file(part.history.counter, index, key_ids)
+        if self._source.fetched is not None:
+            for number, index, stored_key_ids in self._source.fetched.with_other_keys:
+                keys.note_file(number, index, stored_key_ids)
+
+    def _suggest_better_sources(self) -> Iterator[str]:
+        """Name the other places that have more of what the operator has asked for."""
+        until = self._request.wanted.until
+        wants_latest = until == EVERYTHING or self._recovered.kind != ARCHIVE
+        in_source = {part.history.incarnation for part in self._finder.found if part.place == self._source.path}
+        for part in self._list_newer_parts_elsewhere():
+            history = part.history
+            began_ms = history.began_ms or 0
+            if wants_latest:
+                if not part.is_node:
+                    yield f"the site's backup folder {part.place} has later data; to keep it, restore from that folder"
+            elif history.incarnation not in in_source and 0 < began_ms <= (until.stamp_ms or 0):
+                yield (
+                    f"this source lacks incarnation {history.counter}, which began at {moment(began_ms)},"
+                    f" before --at; if that one was in use, restore from {part.place}"
+                )
+
+    def _list_newer_parts_elsewhere(self) -> Iterator[HistoryFiles]:
+        restored = (self._own.incarnation_counter, self._recovery_point.index)
+        for parts in self._select_later_histories():
+            for part in parts:
+                if part.place != self._source.path and (part.history.counter, part.last_index) > restored:
+                    yield part
+
+
+def _origin_of(parts: HistoryParts) -> Origin | None:
+    """The restore or failover that began this history's incarnation, if any place shows it."""
+    for part in parts:
+        origin = part.history.origins.get(part.history.counter)
+        if origin is not None:
+            return origin
+    return None
+
+
+def _parent_of(origin: Origin) -> str:
+    return incarnation_name(origin.from_counter, origin.from_incarnation)
+
+
+def _list_file_ends(parts: HistoryParts) -> set[Point]:
+    return {piece.end for part in parts for piece in part.history.pieces}
+
+
+def _apply_restore(state: State, *, keeps_codes: bool) -> State:
+    """The state without what every restore ends, so that this is not listed as a change."""
+    identity = state.identity
+    member = Member("restored", "", "")
+    now_ms = state.position.stamp_ms
+    successor = Successor(identity.incarnation_counter + 1, identity.incarnation_id, "0" * 32, member, now_ms)
+    restored, _ = reincarnate(state, successor, Options(counter_jump=0, keep_one_time_codes=keeps_codes))
+    return restored
