@@ -21,12 +21,14 @@ class PlannedChange(NamedTuple):
 
     `changed_fields`: the fields of an existing user that would get another value. Nodes of release 0.2.0 name none.
     `disconnects`: the user would be disconnected at an application.
+    `old_values`: the values that would be replaced. Nodes before release 0.10.0 report none.
     """
 
     error: WatchwordError | None
     effect: Effect
     changed_fields: Sequence[str] = ()
     disconnects: bool = False
+    old_values: people.Person | None = None
 
 
 class PeopleCalls(Calls):
@@ -74,7 +76,7 @@ class PeopleCalls(Calls):
         request = people.PutPeopleRequest(changes=changes, lease=lease)
         response = await self._call(lambda stubs: stubs.people.CheckPeople, request)
         return [
-            PlannedChange(error, _effect(result), tuple(result.changed_fields), result.disconnects)
+            PlannedChange(error, _effect(result), tuple(result.changed_fields), result.disconnects, _old_values(result))
             for error, result in zip(_refusals(response), response.results, strict=True)
         ]
 
@@ -173,6 +175,10 @@ def _refusals(response: people.PutPeopleResponse) -> Sequence[WatchwordError | N
         failed_of(result.error, "the cluster").error if result.HasField("error") else None
         for result in response.results
     ]
+
+
+def _old_values(result: people.PersonResult) -> people.Person | None:
+    return result.old_values if result.HasField("old_values") else None
 
 
 def _effect(result: people.PersonResult) -> Effect:

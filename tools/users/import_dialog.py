@@ -94,8 +94,10 @@ class ImportDialog:
         """Whether an import that goes ahead has the operator's confirmation. A resumed one shows no plan."""
         return bool(self._options["yes"]) or (self._asks and not is_resumed)
 
-    def confirm(self, plan: Plan) -> bool:
-        """Print the plan before anything is changed, and ask whether to continue."""
+    def confirm(self, plan: Plan, print_details: Callable[[], None] = lambda: None) -> bool:
+        """Print the plan before anything is changed, and ask whether to continue. A script's log gets no details."""
+        if self._asks:
+            print_details()
         self.note(plan.mapping, *plan.notes, *plan.warnings, plan.summary)
         return not (self._asks and plan.has_changes) or confirmed("Apply this plan?", False)
 

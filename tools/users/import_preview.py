@@ -12,9 +12,12 @@ from watchword.people_calls import Effect
 if TYPE_CHECKING:
     from connectors.imports.users.mapping import UserTable
     from connectors.imports.users.rows import UserRow
+    from watchword.v1.people_pb2 import Person
 
 KEPT = "an empty cell keeps the phone number or email address that a user has; write - to remove it"
 ROWS_AT_ONCE = 500  # a large file is printed in parts, so that it is not held in memory
+REPLACED_IN_DRY_RUN_MAX = 100_000  # these are held until all rows are printed
+REPLACED_IN_PLAN_MAX = 10
 
 
 class Preview:
@@ -56,14 +59,54 @@ class UserPreview(Preview):
         self.notes: list[str] = []
 
     def add(self, row: "UserRow", change: Effect) -> None:
-        values = {field.name: value for field, value in row.change.person.ListFields()}
-        if "method" in values:
-            values["method"] = METHOD_NAMES[values["method"]]
+        values = _values_of(row.change.person)
         if change != "added" and any(name in self._fields and name not in values for name in ("phone", "mail")):
             self.notes = [KEPT]
         user = normalised_name(row.change.user_id)  # as the cluster stores it
         cells = [str(row.line), user, *(_cell(values.get(name)) for name in self._fields), change]
         self._add(cells, {"line": row.line, "user": user, "change": change, **values})
+
+
+class ReplacedValues:
+    """The values that an import of users would replace or remove. It keeps the first ones, and counts the others."""
+
+    def __init__(self, dialog: ImportDialog, *, is_dry_run: bool) -> None:
+        self._dialog = dialog
+        self._is_dry_run = is_dry_run
+        self._left_out = 0
+        self.documents: list[dict[str, Any]] = []
+
+    def add(self, row: "UserRow", old_values: "Person") -> None:
+        kept_max = REPLACED_IN_DRY_RUN_MAX if self._is_dry_run else REPLACED_IN_PLAN_MAX
+        user = normalised_name(row.change.user_id)
+        new_values = _values_of(row.change.person)
+        for name, old in _values_of(old_values).items():
+            if len(self.documents) < kept_max:
+                new = new_values.get(name)
+                self.documents.append({"line": row.line, "user": user, "field": name, "old": old, "new": new})
+            else:
+                self._left_out += 1
+
+    def print(self) -> None:
+        output = self._dialog.output
+        self._dialog.clear()
+        if self.documents and not output.as_json:
+            rows = [
+                (str(value["line"]), value["user"], value["field"], _cell(value["old"]), _cell(value["new"]))
+                for value in self.documents
+            ]
+            output.answer({}, "")
+            output.table(("LINE", "USER", "FIELD", "OLD VALUE", "NEW VALUE"), rows)
+        if self._left_out:
+            advice = "" if self._is_dry_run else "; --dry-run shows them"
+            output.note(f"further values that would be replaced: {self._left_out:,}{advice}")
+
+
+def _values_of(person: "Person") -> dict[str, Any]:
+    values = {field.name: value for field, value in person.ListFields()}
+    if "method" in values:
+        values["method"] = METHOD_NAMES[values["method"]]
+    return values
 
 
 def _cell(value: str | bool | None) -> str:

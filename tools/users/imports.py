@@ -19,7 +19,9 @@ if TYPE_CHECKING:
 
     from connectors.imports.plan import Outcome
     from connectors.imports.users.import_run import UserImport
+    from connectors.imports.users.mapping import UserTable
     from tools.users.import_dialog import ImportDialog
+    from tools.users.import_preview import ReplacedValues
     from watchword.client import Client
 
 TIMEOUT_S = 30.0
@@ -134,22 +136,22 @@ async def import_users(
     """Add and change users from a CSV or Excel file.
 
     All rows are checked before anything is changed, and each error names its line. In a terminal, the import shows a
-    plan and asks you to confirm it. --dry-run shows how each row was read. To resume an interrupted import, repeat the
-    command. docs/import.md describes the file.
+    plan and asks you to confirm it. --dry-run shows how each row was read, and the values that it would replace. To
+    resume an interrupted import, repeat the command. docs/import.md describes the file.
 
     Exit codes: 1 if a row is wrong, or if a proposed column or the plan was not confirmed. Nothing was changed then,
     unless --partial was given, or the cluster refused the row only during the import.
 
     With --json: {"rows", "wrong", "done", "problems": [{"line", "what"}], "file", "doubts", "plan"}, and after
-    --dry-run "people": [{"line", "user", "change", …}]
+    --dry-run "people": [{"line", "user", "change", …}] and "replaced": [{"line", "user", "field", "old", "new"}]
     """
     from connectors.imports.tables.source import SourceFile
     from connectors.imports.tables.table import Layout
     from connectors.imports.users.decisions import Decisions
     from connectors.imports.users.import_run import UserImport
-    from connectors.imports.users.mapping import COLUMNS, UserMapping, likely_country, read_users
+    from connectors.imports.users.mapping import COLUMNS, UserMapping, read_users
     from tools.users.import_dialog import ImportDialog
-    from tools.users.import_preview import UserPreview
+    from tools.users.import_preview import ReplacedValues, UserPreview
 
     columns, country = named_columns(column, COLUMNS), country and known_country(country)
     layout, decisions = Layout(separator, header_line, sheet), Decisions.of(value, skip_lines, disable_lines)
@@ -166,23 +168,42 @@ async def import_users(
     with ImportDialog(session, "user", file, options) as dialog, SourceFile(file, encoding, country) as source:
         async with session.client(timeout_s=TIMEOUT_S) as client:
             found = await dialog.settle(with_arguments(read_users, source, mapping), client)
-            work, preview = UserImport(source, found, dialog.report, dialog.progress), UserPreview(dialog, found)
+            preview = UserPreview(dialog, found)
+            replaced = ReplacedValues(dialog, is_dry_run=dry_run)
+            work = UserImport(source, found, dialog.report, dialog.progress, on_old_values=replaced.add)
             if dry_run:
                 outcome = await work.check(client, show=preview.add)
                 preview.flush()
+                replaced.print()
                 work.plan.notes += preview.notes
             else:
-                outcome = await _change_users(session, work, client, file, dialog, partial=partial)
-        code = dialog.finish(outcome, work.plan, found.table.description, {"people": preview.documents})
-    needs_country = not country and any("--country" in each.what for each in dialog.problems)
-    if needs_country and (likely := likely_country(found.table)):
-        again = dialog.command({"country": likely})
-        session.output.note(f"other numbers and addresses belong to {likely}; if all do, run: {again}")
+                outcome = await _change_users(session, work, client, file, dialog, replaced, partial=partial)
+        previews = {"people": preview.documents, "replaced": replaced.documents}
+        code = dialog.finish(outcome, work.plan, found.table.description, previews)
+    if not country:
+        _suggest_country(dialog, found)
     return code
 
 
+def _suggest_country(dialog: "ImportDialog", users: "UserTable") -> None:
+    """If some phone numbers lack their country, name the one that the rest of the file has."""
+    from connectors.imports.users.mapping import likely_country
+
+    needs_country = any("--country" in problem.what for problem in dialog.problems)
+    if needs_country and (likely := likely_country(users.table)):
+        again = dialog.command({"country": likely})
+        dialog.output.note(f"other numbers and addresses belong to {likely}; if all do, run: {again}")
+
+
 async def _change_users(
-    session: Session, work: "UserImport", client: "Client", file: Path, dialog: "ImportDialog", *, partial: bool
+    session: Session,
+    work: "UserImport",
+    client: "Client",
+    file: Path,
+    dialog: "ImportDialog",
+    replaced: "ReplacedValues",
+    *,
+    partial: bool,
 ) -> "Outcome":
     """Import the file, or the rest of it after an interruption."""
     import asyncio
@@ -192,8 +213,9 @@ async def _change_users(
     cluster = sha256(session.profile().ca_file.read_bytes()).hexdigest()
     checkpoint = Checkpoint.beside(file, work.identity(cluster, partial=partial))
     work.is_approved = dialog.approves(is_resumed=bool(checkpoint.line))
+    confirm = with_arguments(dialog.confirm, print_details=replaced.print)
     try:
-        outcome = await work.run(client, checkpoint, None, partial=partial, confirm=dialog.confirm)
+        outcome = await work.run(client, checkpoint, None, partial=partial, confirm=confirm)
     except asyncio.CancelledError:
         dialog.note("stopped; repeat the command to resume the import")
         raise

@@ -442,6 +442,7 @@ class PersonResult(_message.Message):
     UNCHANGED_FIELD_NUMBER: _builtins.int
     CHANGED_FIELDS_FIELD_NUMBER: _builtins.int
     DISCONNECTS_FIELD_NUMBER: _builtins.int
+    OLD_VALUES_FIELD_NUMBER: _builtins.int
     exists: _builtins.bool
     """Only from CheckPeople: whether there is such a user already. Absent if an older node answers."""
     unchanged: _builtins.bool
@@ -456,6 +457,10 @@ class PersonResult(_message.Message):
     def changed_fields(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Only from CheckPeople: the fields of Person that would get another value, if the user exists."""
 
+    @_builtins.property
+    def old_values(self) -> Global___Person:
+        """Only from CheckPeople: the present values of changed_fields, apart from empty ones. Absent if an older node answers."""
+
     def __init__(
         self,
         *,
@@ -464,10 +469,11 @@ class PersonResult(_message.Message):
         unchanged: _builtins.bool = ...,
         changed_fields: _abc.Iterable[_builtins.str] | None = ...,
         disconnects: _builtins.bool = ...,
+        old_values: Global___Person | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_exists", b"_exists", "error", b"error", "exists", b"exists"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_exists", b"_exists", "error", b"error", "exists", b"exists", "old_values", b"old_values"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_exists", b"_exists", "changed_fields", b"changed_fields", "disconnects", b"disconnects", "error", b"error", "exists", b"exists", "unchanged", b"unchanged"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_exists", b"_exists", "changed_fields", b"changed_fields", "disconnects", b"disconnects", "error", b"error", "exists", b"exists", "old_values", b"old_values", "unchanged", b"unchanged"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__exists: _TypeAlias = _typing.Literal["exists"]  # noqa: Y015
     _WhichOneofArgType__exists: _TypeAlias = _typing.Literal["_exists", b"_exists"]  # noqa: Y015

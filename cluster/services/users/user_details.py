@@ -1,7 +1,7 @@
 """The People service: users from directories and files, email to them, and the stored state of connectors."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final, TypeAlias
@@ -24,6 +24,7 @@ from cluster.services.errors import CallError, invalid
 from cluster.services.roles import READERS
 from cluster.services.sign_in import hashing
 from cluster.services.sign_in.hashing import HashPool
+from cluster.services.views import details_message
 from cluster.state.apply import State
 from cluster.state.challenges.commands import BeginFacts, TellFormerPhone
 from cluster.state.challenges.records import LEASE_OF, RANDOM_BYTES
@@ -57,7 +58,7 @@ from cluster.state.users.commands import (
 )
 from cluster.state.users.details import changed_fields
 from cluster.state.users.fields import ALLOWED, FIELDS, GROUP_BYTES_MAX, PERSONAL_NAMES, PHONES
-from cluster.state.users.records import Method
+from cluster.state.users.records import USERS, Method
 from factors import pin as pins
 from watchword.v1 import people_pb2 as messages
 from watchword.v1 import people_pb2_grpc
@@ -138,8 +139,17 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         answer.unchanged = answer.exists and result.code is Code.OK and not result.events
         if answer.exists and result.code in (Code.OK, Code.STALE) and not answer.unchanged:
             answer.changed_fields.extend(changed_fields(self._gateway.state, command))
+            answer.old_values.CopyFrom(self._old_values(command.user_id, answer.changed_fields))
         answer.disconnects = transaction is not None and queue.is_added_to(transaction)
         return answer
+
+    def _old_values(self, user_id: str, changed: Collection[str]) -> messages.Person:
+        state = self._gateway.state
+        user = state.read(USERS, user_id.encode())
+        person = details_message(user_reads.get_details(state, user_id))
+        person.enabled = user is not None and user.enabled
+        values = {field.name: value for field, value in person.ListFields() if field.name in changed}
+        return messages.Person(**values)
 
     async def _tell_former_phone(self, user_id: str, before_ms: int, request_id: str, until: float) -> None:
         """Text the previous number if a directory has just changed it. Unlike the email, this is best effort."""

@@ -24,7 +24,7 @@ from connectors.imports.users.rows import UserRow, UserRows
 from connectors.messages import worded
 from watchword.errors import WatchwordError
 from watchword.people_calls import CHANGES_MAX, Effect, PlannedChange
-from watchword.v1.people_pb2 import HeldLease, PersonChange
+from watchword.v1.people_pb2 import HeldLease, Person, PersonChange
 
 # Storing the progress writes to a disk that may also hold a node's journal. After a crash, the batches since the last
 # write are repeated with the same request ids.
@@ -67,7 +67,10 @@ def _batches(rows: Iterable[UserRow | Problem], rows_max: int) -> Iterator[_Batc
 
 
 class UserImport:
-    """The import of one file. `plan` is filled in by `check`. Set `is_approved` if an operator confirms the plan."""
+    """The import of one file. `plan` is filled in by `check`. Set `is_approved` if an operator confirms the plan.
+
+    `check` calls `on_old_values` for each row that would replace some of a user's values.
+    """
 
     def __init__(
         self,
@@ -76,6 +79,7 @@ class UserImport:
         report: Report,
         progress: Progress = lambda _step, _done, _total: None,
         *,
+        on_old_values: Callable[[UserRow, Person], None] = lambda _row, _old_values: None,
         monotonic: Callable[[], float] = time.monotonic,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
@@ -85,6 +89,7 @@ class UserImport:
         self._users = users
         self._report = report
         self._progress = progress
+        self._on_old_values = on_old_values
         self._monotonic = monotonic
         self._sleep = sleep
         self._key = secrets.token_bytes(KEY_BYTES)  # shared by both passes, so that they find the same duplicates
@@ -174,6 +179,8 @@ class UserImport:
             else:
                 review.count(row, planned)
                 show(row, planned.effect)
+                if planned.old_values is not None:
+                    self._on_old_values(row, planned.old_values)
         return refused
 
     async def change(self, cluster: Cluster, checkpoint: Checkpoint, lease: HeldLease | None) -> Outcome:
