@@ -111,6 +111,7 @@ nav:
       - Back up and recover:
           - backups.md
           - rehearsal.md
+          - undo.md
           - restore.md
           - offsite.md
           - failures.md

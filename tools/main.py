@@ -80,6 +80,7 @@ MODULES: Final = {
     "users.token_imports": {"token"},
     "users.token_exports": {"token"},
     "users.tokens": {"token"},
+    "users.deleted_tokens": {"token"},
     "users.codes": {"pin", "bypass", "token", "user"},
     "cluster.clients": {"client"},
     "cluster.api_keys": {"api-key"},

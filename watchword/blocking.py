@@ -143,6 +143,8 @@ class BlockingClient:
     enable_token = _blocking(Client.enable_token)
     disable_token = _blocking(Client.disable_token)
     delete_token = _blocking(Client.delete_token)
+    list_deleted_tokens = _blocking(Client.list_deleted_tokens)
+    restore_token = _blocking(Client.restore_token)
     add_client = _blocking(Client.add_client)
     list_clients = _blocking(Client.list_clients)
     revoke_client = _blocking(Client.revoke_client)

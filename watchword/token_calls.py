@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from watchword.calls import Calls
+from watchword.calls import Calls, newer_call
 from watchword.errors import AlreadyExists, FailedPrecondition, WatchwordError
 from watchword.grpc_errors import failed_of
 from watchword.v1 import administration_pb2 as administration
@@ -166,11 +166,49 @@ class TokenCalls(Calls):
         )
         await self._call(lambda stubs: stubs.administration.DisableToken, request)
 
-    async def delete_token(self, token_id: str, *, request_id: str | None = None) -> None:
+    async def delete_token(
+        self, token_id: str, *, final: bool = False, request_id: str | None = None
+    ) -> administration.DeleteTokenResponse:
+        """Delete a token. Set `final` if the device is lost, or its user removes it: then nobody can restore it."""
         request = administration.DeleteTokenRequest(
-            request_id=self._request_id(request_id), token_id=text("token_id", token_id)
+            request_id=self._request_id(request_id), token_id=text("token_id", token_id), final=final
         )
-        await self._call(lambda stubs: stubs.administration.DeleteToken, request)
+        return await self._call(lambda stubs: stubs.administration.DeleteToken, request)
+
+    async def list_deleted_tokens(
+        self, token_ids: Sequence[str] = (), *, since_ms: int = 0
+    ) -> list[administration.DeletedToken]:
+        """List the deleted tokens that are kept, oldest first. Needs release 0.10.0.
+
+        `token_ids` selects up to TOKENS_MAX of them.
+        """
+        request = administration.ListDeletedTokensRequest(
+            token_ids=[text("token_ids", token_id) for token_id in token_ids], since_ms=since_ms
+        )
+        found: list[administration.DeletedToken] = []
+        with newer_call():
+            while True:
+                page = await self._call(lambda stubs: stubs.administration.ListDeletedTokens, request)
+                found += page.tokens
+                if not page.next_after:
+                    return found
+                request.after = page.next_after
+
+    async def restore_token(
+        self, deleted: administration.DeletedToken, *, chosen_by_id: bool = False, request_id: str | None = None
+    ) -> None:
+        """Restore a token from `list_deleted_tokens`. Needs an operator's certificate, and release 0.10.0.
+
+        Without `chosen_by_id`, the tokens of staff and of users who have enrolled again are refused.
+        """
+        request = administration.RestoreTokenRequest(
+            request_id=self._request_id(request_id),
+            token_id=deleted.token.token_id,
+            deleted_ms=deleted.deleted_ms,
+            chosen_by_id=chosen_by_id,
+        )
+        with newer_call():
+            await self._call(lambda stubs: stubs.administration.RestoreToken, request)
 
 
 def _stored(response: administration.PutTokensResponse) -> Sequence[StoredToken | WatchwordError]:

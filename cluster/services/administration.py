@@ -20,6 +20,7 @@ from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.settings.settings import SettingsAdministration
 from cluster.services.sign_in.sign_ins import SignIns
 from cluster.services.tokens.codes import CodeAdministration
+from cluster.services.tokens.deleted_tokens import DeletedTokenAdministration
 from cluster.services.tokens.enrollment import add_token_command, provisioning_uri
 from cluster.services.tokens.tokens import TokenAdministration
 from cluster.services.users.accounts import AccountAdministration
@@ -35,7 +36,6 @@ from cluster.state.tokens.code_search import used_up_until_ms
 from cluster.state.tokens.commands import (
     AddNumberedToken,
     ConfirmToken,
-    DeleteToken,
     DisableToken,
     EnableToken,
     PutToken,
@@ -64,6 +64,7 @@ _ENABLED: Final = {
 
 
 class AdministrationService(
+    DeletedTokenAdministration,
     DeletedUserAdministration,
     AccountAdministration,
     ClientAdministration,
@@ -202,10 +203,6 @@ class AdministrationService(
     ) -> messages.DisableTokenResponse:
         await self._gateway.change(DisableToken(fields.token_id(request.token_id)), request.request_id, context)
         return messages.DisableTokenResponse()
-
-    async def DeleteToken(self, request: messages.DeleteTokenRequest, context: Context) -> messages.DeleteTokenResponse:
-        await self._gateway.change(DeleteToken(fields.token_id(request.token_id)), request.request_id, context)
-        return messages.DeleteTokenResponse()
 
 
 def user_filter(request: messages.ListUsersRequest) -> UserFilter:

@@ -227,6 +227,12 @@ class ErrorKind(Enum):
         "`watchword user deleted` lists those who can; the setting deleted_users_days says for how long",
         "User",
     )
+    NO_DELETED_TOKEN = Row(
+        StatusCode.NOT_FOUND,
+        "no deleted token with this ID can be restored",
+        "`watchword token restore --since 30d --dry-run` lists those that can",
+        "Token",
+    )
     NO_FORMER_USER = Row(
         StatusCode.NOT_FOUND,
         "no deleted user has this name, or the name was already erased",
@@ -532,6 +538,9 @@ class ErrorKind(Enum):
         "another user now has this name or directory account, or the user has enrolled again",
         "keep that user, or delete it and then restore this one with --id",
         "user",
+    )
+    NOT_RESTORABLE = _precondition(
+        "this deleted token can't be restored now", "`watchword token restore TOKEN_ID --dry-run` says why", "token"
     )
     NOT_LINKABLE = _precondition(
         "only a passkey of a synchronized user can be linked", "`watchword user show` lists the devices", "token"

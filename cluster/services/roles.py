@@ -173,6 +173,7 @@ from cluster.state.tokens.commands import (
     PutToken,
     ReleasePhones,
     ReportLost,
+    RestoreToken,
     ResyncToken,
     UnassignToken,
 )
@@ -264,6 +265,8 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "EnableToken": EnableToken.ACCESS,
         "DisableToken": DisableToken.ACCESS,
         "DeleteToken": DeleteToken.ACCESS,
+        "ListDeletedTokens": allow(Role.OPERATOR, Role.AUDITOR),
+        "RestoreToken": RestoreToken.ACCESS,
         "AddClient": AddClient.ACCESS,
         "ListClients": allow(*AUDIT, console=True),
         "RevokeClient": RevokeClient.ACCESS,

@@ -76,6 +76,7 @@ from cluster.state.sign_in import continuations, retries, tallies
 from cluster.state.site import machines, programs
 from cluster.state.staff import access_changes
 from cluster.state.staff import console as staff_console
+from cluster.state.tokens import restorable_tokens
 from cluster.state.users import deleted_users, former_users
 
 __all__ = ["DamagedState", "NewerCommand", "NewerState", "Position", "Snapshot", "State", "client_prefix"]
@@ -396,6 +397,7 @@ class State:
         tallies.forget(self._store, now_ms, self._identity.command_version)
         former_users.forget(self._store, before.stamp_ms, now_ms, self._settings)
         deleted_users.forget(self._store, now_ms, self._settings.deleted_users_days)
+        restorable_tokens.forget(self._store, now_ms, self._settings)
         return now_ms
 
     def _answer_group(self, issued_ms: int, group: list[Envelope | None], now_ms: int) -> list[Result]:

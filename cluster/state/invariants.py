@@ -102,10 +102,13 @@ from cluster.state.users.records import (
     DELETED_USERS,
     DELETED_USERS_MAX,
     GROUP_METHODS,
+    RESTORABLE_TOKENS,
+    RESTORABLE_TOKENS_MAX,
     USERS,
     Binding,
     DeletedUser,
     Method,
+    RestorableToken,
     User,
 )
 from factors.otp import STEP_NONE
@@ -206,6 +209,11 @@ def _token(state: State, key: bytes, token: Token) -> str | None:
     # After a token has used the highest counter, its next expected counter is one above the maximum.
     wrong = out_of_range(token, token.secret, COUNTER_MAX + 1) or ("step" if token.last_step < STEP_NONE else None)
     return wrong and f"the {wrong} of a token is out of range"
+
+
+def _restorable_token(state: State, _key: bytes, kept: RestorableToken) -> str | None:
+    is_present = state.packed(TOKENS, kept.token_id.encode()) is not None
+    return "a token is both present and deleted" if is_present else None
 
 
 def _failures(_state: State, _key: bytes, failures: Failures) -> str | None:
@@ -388,6 +396,7 @@ _CHECKS: Final[tuple[tuple[Table[Any], Callable[[State, bytes, Any], str | None]
     (USERS, _user),
     (DELETED_USERS, _deleted_user),
     (TOKENS, _token),
+    (RESTORABLE_TOKENS, _restorable_token),
     (MAIN_FAILURES, _failures),
     (FAILURES_WITHOUT_PASSWORD, _failures),
     (SECOND_PROOF_FAILURES, _failures),
@@ -426,6 +435,7 @@ RECORDS_MAX: Final[tuple[tuple[Table[Any], int], ...]] = (
     (ROLES, CLIENTS_MAX + 1_000),  # the cluster's initial clients do not count against the limit
     (API_KEYS, KEYS_MAX),
     (DELETED_USERS, DELETED_USERS_MAX),
+    (RESTORABLE_TOKENS, RESTORABLE_TOKENS_MAX),
     (TRANSFERS, 1),
     (JOIN_CODES, JOIN_CODES_MAX),
     (LAST_BACKUP, 1),

@@ -72,7 +72,7 @@ from cluster.state.site.acknowledgments import ACKNOWLEDGMENTS
 from cluster.state.site.records import MACHINE_REPORTS, MACHINES
 from cluster.state.tokens.records import COUNTER_MAX, TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users import deleted_users
-from cluster.state.users.records import DELETED_USERS
+from cluster.state.users.records import DELETED_USERS, RESTORABLE_TOKENS
 from factors.otp import step_at
 
 COUNTER_JUMP: Final = 20
@@ -226,6 +226,7 @@ class _Work:
             CONTINUATIONS.name: _gone,  # these sign-ins must start again
             CHALLENGES.name: _gone,  # so must these, because their codes may have been used
             USER_CHALLENGES.name: _gone,
+            RESTORABLE_TOKENS.name: _gone,  # these devices may have been reported lost since
             REACHED.name: _gone,
             FAILURE_BUDGETS.name: _gone,
             **{each.name: _gone for each in LINKS_AND_SESSIONS},

@@ -71,6 +71,8 @@ KINDS: Final = {
         "token_enabled": said("Device enabled"),
         "token_disabled": said("Device disabled"),
         "token_deleted": said("Device deleted"),
+        "token_restored": said("Device restored"),
+        "token_erased": said("Deleted device erased"),
         "token_resynchronised": said("Token resynchronized"),
         "token_assigned": said("Token assigned"),
         "token_unassigned": said("Token unassigned"),

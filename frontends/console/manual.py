@@ -46,8 +46,8 @@ OF_TEMPLATES: Final = {
     **dict.fromkeys(("verify", "verify-approval", "verify-text", "verify-word"), "everyday.md#verify-a-caller"),
     "lost": "everyday.md#a-lost-phone",
     "rule-form": "rules.md#conditions-and-results",
-    "deleted": "everyday.md#restore-deleted-users",
-    "restored": "everyday.md#restore-deleted-users",
+    "deleted": "undo.md#restore-deleted-users",
+    "restored": "undo.md#restore-deleted-users",
     "unmatched": "first-factor.md#users-without-a-directory-account",
 }
 # By the kind of application.

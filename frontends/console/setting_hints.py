@@ -63,6 +63,7 @@ HINTS: Final = {
     ),
     "console_code_alone": said("Otherwise, staff need a passkey, or a code with their PIN or password."),
     "deleted_users_days": said("Their devices and PINs are kept this long. With 0, a deletion is final."),
+    "keep_deleted_tokens": said("They are kept as long as deleted users. Removing a device in the console is final."),
     "former_names_days": said("Reports and the audit trail show these names. 0 keeps none."),
     "self_code_alone": said("If it is on, one stolen code is enough to add a device."),
     "acr_any_method": said("Turn it off, so that only passkeys are reported as phishing-resistant."),

@@ -188,7 +188,7 @@ class UserForms:
                 case "disable":
                     await client.disable_user(user, request_id=request_id)
                 case "remove-device":
-                    await client.delete_token(token, request_id=request_id)
+                    await client.delete_token(token, final=True, request_id=request_id)
                 case "delete" if normalised_name(form.get("confirmation", "").strip()) != normalised_name(user):
                     return self.console.back(staff.visit, "other_name")
                 case "delete":

@@ -86,7 +86,7 @@ def test_a_token_with_a_number_is_taken_back_and_not_deleted(site: Web, cluster:
     done = visitor.post("/console/person/take-token", user="bert", token="t3", serial="GALT1002")
     assert (alert(done), cluster.calls) == (
         DONE["token_taken_back"],
-        [("delete_token", "t1"), ("unassign_token", "GALT1002")],
+        [("delete_token", "t1", True), ("unassign_token", "GALT1002")],  # the removal is final
     )
 
 

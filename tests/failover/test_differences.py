@@ -9,6 +9,7 @@ from cluster.state.core.store import TABLES
 from cluster.state.restored_state import Options
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in.commands import IssueBypass, IssueRecoveryCodes
+from cluster.state.tokens.commands import DeleteToken, DisableToken, ReportLost
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.commands import (
     AddUser,
@@ -29,7 +30,7 @@ from tools.restore.differences import DROPPED_TABLES, IRRELEVANT_FIELDS, IRRELEV
 
 class Sides:
     def __init__(self, *, failover):
-        self.old = old = Accounts(deleted_users_days=30)
+        self.old = old = Accounts(deleted_users_days=30, keep_deleted_tokens=1)
         self.token_id = old.user("anna", mail="wrong@example.org", phone=PHONE, allowed="2")
         old.set_pin("anna")
         old.user("gone")
@@ -102,3 +103,21 @@ def test_the_declarations_name_tables_and_fields_that_exist():
     assert TABLES.keys() >= IRRELEVANT_TABLES | DROPPED_TABLES
     for name, fields in IRRELEVANT_FIELDS.items():
         assert set(fields.split()) <= set(TABLES[name].decode.__self__.type.__struct_fields__), name
+
+
+@pytest.mark.parametrize("on_old_side", ["nothing", "deleted", "disabled", "lost"])
+def test_a_deleted_token_is_erased_if_the_old_side_has_revoked_it(sides, on_old_side):
+    token_id = sides.token_id
+    sides.new.run(DeleteToken(token_id))
+    changes = {"deleted": DeleteToken(token_id), "disabled": DisableToken(token_id), "lost": ReportLost("anna")}
+    if on_old_side in changes:
+        sides.old.ok(changes[on_old_side])
+    found = differences(sides.old.state, sides.new.state, sides.old.now_ms)
+    repeated = [change.repeat.keywords for change in found if change.kind == "token_deleted"]
+    assert repeated == ([{"token_id": token_id, "final": True}] if on_old_side in {"disabled", "lost"} else [])
+
+
+def test_a_deletion_is_repeated_for_good(sides):
+    sides.old.ok(DeleteToken(sides.token_id))
+    (change,) = differences(sides.old.state, sides.new.state, sides.old.now_ms)
+    assert change.repeat.keywords == {"token_id": sides.token_id, "final": True}

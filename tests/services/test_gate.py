@@ -205,6 +205,7 @@ def test_every_method_that_changes_something_has_a_request_id() -> None:
         "ListUsers",
         "SelectUsers",
         "ListDeletedUsers",
+        "ListDeletedTokens",
         "GetBreakIn",
         "ListTokens",
         "GetSettings",

@@ -32,7 +32,7 @@ def complete(*words: str) -> list[str]:
     [
         (["sta"], ["status"]),
         (["config", ""], ["check"]),
-        (["token", "re"], ["recovery", "resync"]),
+        (["token", "re"], ["recovery", "restore", "resync"]),
         (["diagnose", "--conf"], ["--config"]),
     ],
 )

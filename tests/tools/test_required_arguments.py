@@ -114,6 +114,7 @@ REFUSALS = {
     "token export": "add --with-secrets",
     "token link": "only a passkey of a synchronized user",
     "token list": "give USER",
+    "token restore": "give either TOKEN_ID or --since",
     "user activate": "app_address",
     "user delete": "add --yes",
     "user enrol": "no link is sent",

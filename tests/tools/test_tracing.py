@@ -69,6 +69,12 @@ STORIES = {
         - vpn verify anna token_id=t0
         + vpn verify anna token_id=t1
     """,
+    "a deleted token that is restored": """
+        - op token_restored anna token_id=t0
+        + bad token_restored anna token_id=t1
+        - vpn verify anna token_id=t0
+        + vpn verify anna token_id=t1
+    """,
     "codes and phones": """
         + bad bypass_issued anna
         - vpn verify bob token_id=bypass

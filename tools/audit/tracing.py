@@ -42,7 +42,7 @@ _SUPPLYING: Final[Mapping[str, tuple[str, ...]]] = {
 }
 # Whoever causes these events may have the token, such as a lost one that was disabled.
 _ACTIVATING: Final = frozenset(
-    {"token_added", "token_enabled", "token_confirmed", "token_resynchronised", "token_approved"}
+    {"token_added", "token_enabled", "token_confirmed", "token_resynchronised", "token_approved", "token_restored"}
 )
 _REPLACING_A_LINK: Final = frozenset({"enrolment_requested", "setup_link_requested"})
 # After these events, a device can be added in the user's own name for so long.

@@ -29,7 +29,7 @@ BEFORE_CONFIRMING: Final = {
     "emails": "Setup links will go to these addresses. First correct any that is not the user's own, with"
     " `watchword user set USER --mail ADDRESS`.",
     "phones": "First correct any number that is not the user's own, with `watchword user set USER --phone NUMBER`.",
-    "passkeys": f"First delete any that its user doesn't know, with `watchword token delete ID`. {FORGED}",
+    "passkeys": f"First delete any that its user doesn't know, with `watchword token delete --final ID`. {FORGED}",
 }
 # Each signing key and each secret comes with its own command.
 _COMMANDS: Final = {
@@ -62,7 +62,7 @@ def _steps(found: "GetBreakInResponse") -> Iterator[tuple[str, list[str]]]:
     for kind in NOUNS:
         if items := [each for each in found.items if each.kind == kind]:
             heading = f"{'Review' if kind in REVIEWS else 'Replace'} {listed({kind: len(items)})} [{kind}]"
-            own = (f"watchword token delete {each.name}" if each.user_id else each.detail for each in items)
+            own = (f"watchword token delete --final {each.name}" if each.user_id else each.detail for each in items)
             yield heading, [_COMMANDS[kind]] if kind in _COMMANDS else [*own]
 
 

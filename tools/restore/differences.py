@@ -30,7 +30,7 @@ _IRRELEVANT_BECAUSE: Final = {
         page_factors password_tries reached recent_addresses streak_epoch streaks long_lock_notices
         refusal_events refusals released_disconnects revoked_sign_ins signed_in spraying tallies wrong_passwords""",
     "a restore ends them all": """activations browsers challenges continuations invitations join_codes links own_access
-        disconnect_sweeps disconnects sessions spent user_challenges web_sessions""",
+        disconnect_sweeps disconnects restorable_tokens sessions spent user_challenges web_sessions""",
     "without them, a break-in only leaves more to review": "break_in_users",
     "they follow from the record of a break-in": "break_in_values",
     "they track email": "awaited_mails invited lockout_notices mails mails_failed notice_mails unwelcomed user_mails",

@@ -25,8 +25,9 @@ from cluster.state.site.records import HEAD, MACHINES, REVISIONS, SECRETS, Revis
 from cluster.state.site.revisions import head_of
 from cluster.state.staff.records import STAFF
 from cluster.state.staff.scopes import protected_groups
+from cluster.state.tokens import restorable_tokens
 from cluster.state.tokens.records import TOKENS, TokenStatus
-from cluster.state.users.records import BLOCKS, DELETED_USERS, NOBODY, USER_DETAILS, USERS
+from cluster.state.users.records import BLOCKS, DELETED_USERS, NOBODY, RESTORABLE_TOKENS, USER_DETAILS, USERS
 from tools.restore import access
 from watchword.client import Client
 from watchword.v1.administration_pb2 import Role
@@ -73,7 +74,7 @@ def parted_ms(old: State, new: State) -> int:
 
 def revocations(old: State, new: State, now_ms: int, parted: int | None = None) -> list[Revocation]:
     sides = _Sides(old, new, parted or parted_ms(old, new), now_ms)
-    finders = (_users, _tokens, _staff, _protected_groups, _clients, _machines, _secrets, _access)
+    finders = (_users, _tokens, _restorable_tokens, _staff, _protected_groups, _clients, _machines, _secrets, _access)
     return [each for find in finders for each in find(sides)]
 
 
@@ -139,15 +140,30 @@ def _tokens(sides: _Sides) -> Iterator[Revocation]:
                 text = f"{what} was deleted with its user (to be disabled)"
                 yield Revocation("token_deleted", token_id, text, partial(Client.disable_token, token_id=token_id))
         elif there is None and token.created_ms <= sides.parted_ms:
-            yield Revocation(
-                "token_deleted", token_id, f"{what} was removed", partial(Client.delete_token, token_id=token_id)
-            )
+            erase = partial(Client.delete_token, token_id=token_id, final=True)
+            yield Revocation("token_deleted", token_id, f"{what} was removed", erase)
         elif there is not None and there.status is TokenStatus.DISABLED:
             repeat = partial(Client.disable_token, token_id=token_id)
             yield Revocation("token_disabled", token_id, f"{what} was disabled", repeat)
         elif there is not None and token.serial and there.user_id != token.user_id and is_kept:
             unassign = partial(Client.unassign_token, serial=token.serial)
             yield Revocation("token_unassigned", token_id, f"{what} is not that user's on the old side", unassign)
+
+
+def _restorable_tokens(sides: _Sides) -> Iterator[Revocation]:
+    """A device that the new side could still restore may have been reported lost on the old side."""
+    for key in sides.new.keys(RESTORABLE_TOKENS):
+        kept = sides.new.read(RESTORABLE_TOKENS, key)
+        if kept is None or kept.token.created_ms > sides.parted_ms:
+            continue
+        there = sides.old.read(TOKENS, kept.token_id.encode())
+        if there is None and (kept_there := restorable_tokens.find(sides.old, kept.token_id)):
+            there = kept_there.token
+        is_disabled_there = there is not None and there.status is TokenStatus.DISABLED
+        if there is None or (is_disabled_there and kept.token.status is TokenStatus.ACTIVE):
+            text = f"the deleted device {kept.token_id} was removed or disabled (to be erased)"
+            erase = partial(Client.delete_token, token_id=kept.token_id, final=True)
+            yield Revocation("token_deleted", kept.token_id, text, erase)
 
 
 def _staff(sides: _Sides) -> Iterator[Revocation]:

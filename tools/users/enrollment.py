@@ -84,7 +84,7 @@ async def lost(
 
     This deletes the user's authenticator apps, passkeys, recovery codes and bypass, and ends the user's sessions, links
     and activation codes. The user's phone numbers get no calls or text messages until `watchword user release`,
-    whatever the directory says. Hardware tokens with a serial number stay.
+    whatever the directory says. Hardware tokens with a serial number stay. `watchword token restore` can't undo this.
 
     No new link is sent, since the phone may give access to the user's mailbox. Secure that first, then run `watchword
     user enroll USER`.
@@ -126,14 +126,19 @@ async def lost(
 
 
 @command(users, "release")
-async def release(session: Session, user: UserArgument) -> ExitCode:
+async def release(session: Session, user: UsersArgument) -> ExitCode:
     """Allow calls and text messages to barred numbers again.
 
     Run this when the user's phone has been found, or when the carrier has moved the number to a new SIM card.
 
-    With --json: {"user_id", "barred_phones"}
+    With --json: {"user_id", "barred_phones"}; for several users as `watchword user disable`
     """
-    async with session.client() as client:
-        await client.release_phones(user)
-    session.output.answer({"user_id": user, "barred_phones": []}, f"no phone number of {user} is barred")
-    return ExitCode.OK
+
+    async def release_one(client: "Client", name: str) -> dict[str, Any]:
+        await client.release_phones(name)
+        return {"user_id": name, "barred_phones": []}
+
+    def line_of(document: dict[str, Any]) -> str:
+        return f"no phone number of {document['user_id']} is barred"
+
+    return await change_users(session, user, release_one, line_of)

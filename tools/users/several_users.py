@@ -1,11 +1,12 @@
-"""Support for commands that change one user, several users, or a list of users from standard input.
+"""Support for commands that change one user or token, several, or a list of them from standard input.
 
-The result for one user is a single document, as scripts expect. The result for several is a list. A user who cannot be
-changed is reported, and does not stop the others.
+The result for one is a single document, as scripts expect. The result for several is a list. One that cannot be changed
+is reported, and does not stop the others.
 """
 
-from collections.abc import Awaitable, Callable, Iterator, Sequence
-from typing import TYPE_CHECKING, Annotated, Any
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
@@ -29,59 +30,83 @@ UsersArgument = Annotated[
     ),
 ]
 Change = Callable[["Client", str], Awaitable[dict[str, Any]]]
+LineOf = Callable[[dict[str, Any]], str]
+
+
+@dataclass(frozen=True)
+class ListKind:
+    """What the entries of a list stand for."""
+
+    noun: str
+    written_as: str
+    key: str  # of an entry in JSON
+    name_in_error: Callable[[WatchwordError, str], None]
+
+
+def _name_token(error: WatchwordError, token: str) -> None:
+    if token not in error.message:
+        error.message = f"{token}: {error.message}"
+
+
+USER_NAMES: Final = ListKind("user", "name", "user_id", name_user)
+TOKEN_IDS: Final = ListKind("token", "ID", "token_id", _name_token)
+SERIAL_NUMBERS: Final = ListKind("token", "serial number", "serial", _name_token)
 
 
 def is_one(given: Sequence[str]) -> bool:
-    """Whether one user was named on the command line."""
+    """Whether one user or token was named on the command line."""
     return len(given) == 1 and given[0] != STANDARD_INPUT
 
 
-async def change_users(
-    session: Session, given: Sequence[str], change: Change, line_of: Callable[[dict[str, Any]], str]
-) -> ExitCode:
-    """Change each user, print the results, and return the exit code of the first error.
+async def change_users(session: Session, given: Sequence[str], change: Change, line_of: LineOf) -> ExitCode:
+    return await change_all(session, USER_NAMES, given, change, line_of)
 
-    `change` returns the document for one user. If the cluster stops responding, the remaining users are skipped.
+
+async def change_all(
+    session: Session, kind: ListKind, given: Sequence[str], change: Change, line_of: LineOf
+) -> ExitCode:
+    """Change each entry, print the results, and return the exit code of the first error.
+
+    `change` returns the document for one entry. If the cluster stops responding, the remaining ones are skipped.
     """
     if is_one(given):
-        (user,) = given
+        (entry,) = given
         async with session.client() as client:
             try:
-                document = await change(client, user)
+                document = await change(client, entry)
             except WatchwordError as error:
-                name_user(error, user)
+                if kind is USER_NAMES:
+                    name_user(error, entry)
                 raise
         session.output.answer(document, line_of(document))
         return ExitCode.OK
-    users = list(_names(given))
-    if not users:
-        raise InvalidArgument("no user was named", field="user_id", advice="write one name a line to standard input")
-    done, failed, code = await change_each(session, users, change, line_of)
+    done, failed, code = await change_each(session, entries_in(given, kind), change, line_of, kind)
     if session.output.as_json:
-        session.output.answer({"users": done, "failed": failed})
+        session.output.answer({f"{kind.noun}s": done, "failed": failed})
     return code
 
 
 async def change_each(
-    session: Session, users: Sequence[str], change: Change, line_of: Callable[[dict[str, Any]], str]
+    session: Session, entries: Sequence[str], change: Change, line_of: LineOf, kind: ListKind = USER_NAMES
 ) -> tuple[list[dict[str, Any]], list[dict[str, Any]], ExitCode]:
-    """Change these users, and print a line for each. Returns the documents, those of the errors, and the exit code."""
+    """Change the entries, and print a line for each. Returns the documents, those of the errors, and the exit code."""
     done: list[dict[str, Any]] = []
     failed: list[dict[str, Any]] = []
     code = ExitCode.OK
     async with session.client() as client:
-        for place, user in enumerate(users):
+        for place, entry in enumerate(entries):
             try:
-                done.append(await change(client, user))
+                done.append(await change(client, entry))
             except WatchwordError as error:
                 code = code or exit_code_of(error)
                 stops = isinstance(error, Unavailable)
-                name_user(error, user)
+                kind.name_in_error(error, entry)
                 document, line = error_document(error)
-                failed += [{"user_id": each, **document} for each in (users[place:] if stops else [user])]
+                failed += [{kind.key: unchanged, **document} for unchanged in (entries[place:] if stops else [entry])]
                 session.output.note(f"watchword: {line}")
                 if stops:
-                    session.output.note(f"{len(users) - place - 1} more users were not tried: repeat the command")
+                    untried = len(entries) - place - 1
+                    session.output.note(f"{untried} more {kind.noun}s were not tried: repeat the command")
                     break
             else:
                 if not session.output.as_json:
@@ -89,18 +114,20 @@ async def change_each(
     return done, failed, code
 
 
-def _listed() -> list[str]:
-    """Read names from standard input, normalized as in a user import."""
+def entries_in(given: Sequence[str], kind: ListKind) -> list[str]:
+    """Each entry once, in the order in which they were given. Raises InvalidArgument if there is none."""
+    entries: list[str] = []
+    for argument in given:
+        entries += _read_list(kind) if argument == STANDARD_INPUT else [argument]
+    if not entries:
+        advice = f"write one {kind.written_as} a line to standard input"
+        raise InvalidArgument(f"no {kind.noun} was named", field=kind.key, advice=advice)
+    return list(dict.fromkeys(entries))
+
+
+def _read_list(kind: ListKind) -> list[str]:
+    """Read entries from standard input, normalized as in an import."""
     from connectors.imports.tables.cells import plain, plain_name
 
-    return [plain_name(plain(line)) for line in read_lines("list of users")]
-
-
-def _names(given: Sequence[str]) -> Iterator[str]:
-    """Each name once, in the order in which they were given."""
-    seen: set[str] = set()
-    for each in given:
-        for name in _listed() if each == STANDARD_INPUT else (each,):
-            if name not in seen:
-                seen.add(name)
-                yield name
+    lines = [plain(line) for line in read_lines(f"list of {kind.noun}s")]
+    return [plain_name(line) for line in lines] if kind is USER_NAMES else lines

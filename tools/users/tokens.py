@@ -2,7 +2,7 @@
 
 import re
 from enum import StrEnum
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -11,6 +11,7 @@ from tools.output import ExitCode, is_terminal
 from tools.prompt import STANDARD_INPUT, secret_argument
 from tools.session import Session, command, group
 from tools.times import moment, seconds_option
+from tools.users.several_users import SERIAL_NUMBERS, TOKEN_IDS, change_all
 from tools.users.token_view import COLUMNS, CORE, token_document, token_row
 from tools.users.typed_secret import typed_secret
 from tools.users.users import UserArgument
@@ -263,19 +264,29 @@ async def assign(session: Session, serial: SerialArgument, user: UserArgument) -
 
 
 @command(tokens, "unassign")
-async def unassign(session: Session, serial: SerialArgument) -> ExitCode:
-    """Unassign a token from its user.
+async def unassign(
+    session: Session,
+    serial: Annotated[
+        list[str],
+        typer.Argument(metavar="SERIAL…", help="Serial numbers; - reads them from standard input.", show_default=False),
+    ],
+) -> ExitCode:
+    """Unassign tokens from their users.
 
-    The token stays in the cluster, and can be assigned to another user.
+    The tokens stay in the cluster, and can be assigned to other users.
 
-    With --json: {"token_id", "serial", "unassigned"}
+    With --json: {"token_id", "serial", "unassigned"}; for several tokens {"tokens": […], "failed": [{"serial",
+    "error", …}]}
     """
-    number = serial_of(serial)
-    async with session.client() as client:
-        token = await client.unassign_token(number)
-    document = {"token_id": token.token_id, "serial": token.serial, "unassigned": True}
-    session.output.answer(document, f"token {token.serial} is now unassigned")
-    return ExitCode.OK
+
+    async def unassign_one(client: "Client", typed_serial: str) -> dict[str, Any]:
+        token = await client.unassign_token(serial_of(typed_serial))
+        return {"token_id": token.token_id, "serial": token.serial, "unassigned": True}
+
+    def line_of(document: dict[str, Any]) -> str:
+        return f"token {document['serial']} is now unassigned"
+
+    return await change_all(session, SERIAL_NUMBERS, serial, unassign_one, line_of)
 
 
 @command(tokens, "resync")
@@ -332,12 +343,33 @@ async def enable(session: Session, token_id: TokenArgument) -> ExitCode:
 
 
 @command(tokens, "delete")
-async def delete(session: Session, token_id: TokenArgument) -> ExitCode:
-    """Delete a token. This cannot be undone.
+async def delete(
+    session: Session,
+    token_id: Annotated[
+        list[str],
+        typer.Argument(metavar="TOKEN_ID…", help="Tokens; - reads IDs from standard input.", show_default=False),
+    ],
+    final: Annotated[
+        bool,
+        typer.Option("--final", help="Keep nothing, as for a lost or stolen device. It also erases a deleted token."),
+    ] = False,
+) -> ExitCode:
+    """Delete tokens.
 
-    With --json: {"token_id", "deleted"}
+    With the setting keep_deleted_tokens, `watchword token restore` undoes this for deleted_users_days days.
+
+    With --json: {"token_id", "deleted", "restorable_until_ms"}; for several tokens {"tokens": […], "failed":
+    [{"token_id", "error", …}]}
     """
-    async with session.client() as client:
-        await client.delete_token(token_id)
-    session.output.answer({"token_id": token_id, "deleted": True}, f"deleted {token_id}")
-    return ExitCode.OK
+
+    async def delete_one(client: "Client", deleted_id: str) -> dict[str, Any]:
+        answer = await client.delete_token(deleted_id, final=final)
+        return {"token_id": deleted_id, "deleted": True, "restorable_until_ms": answer.restorable_until_ms or None}
+
+    return await change_all(session, TOKEN_IDS, token_id, delete_one, _deletion_line)
+
+
+def _deletion_line(document: dict[str, Any]) -> str:
+    line = f"deleted {document['token_id']}"
+    until_ms = document["restorable_until_ms"]
+    return f"{line}; it can be restored until {moment(until_ms)}" if until_ms else line

@@ -1385,17 +1385,23 @@ class DeleteTokenRequest(_message.Message):
 
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     TOKEN_ID_FIELD_NUMBER: _builtins.int
+    FINAL_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     token_id: _builtins.str
+    final: _builtins.bool
+    """Keep nothing, so that the token can never be restored. Set it if the device is lost or stolen, or if its user
+    removes it. It also erases a token that was deleted earlier and is still kept.
+    """
     def __init__(
         self,
         *,
         request_id: _builtins.str = ...,
         token_id: _builtins.str = ...,
+        final: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["request_id", b"request_id", "token_id", b"token_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["final", b"final", "request_id", b"request_id", "token_id", b"token_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1403,6 +1409,149 @@ Global___DeleteTokenRequest: _TypeAlias = DeleteTokenRequest  # noqa: Y015
 
 @_typing.final
 class DeleteTokenResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    RESTORABLE_UNTIL_MS_FIELD_NUMBER: _builtins.int
+    restorable_until_ms: _builtins.int
+    """Until when an operator can restore the token, in Unix time in milliseconds; 0 if the deletion is final."""
+    def __init__(
+        self,
+        *,
+        restorable_until_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["restorable_until_ms", b"restorable_until_ms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DeleteTokenResponse: _TypeAlias = DeleteTokenResponse  # noqa: Y015
+
+@_typing.final
+class ListDeletedTokensRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    SINCE_MS_FIELD_NUMBER: _builtins.int
+    TOKEN_IDS_FIELD_NUMBER: _builtins.int
+    AFTER_FIELD_NUMBER: _builtins.int
+    since_ms: _builtins.int
+    """Only tokens that were deleted at this time or later, in Unix time in milliseconds."""
+    after: _builtins.bytes
+    """From the previous response."""
+    @_builtins.property
+    def token_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Only these tokens, at most 100. Their obstacles are those of a RestoreToken with chosen_by_id."""
+
+    def __init__(
+        self,
+        *,
+        since_ms: _builtins.int = ...,
+        token_ids: _abc.Iterable[_builtins.str] | None = ...,
+        after: _builtins.bytes = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after", b"after", "since_ms", b"since_ms", "token_ids", b"token_ids"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListDeletedTokensRequest: _TypeAlias = ListDeletedTokensRequest  # noqa: Y015
+
+@_typing.final
+class DeletedToken(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    TOKEN_FIELD_NUMBER: _builtins.int
+    DELETED_MS_FIELD_NUMBER: _builtins.int
+    UNTIL_MS_FIELD_NUMBER: _builtins.int
+    BY_FIELD_NUMBER: _builtins.int
+    OBSTACLE_FIELD_NUMBER: _builtins.int
+    deleted_ms: _builtins.int
+    until_ms: _builtins.int
+    """When the token will be erased."""
+    by: _builtins.str
+    """Who has deleted the token, as `client` in an event."""
+    obstacle: _builtins.str
+    """Why it can't be restored now, or empty: "break_in", "user_deleted", "serial_taken", "passkey_domain",
+    "too_many_tokens", "staff" or "enrolled_again". Later releases may add words.
+    """
+    @_builtins.property
+    def token(self) -> Global___Token:
+        """As it was at its deletion, but with the present name of its user."""
+
+    def __init__(
+        self,
+        *,
+        token: Global___Token | None = ...,
+        deleted_ms: _builtins.int = ...,
+        until_ms: _builtins.int = ...,
+        by: _builtins.str = ...,
+        obstacle: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["token", b"token"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "deleted_ms", b"deleted_ms", "obstacle", b"obstacle", "token", b"token", "until_ms", b"until_ms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DeletedToken: _TypeAlias = DeletedToken  # noqa: Y015
+
+@_typing.final
+class ListDeletedTokensResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    TOKENS_FIELD_NUMBER: _builtins.int
+    NEXT_AFTER_FIELD_NUMBER: _builtins.int
+    next_after: _builtins.bytes
+    """Empty on the last page."""
+    @_builtins.property
+    def tokens(self) -> _containers.RepeatedCompositeFieldContainer[Global___DeletedToken]: ...
+    def __init__(
+        self,
+        *,
+        tokens: _abc.Iterable[Global___DeletedToken] | None = ...,
+        next_after: _builtins.bytes = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["next_after", b"next_after", "tokens", b"tokens"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListDeletedTokensResponse: _TypeAlias = ListDeletedTokensResponse  # noqa: Y015
+
+@_typing.final
+class RestoreTokenRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    TOKEN_ID_FIELD_NUMBER: _builtins.int
+    DELETED_MS_FIELD_NUMBER: _builtins.int
+    CHOSEN_BY_ID_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    token_id: _builtins.str
+    deleted_ms: _builtins.int
+    """From ListDeletedTokens, so that no later deletion of the same token is undone."""
+    chosen_by_id: _builtins.bool
+    """An operator has chosen this very token. It is then also restored for staff, and for a user who has enrolled again."""
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        token_id: _builtins.str = ...,
+        deleted_ms: _builtins.int = ...,
+        chosen_by_id: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["chosen_by_id", b"chosen_by_id", "deleted_ms", b"deleted_ms", "request_id", b"request_id", "token_id", b"token_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RestoreTokenRequest: _TypeAlias = RestoreTokenRequest  # noqa: Y015
+
+@_typing.final
+class RestoreTokenResponse(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     def __init__(
@@ -1414,7 +1563,7 @@ class DeleteTokenResponse(_message.Message):
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-Global___DeleteTokenResponse: _TypeAlias = DeleteTokenResponse  # noqa: Y015
+Global___RestoreTokenResponse: _TypeAlias = RestoreTokenResponse  # noqa: Y015
 
 @_typing.final
 class Certificate(_message.Message):

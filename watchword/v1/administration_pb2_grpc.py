@@ -174,6 +174,16 @@ class AdministrationStub(object):
                 request_serializer=watchword_dot_v1_dot_administration__pb2.DeleteTokenRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_administration__pb2.DeleteTokenResponse.FromString,
                 _registered_method=True)
+        self.ListDeletedTokens = channel.unary_unary(
+                '/watchword.v1.Administration/ListDeletedTokens',
+                request_serializer=watchword_dot_v1_dot_administration__pb2.ListDeletedTokensRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_administration__pb2.ListDeletedTokensResponse.FromString,
+                _registered_method=True)
+        self.RestoreToken = channel.unary_unary(
+                '/watchword.v1.Administration/RestoreToken',
+                request_serializer=watchword_dot_v1_dot_administration__pb2.RestoreTokenRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_administration__pb2.RestoreTokenResponse.FromString,
+                _registered_method=True)
         self.SetPin = channel.unary_unary(
                 '/watchword.v1.Administration/SetPin',
                 request_serializer=watchword_dot_v1_dot_codes__pb2.SetPinRequest.SerializeToString,
@@ -457,7 +467,23 @@ class AdministrationServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def DeleteToken(self, request, context):
-        """Missing associated documentation comment in .proto file."""
+        """Deletes a token. With the setting keep_deleted_tokens, an operator can restore it, unless `final` is set.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListDeletedTokens(self, request, context):
+        """Lists the deleted tokens that are still kept, in the order of their deletion.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RestoreToken(self, request, context):
+        """Restores a deleted token, and ends its user's setup link. Requires an operator's certificate. NOT_FOUND with the
+        reason NO_DELETED_TOKEN. FAILED_PRECONDITION with the reason NOT_RESTORABLE, if the token has an obstacle.
+        """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
@@ -740,6 +766,16 @@ def add_AdministrationServicer_to_server(servicer, server):
                     servicer.DeleteToken,
                     request_deserializer=watchword_dot_v1_dot_administration__pb2.DeleteTokenRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_administration__pb2.DeleteTokenResponse.SerializeToString,
+            ),
+            'ListDeletedTokens': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListDeletedTokens,
+                    request_deserializer=watchword_dot_v1_dot_administration__pb2.ListDeletedTokensRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_administration__pb2.ListDeletedTokensResponse.SerializeToString,
+            ),
+            'RestoreToken': grpc.unary_unary_rpc_method_handler(
+                    servicer.RestoreToken,
+                    request_deserializer=watchword_dot_v1_dot_administration__pb2.RestoreTokenRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_administration__pb2.RestoreTokenResponse.SerializeToString,
             ),
             'SetPin': grpc.unary_unary_rpc_method_handler(
                     servicer.SetPin,
@@ -1566,6 +1602,60 @@ class Administration(object):
             '/watchword.v1.Administration/DeleteToken',
             watchword_dot_v1_dot_administration__pb2.DeleteTokenRequest.SerializeToString,
             watchword_dot_v1_dot_administration__pb2.DeleteTokenResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListDeletedTokens(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Administration/ListDeletedTokens',
+            watchword_dot_v1_dot_administration__pb2.ListDeletedTokensRequest.SerializeToString,
+            watchword_dot_v1_dot_administration__pb2.ListDeletedTokensResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RestoreToken(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Administration/RestoreToken',
+            watchword_dot_v1_dot_administration__pb2.RestoreTokenRequest.SerializeToString,
+            watchword_dot_v1_dot_administration__pb2.RestoreTokenResponse.FromString,
             options,
             channel_credentials,
             insecure,

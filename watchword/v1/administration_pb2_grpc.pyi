@@ -99,6 +99,13 @@ class AdministrationStub:
     EnableToken: _grpc.UnaryUnaryMultiCallable[_administration_pb2.EnableTokenRequest, _administration_pb2.EnableTokenResponse]
     DisableToken: _grpc.UnaryUnaryMultiCallable[_administration_pb2.DisableTokenRequest, _administration_pb2.DisableTokenResponse]
     DeleteToken: _grpc.UnaryUnaryMultiCallable[_administration_pb2.DeleteTokenRequest, _administration_pb2.DeleteTokenResponse]
+    """Deletes a token. With the setting keep_deleted_tokens, an operator can restore it, unless `final` is set."""
+    ListDeletedTokens: _grpc.UnaryUnaryMultiCallable[_administration_pb2.ListDeletedTokensRequest, _administration_pb2.ListDeletedTokensResponse]
+    """Lists the deleted tokens that are still kept, in the order of their deletion."""
+    RestoreToken: _grpc.UnaryUnaryMultiCallable[_administration_pb2.RestoreTokenRequest, _administration_pb2.RestoreTokenResponse]
+    """Restores a deleted token, and ends its user's setup link. Requires an operator's certificate. NOT_FOUND with the
+    reason NO_DELETED_TOKEN. FAILED_PRECONDITION with the reason NOT_RESTORABLE, if the token has an obstacle.
+    """
     SetPin: _grpc.UnaryUnaryMultiCallable[_codes_pb2.SetPinRequest, _codes_pb2.SetPinResponse]
     """Sets a user's PIN. INVALID_ARGUMENT if it breaks a rule, FAILED_PRECONDITION if it is in the user's PIN history."""
     ImportPin: _grpc.UnaryUnaryMultiCallable[_codes_pb2.ImportPinRequest, _codes_pb2.ImportPinResponse]
@@ -216,6 +223,13 @@ class AdministrationAsyncStub(AdministrationStub):
     EnableToken: _aio.UnaryUnaryMultiCallable[_administration_pb2.EnableTokenRequest, _administration_pb2.EnableTokenResponse]  # type: ignore[assignment]
     DisableToken: _aio.UnaryUnaryMultiCallable[_administration_pb2.DisableTokenRequest, _administration_pb2.DisableTokenResponse]  # type: ignore[assignment]
     DeleteToken: _aio.UnaryUnaryMultiCallable[_administration_pb2.DeleteTokenRequest, _administration_pb2.DeleteTokenResponse]  # type: ignore[assignment]
+    """Deletes a token. With the setting keep_deleted_tokens, an operator can restore it, unless `final` is set."""
+    ListDeletedTokens: _aio.UnaryUnaryMultiCallable[_administration_pb2.ListDeletedTokensRequest, _administration_pb2.ListDeletedTokensResponse]  # type: ignore[assignment]
+    """Lists the deleted tokens that are still kept, in the order of their deletion."""
+    RestoreToken: _aio.UnaryUnaryMultiCallable[_administration_pb2.RestoreTokenRequest, _administration_pb2.RestoreTokenResponse]  # type: ignore[assignment]
+    """Restores a deleted token, and ends its user's setup link. Requires an operator's certificate. NOT_FOUND with the
+    reason NO_DELETED_TOKEN. FAILED_PRECONDITION with the reason NOT_RESTORABLE, if the token has an obstacle.
+    """
     SetPin: _aio.UnaryUnaryMultiCallable[_codes_pb2.SetPinRequest, _codes_pb2.SetPinResponse]  # type: ignore[assignment]
     """Sets a user's PIN. INVALID_ARGUMENT if it breaks a rule, FAILED_PRECONDITION if it is in the user's PIN history."""
     ImportPin: _aio.UnaryUnaryMultiCallable[_codes_pb2.ImportPinRequest, _codes_pb2.ImportPinResponse]  # type: ignore[assignment]
@@ -491,7 +505,26 @@ class AdministrationServicer(metaclass=_abc_1.ABCMeta):
         self,
         request: _administration_pb2.DeleteTokenRequest,
         context: _ServicerContext,
-    ) -> _typing.Union[_administration_pb2.DeleteTokenResponse, _abc.Awaitable[_administration_pb2.DeleteTokenResponse]]: ...
+    ) -> _typing.Union[_administration_pb2.DeleteTokenResponse, _abc.Awaitable[_administration_pb2.DeleteTokenResponse]]:
+        """Deletes a token. With the setting keep_deleted_tokens, an operator can restore it, unless `final` is set."""
+
+    @_abc_1.abstractmethod
+    def ListDeletedTokens(
+        self,
+        request: _administration_pb2.ListDeletedTokensRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_administration_pb2.ListDeletedTokensResponse, _abc.Awaitable[_administration_pb2.ListDeletedTokensResponse]]:
+        """Lists the deleted tokens that are still kept, in the order of their deletion."""
+
+    @_abc_1.abstractmethod
+    def RestoreToken(
+        self,
+        request: _administration_pb2.RestoreTokenRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_administration_pb2.RestoreTokenResponse, _abc.Awaitable[_administration_pb2.RestoreTokenResponse]]:
+        """Restores a deleted token, and ends its user's setup link. Requires an operator's certificate. NOT_FOUND with the
+        reason NO_DELETED_TOKEN. FAILED_PRECONDITION with the reason NOT_RESTORABLE, if the token has an obstacle.
+        """
 
     @_abc_1.abstractmethod
     def SetPin(

@@ -18,6 +18,7 @@ _KINDS: Final[Mapping[tuple[Code, str] | Code, ErrorKind]] = {
     (Code.NOT_FOUND, "user_id"): ErrorKind.NO_SUCH_USER,
     (Code.NOT_FOUND, "former_user"): ErrorKind.NO_FORMER_USER,
     (Code.NOT_FOUND, "deleted_user"): ErrorKind.NO_DELETED_USER,
+    (Code.NOT_FOUND, "deleted_token"): ErrorKind.NO_DELETED_TOKEN,
     (Code.NOT_FOUND, "token_id"): ErrorKind.NO_SUCH_TOKEN,
     (Code.NOT_FOUND, "serial"): ErrorKind.NO_SUCH_SERIAL_NUMBER,
     (Code.NOT_FOUND, "name"): ErrorKind.NO_SUCH_CLIENT,

@@ -6,7 +6,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.state.break_in import exposure
+from cluster.state.break_in import cleaning, exposure
 from cluster.state.break_in.commands import ChangeBreakIn, Step
 from cluster.state.break_in.fates import tables_of
 from cluster.state.break_in.records import BREAK_IN, REVIEWED_AS_A_WHOLE, REVIEWED_BY_USER, BreakIn, Kind
@@ -19,6 +19,7 @@ from cluster.state.core.vocabulary import handles
 from cluster.state.rules.records import DIRECTORY_REPORTS
 from cluster.state.sessions import links, sessions
 from cluster.state.sessions.records import LINKS, SESSIONS
+from cluster.state.users.records import RESTORABLE_TOKENS
 
 ENTRIES_MAX: Final = 100  # in one command
 
@@ -35,6 +36,7 @@ def change_break_in(transaction: Transaction, command: ChangeBreakIn, context: C
         if last := transaction.read(BREAK_IN, SINGLE):
             record = replace(record, limits_recipients=last.limits_recipients, needs_kit=last.needs_kit)
         transaction.write(BREAK_IN, SINGLE, record)
+        cleaning.empty_tables(transaction, RESTORABLE_TOKENS)  # no further one is kept before the keys are new
         return context.changed("break_in_changed", f"record {began_ms}")
     if command.step is Step.CONFIRM:
         return _confirm(transaction, command, context)

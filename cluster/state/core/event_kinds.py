@@ -36,6 +36,7 @@ EVENT_KINDS: Final[Mapping[str, Kind]] = {
     "user_blocked": Kind("User blocked"),  # this includes fraud that was reported in a call or in the app
     "many_users_deleted": Kind("Many users deleted"),
     "user_restored": Kind("Deleted user restored"),
+    "token_restored": Kind("Deleted token restored"),
     "bypass_issued": Kind("Bypass code issued"),
     "role_set": Kind("Console role changed"),
     "client_added": Kind("Client certificate added"),
@@ -67,6 +68,7 @@ EVENT_KINDS: Final[Mapping[str, Kind]] = {
     "token_enabled": Kind(NO_ALERT),
     "token_disabled": Kind(NO_ALERT, own=True),
     "token_deleted": Kind(NO_ALERT, own=True),
+    "token_erased": Kind(NO_ALERT),
     "token_assigned": Kind(NO_ALERT),
     "token_unassigned": Kind(NO_ALERT, own=True),
     "many_tokens_deleted": Kind("Many tokens deleted or reported lost"),

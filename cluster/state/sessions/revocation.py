@@ -21,7 +21,7 @@ from cluster.state.mail import outbox
 from cluster.state.mail.commands import FinishMail
 from cluster.state.sessions import sessions
 from cluster.state.sessions.commands import OfSession
-from cluster.state.sessions.records import LINKS
+from cluster.state.sessions.records import LINKS, Proof
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import PINS, STREAKS
 from cluster.state.tokens.records import TOKENS, TokenStatus
@@ -54,6 +54,14 @@ def follow(before: Reads, transaction: Transaction, command: Command, result: Re
             withheld = outbox.withhold_links(transaction, event.user_id, context) if event.kind in _OF_THEFT else ()
             result = replace(result, events=(*result.events, *ended, *withheld))
     return result
+
+
+def end_enrollment(transaction: Transaction, user_id: str, context: Context) -> tuple[Event, ...]:
+    """End what a user was given to replace a deleted token: links, their sessions and emails, and activation codes."""
+    sessions.end_those(transaction, user_id, lambda _key, session: session.proof is Proof.LINK)
+    _end_activations(transaction, user_id)
+    _end_link(transaction, user_id)
+    return outbox.withhold_links(transaction, user_id, context)
 
 
 def _revokes(before: Reads, after: Reads, event: Event) -> bool:
@@ -96,10 +104,16 @@ def _erase(transaction: Transaction, event: Event, context: Context) -> None:
 def _end_sessions(transaction: Transaction, user_id: str, kept: bytes) -> None:
     """End the user's sessions except `kept`, the activation codes, and a caller verification."""
     sessions.end_others(transaction, user_id, kept)
+    _end_activations(transaction, user_id)
     own = sessions.access_of(transaction, user_id)
-    for each in own.activations:
-        transaction.delete(ACTIVATIONS, each)
-    sessions.write_access(transaction, user_id, replace(own, activations=(), caller_check=None))
+    sessions.write_access(transaction, user_id, replace(own, caller_check=None))
+
+
+def _end_activations(transaction: Transaction, user_id: str) -> None:
+    own = sessions.access_of(transaction, user_id)
+    for key in own.activations:
+        transaction.delete(ACTIVATIONS, key)
+    sessions.write_access(transaction, user_id, replace(own, activations=()))
 
 
 def _end_link(transaction: Transaction, user_id: str) -> None:

@@ -780,7 +780,7 @@ class Settings(Record, frozen=True):
         Group.SERVERS,
         Needs.PASSKEY,
         said("Days that deleted users can be restored"),
-        meaning="For how many days a deleted user can be [restored](everyday.md#restore-deleted-users). A lower value"
+        meaning="For how many days a deleted user can be [restored](undo.md#restore-deleted-users). A lower value"
         " erases those who were deleted earlier.",
         since=9,
         initial=30,
@@ -845,6 +845,17 @@ class Settings(Record, frozen=True):
         " the last, until a code is accepted or staff unlock the user.",
         risk=said("an attacker can go on guessing a user’s codes until one is right"),
         remedy="tighten",
+    )
+    keep_deleted_tokens: int = _declare(
+        0,
+        SWITCH,
+        Group.SERVERS,
+        Needs.PASSKEY,
+        said("Deleted tokens can be restored"),
+        meaning="Whether a token that a command or a program has deleted can be"
+        " [restored](undo.md#restore-deleted-tokens) for `deleted_users_days`. Turning it off erases these tokens.",
+        since=14,
+        initial=1,
     )
 
     @property

@@ -15,6 +15,7 @@ from cluster.state.core.results import Code, Event, Refused
 from cluster.state.core.store import Transaction
 from cluster.state.sign_in import one_time_codes
 from cluster.state.staff.records import STAFF, WAITING_CHANGES, WaitingChange
+from cluster.state.tokens import restorable_tokens
 from cluster.state.tokens.records import SERIAL_NUMBERS, TOKENS
 from cluster.state.users import resolver
 from cluster.state.users.commands import PutUser
@@ -52,7 +53,7 @@ def check(reads: Reads, command: Command, context: Context) -> None:
 
 
 def concerned(reads: Reads, command: Command) -> Iterator[str]:
-    """Yield the users that a command affects, including the owner of a token that it names."""
+    """Yield the users that a command affects, including the owner of a present or deleted token that it names."""
     for field in ("user_id", "former_user_id"):
         if user_id := getattr(command, field, ""):
             yield user_id
@@ -60,6 +61,8 @@ def concerned(reads: Reads, command: Command) -> Iterator[str]:
     if serial := getattr(command, "serial", ""):
         token_id = reads.read(SERIAL_NUMBERS, serial_key(serial)) or ""
     token = reads.read(TOKENS, token_id.encode()) if token_id else None
+    if token_id and token is None and (kept := restorable_tokens.find(reads, token_id)):
+        token = kept.token
     if token is not None and token.user_id:
         yield token.user_id
 

@@ -68,9 +68,33 @@ class DisableToken(Command, frozen=True):
 
 
 class DeleteToken(Command, frozen=True):
+    """Deletes a token. With the setting `keep_deleted_tokens`, it can be restored: see `restorable_tokens`."""
+
     KIND = 25
     ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
     token_id: str
+
+
+class EraseToken(DeleteToken, frozen=True):
+    """Deletes a token for good. It may be one that was deleted before, and could still be restored."""
+
+    KIND = 1640
+    SINCE = 14
+    ACCESS = DeleteToken.ACCESS
+
+
+class RestoreToken(Command, frozen=True):
+    """Undoes the deletion that the operator was shown, and no later one of the same token.
+
+    Without `is_chosen_by_id`, it refuses the tokens of staff, and of users who have enrolled again.
+    """
+
+    KIND = 1641
+    SINCE = 14
+    ACCESS = allow(Role.OPERATOR, effect=Effect.FACTORS)
+    token_id: str
+    deleted_ms: int
+    is_chosen_by_id: bool = False
 
 
 def add_token_random_bytes(algorithm: Algorithm) -> int:

@@ -15,7 +15,7 @@ from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in import attempts, long_locks
 from cluster.state.sign_in.failures import count_failure
 from cluster.state.sign_in.records import SECOND_PROOF_FAILURES
-from cluster.state.tokens import code_search, deleted_tokens, device_trust, used_codes
+from cluster.state.tokens import code_search, deleted_tokens, device_trust, restorable_tokens, used_codes
 from cluster.state.tokens.commands import (
     TOKEN_ID_RANDOM_BYTES,
     AddToken,
@@ -24,6 +24,7 @@ from cluster.state.tokens.commands import (
     DeleteToken,
     DisableToken,
     EnableToken,
+    EraseToken,
     ResyncToken,
 )
 from cluster.state.tokens.records import PASSKEYS, SERIAL_NUMBERS, TOKENS, AddedBy, Token, TokenStatus, TokenType
@@ -61,6 +62,7 @@ def check_last_use(command: AddUsedToken, context: Context) -> None:
 
 def _enroll(transaction: Transaction, command: AddToken, context: Context) -> Result:
     token_id, token = new_token(transaction, command, context)
+    restorable_tokens.erase_secret(transaction, token.secret)
     give(transaction, command.user_id, token_id, token, context)
     return context.done("token_added", command.user_id, token_id)
 
@@ -206,13 +208,36 @@ def disable_token(transaction: Transaction, command: DisableToken, context: Cont
 def delete_token(transaction: Transaction, command: DeleteToken, context: Context) -> Result:
     token = existing_token(transaction, command.token_id)
     deleted_tokens.remember(transaction, token, context)
-    remove_token(transaction, command.token_id, token)
+    # Staff remove a device in the console because it is lost. The console of an earlier release can't say so.
+    if isinstance(command, EraseToken) or context.person is not None:
+        remove_token(transaction, command.token_id, token)
+    else:
+        restorable_tokens.keep(transaction, command.token_id, token, context)
+        _delete_records(transaction, command.token_id, token)
     result = context.done("token_deleted", token.user_id, command.token_id)
     alert = () if token.status is TokenStatus.PENDING else deleted_users.count_token(transaction, context)
     return replace(result, events=(*result.events, *alert))
 
 
+@handles(EraseToken)
+def erase_token(transaction: Transaction, command: EraseToken, context: Context) -> Result:
+    """Delete a token for good, or make its earlier deletion final."""
+    kept = restorable_tokens.find(transaction, command.token_id)
+    if kept is None:
+        return delete_token(transaction, command, context)
+    restorable_tokens.erase_secret(transaction, kept.token.secret)
+    # The name of a deleted user may belong to somebody else by now.
+    user_id = kept.token.user_id if restorable_tokens.has_its_user(transaction, kept) else ""
+    return context.done("token_erased", user_id, command.token_id)
+
+
 def remove_token(transaction: Transaction, token_id: str, token: Token) -> None:
+    """Delete a token for good. No deleted token with the same secret can be restored afterward."""
+    restorable_tokens.erase_secret(transaction, token.secret)
+    _delete_records(transaction, token_id, token)
+
+
+def _delete_records(transaction: Transaction, token_id: str, token: Token) -> None:
     take(transaction, token_id, token)
     forget_token(transaction, token_id)
     if token.serial:

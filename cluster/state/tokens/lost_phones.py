@@ -10,7 +10,7 @@ from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.sessions import own_rights
 from cluster.state.sign_in import working_factors
-from cluster.state.tokens import deleted_tokens, lifecycle
+from cluster.state.tokens import deleted_tokens, lifecycle, restorable_tokens
 from cluster.state.tokens.commands import ReleasePhones, ReportLost
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users import deleted_users
@@ -38,6 +38,7 @@ def report_lost(transaction: Transaction, command: ReportLost, context: Context)
             events.append(context.event("token_deleted", command.user_id, token_id))
     events += deleted_users.count_token(transaction, context)
     deleted_users.follow_lost_phone(transaction, command.user_id)
+    restorable_tokens.follow_lost_phone(transaction, command.user_id)
     details = transaction.read(USER_DETAILS, key) or NOBODY
     # The numbers that still count after a directory's change are barred too.
     lost = {*details.phones, *details.phones_at(context.now_ms)}

@@ -77,6 +77,11 @@ def get_token(state: State, token_id: str) -> TokenView | None:
     token = token_with_secret(state, token_id)
     if token is None:
         return None
+    app = None if token.type.has_codes else state.read(APP_DEVICES, token_id.encode())
+    return view_of(token_id, token, app)
+
+
+def view_of(token_id: str, token: Token, app: AppDevice | None) -> TokenView:
     return TokenView(
         token_id,
         token.user_id,
@@ -93,7 +98,7 @@ def get_token(state: State, token_id: str) -> TokenView | None:
         token.name,
         token.domain,
         token.synced,
-        None if token.type.has_codes else state.read(APP_DEVICES, token_id.encode()),
+        app,
         token.added_by,
         token.approved,
         token.syncable,

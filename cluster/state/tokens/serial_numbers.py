@@ -16,7 +16,7 @@ from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in import one_time_codes
-from cluster.state.tokens import used_codes
+from cluster.state.tokens import restorable_tokens, used_codes
 from cluster.state.tokens.commands import AddNumberedToken, AssignToken, ImportToken, PutToken, UnassignToken
 from cluster.state.tokens.lifecycle import check_last_use, give, new_token, take
 from cluster.state.tokens.records import COUNTER_MAX, NUMBERED_TOKENS_MAX, SERIAL_NUMBERS, TOKENS, Token, TokenType
@@ -33,6 +33,8 @@ def put_token(transaction: Transaction, command: PutToken, context: Context) -> 
         raise Refused(Code.INVALID_ARGUMENT, "serial")
     stored = _stored(transaction, command)
     token_id, token = stored or new_token(transaction, command, context)
+    if stored is None:
+        restorable_tokens.erase_secret(transaction, token.secret)
     advanced: tuple[Event, ...] = ()
     if stored and _is_ahead(command, token) and context.command_version >= features.ADVANCED_COUNTERS:
         used_codes.note(transaction, token, context, imported=command.counter - 1)

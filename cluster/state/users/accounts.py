@@ -21,7 +21,7 @@ from cluster.state.rules.records import FORWARDED, MEMBERSHIPS
 from cluster.state.sessions import sessions
 from cluster.state.sign_in import one_time_codes
 from cluster.state.sign_in.records import FAILURES_WITHOUT_PASSWORD, MAIN_FAILURES, SECOND_PROOF_FAILURES, STREAKS
-from cluster.state.tokens import deleted_tokens
+from cluster.state.tokens import deleted_tokens, restorable_tokens
 from cluster.state.tokens.lifecycle import existing_token, forget_token
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users import deleted_users, former_users, identities, resolver, watched_accounts
@@ -142,6 +142,7 @@ def rename_user(transaction: Transaction, former: str, user_id: str, user: User)
         if (record := transaction.read(table, former.encode())) is not None:
             transaction.write(table, user_id.encode(), record)
             transaction.delete(table, former.encode())
+    restorable_tokens.follow_rename(transaction, former, user_id)
 
 
 def override(transaction: Transaction, user_id: str, field: str, context: Context) -> None:

@@ -14,6 +14,7 @@ from cluster.state.core.vocabulary import handles
 from cluster.state.settings.records import SETTINGS, Settings
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import MAIN_FAILURES, Failures
+from cluster.state.tokens import restorable_tokens
 from cluster.state.users import former_ties, resolver, standing, watched_accounts
 from cluster.state.users.commands import ForgetUser
 from cluster.state.users.deleted_users import DAY_MS
@@ -151,6 +152,7 @@ def forget_user(transaction: Transaction, command: ForgetUser, context: Context)
     transaction.delete(FORMER_USERS, key)
     for table, each in kept:
         transaction.delete(table, each)
+    restorable_tokens.follow_forgotten_user(transaction, command.user_id)
     return context.done("user_forgotten", command.user_id)
 
 

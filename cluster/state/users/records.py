@@ -22,6 +22,7 @@ ACCOUNT_CHARACTERS_MAX: Final = 128
 ACCOUNTS_OF_NAME_MAX: Final = 4  # in one directory; the IDs of further ones are not reported
 ACCOUNTS_REPORTED_MAX: Final = 100  # in one command
 DELETED_USERS_MAX: Final = 1_000_000  # further deletions are final
+RESTORABLE_TOKENS_MAX: Final = 200_000  # likewise
 
 
 class User(Record, frozen=True):
@@ -231,6 +232,21 @@ class DeletedUser(Record, frozen=True):
     lost: tuple[Lost, ...]
 
 
+class RestorableToken(Record, frozen=True):
+    """A deleted token that can be restored. Its key is the time of the deletion in 8 bytes, and the token id."""
+
+    token_id: str
+    token: Token  # its `user_id` follows renames, and is empty for a token from the stock
+    app: AppDevice | None
+    fingerprint: bytes  # of its secret
+    permanent_id: bytes  # of its user
+    deleted_ms: int
+    by: str  # an identity, stored as in Attempt
+    # What the user had at the deletion, including deleted tokens. A user with any other method has enrolled again.
+    known_token_ids: tuple[str, ...]
+    had_phone: bool
+
+
 class Deletions(Record, frozen=True):
     """The times of the latest deletions of users, and of the last alert about them."""
 
@@ -247,6 +263,19 @@ def _terms_of_deleted(_key: bytes, packed: bytes) -> set[bytes]:
     deleted = DELETED_USERS.decode(packed)
     accounts = [account_term(deleted.account)] if deleted.account else []
     return {deleted.user_id.encode(), *accounts, *(each.fingerprint for each in deleted.devices)}
+
+
+def token_id_term(token_id: str) -> bytes:
+    """The index term of a deleted token's ID. It is no UTF-8, so it never equals a name."""
+    return b"\xfc" + token_id.encode()
+
+
+def _terms_of_restorable(_key: bytes, packed: bytes) -> list[bytes]:
+    kept = RESTORABLE_TOKENS.decode(packed)
+    terms = [token_id_term(kept.token_id), kept.fingerprint]
+    if kept.token.user_id:
+        terms.append(kept.token.user_id.encode())
+    return terms
 
 
 def _name_of_former(_key: bytes, packed: bytes) -> list[bytes]:
@@ -308,6 +337,7 @@ FORMER_USERS: Final = Table("former_users", FormerUser, terms=_short_name)  # by
 FORMER_ACCOUNTS: Final = Table("former_accounts", FormerAccount, later_fields=4, terms=_name_of_former)
 FORMER_TIES: Final = Table("former_ties", FormerTies, of_user=RESTORED, revoked=KEPT)
 DELETED_USERS: Final = Table("deleted_users", DeletedUser, in_order=True, terms=_terms_of_deleted)
+RESTORABLE_TOKENS: Final = Table("restorable_tokens", RestorableToken, in_order=True, terms=_terms_of_restorable)
 DELETIONS: Final = Table("deletions", Deletions)  # one record for users, and one for tokens
 FORMER_NAMES: Final = Table("former_names", tuple[str, ...], of_user=RESTORED, revoked=KEPT, terms=_former_short_names)
 PERMANENT_IDS: Final = Table(

@@ -1,0 +1,242 @@
+"""`watchword token restore`."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Annotated, Any, Final
+
+import typer
+
+from tools.output import ExitCode, Output, error_document, exit_code_of
+from tools.prompt import confirmed
+from tools.session import Session, command
+from tools.times import moment, moment_ms
+from tools.users.several_users import TOKEN_IDS, entries_in
+from tools.users.token_view import token_document
+from tools.users.tokens import tokens
+from watchword.errors import Unavailable, WatchwordError
+
+if TYPE_CHECKING:
+    from watchword.client import Client
+    from watchword.v1.administration_pb2 import DeletedToken
+
+USERS_AT_ONCE: Final = 16  # whose tokens are restored concurrently; sign-ins share the cluster's queue with them
+COLUMNS: Final = ("USER", "DEVICE", "LAST USED", "DELETED", "BY", "TOKEN", "ADDED", "KEPT UNTIL")
+CORE: Final = COLUMNS[:5]
+NOT_KEPT: Final = "not_kept"
+SKIPPED: Final = {
+    NOT_KEPT: "no deleted token with this ID is kept",
+    "break_in": "a break-in is open",
+    "user_deleted": "the user was deleted; run `watchword user restore` first",
+    "serial_taken": "another token has its serial number",
+    "passkey_domain": "the passkey belongs to a former passkey_domain",
+    "too_many_tokens": "the user has tokens_per_user_max tokens",
+    "staff": "the user is a staff member; restore it by its ID",
+    "enrolled_again": "the user has enrolled again; if needed, restore it by its ID",
+}
+
+
+@dataclass
+class _Outcome:
+    """The JSON documents of the restored tokens and of the errors, and the exit code of the first error."""
+
+    restored: list[dict[str, Any]] = field(default_factory=list)
+    failed: list[dict[str, Any]] = field(default_factory=list)
+    code: ExitCode = ExitCode.OK
+    outage: Unavailable | None = None
+
+
+def register(_app: typer.Typer) -> None:
+    """Do nothing: importing this module adds its command to `token`."""
+
+
+@command(tokens, "restore", has_table=True)
+async def restore(
+    session: Session,
+    token_ids: Annotated[
+        list[str] | None,
+        typer.Argument(
+            metavar="[TOKEN_ID]…", help="Deleted tokens; - reads IDs from standard input.", show_default=False
+        ),
+    ] = None,
+    since: Annotated[
+        str, typer.Option(metavar="TIME", help="Tokens deleted since then: 2026-11-24T08:00Z, or 1d for a day ago.")
+    ] = "",
+    caller: Annotated[
+        str,
+        typer.Option("--client", metavar="NAME", help="With --since: who deleted them. For an API key, key/NAME."),
+    ] = "",
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show the preview.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for a confirmation.")] = False,
+) -> ExitCode:
+    """Restore deleted tokens, after a preview.
+
+    It needs an operator's certificate, and the setting keep_deleted_tokens. The users get an email. Nothing returns
+    that was deleted with --final, in the console or by its user, or whose user has reported a loss.
+
+    --since skips staff, and users who have enrolled again. With --dry-run, leave out --client to see all deletions.
+
+    Exit codes: 1 if you did not confirm, or if a token was skipped.
+
+    With --json: {"planned", "skipped", "tokens": [{"token_id", "user_id", "restored"}], "failed"}. The first two list
+    tokens as `watchword token list` does, with "deleted_ms", "until_ms" and "by"; a skipped one also has "why"
+
+    For example: watchword token restore --since 1d --client key/hr
+    """
+    output = session.output
+    if bool(token_ids) == bool(since):
+        return output.wrong_use("give either TOKEN_ID or --since", "--since 1d --dry-run lists the deleted tokens")
+    if token_ids and caller:
+        return output.wrong_use("--client needs --since", "leave it out")
+    if since and not caller and not dry_run:
+        return output.wrong_use("--since needs --client NAME", "add --dry-run to see who has deleted tokens")
+    chosen_ids = entries_in(token_ids, TOKEN_IDS) if token_ids else []
+    since_ms = moment_ms("since", since)
+
+    async with session.client() as client:
+        if chosen_ids:
+            found = await _find_by_ids(client, chosen_ids)
+        else:
+            found = await _find_by_caller(client, output, since_ms, caller)
+        if not found:
+            await _note_if_none_are_kept(client, output)
+    planned = [deleted for deleted in found if not deleted.obstacle]
+    skipped = _skipped_documents(found, chosen_ids)
+    if not output.as_json:
+        _print_preview(output, planned, skipped)
+    document = {"planned": [_document(deleted) for deleted in planned], "skipped": skipped, "tokens": [], "failed": []}
+    if dry_run or (planned and not confirmed(f"Restore {_counted(len(planned))}?", yes)):
+        output.answer(document, "nothing was restored")
+        return ExitCode.OK if dry_run else ExitCode.REJECTED
+
+    outcome = await _restore_all(session, planned, chosen_by_id=bool(chosen_ids))
+    document |= {"tokens": outcome.restored, "failed": outcome.failed}
+    output.answer(document, f"restored {_counted(len(outcome.restored))}")
+    return outcome.code or (ExitCode.REJECTED if skipped else ExitCode.OK)
+
+
+async def _find_by_ids(client: "Client", token_ids: Sequence[str]) -> "list[DeletedToken]":
+    from watchword.token_calls import TOKENS_MAX
+
+    found: list[DeletedToken] = []
+    for start in range(0, len(token_ids), TOKENS_MAX):
+        found += await client.list_deleted_tokens(token_ids[start : start + TOKENS_MAX])
+    return found
+
+
+async def _find_by_caller(client: "Client", output: Output, since_ms: int, caller: str) -> "list[DeletedToken]":
+    """`caller` is written as for `events search --client`. If it is empty, all deletions count."""
+    all_deleted = await client.list_deleted_tokens(since_ms=since_ms)
+    if not caller:
+        return all_deleted
+    identity = caller if "/" in caller else f"client/{caller}"
+    found = [deleted for deleted in all_deleted if f"{deleted.by}/".startswith(f"{identity}/")]
+    if all_deleted and not found:
+        others = ", ".join(sorted({_caller_of(deleted) for deleted in all_deleted}))
+        output.note(f"the tokens of this period were not deleted by {caller}, but by: {others}")
+    return found
+
+
+async def _note_if_none_are_kept(client: "Client", output: Output) -> None:
+    settings = await client.get_settings()
+    if not settings.keep_deleted_tokens or not settings.deleted_users_days:
+        output.note("Deleted tokens are not kept. To keep them from now on, run:")
+    if not settings.keep_deleted_tokens:
+        output.note("    watchword settings set keep_deleted_tokens on")
+    if not settings.deleted_users_days:
+        output.note("    watchword settings set deleted_users_days 30")
+
+
+def _skipped_documents(found: "Sequence[DeletedToken]", chosen_ids: Sequence[str]) -> list[dict[str, Any]]:
+    skipped = [_document(deleted) | {"why": deleted.obstacle} for deleted in found if deleted.obstacle]
+    found_ids = {deleted.token.token_id for deleted in found}
+    skipped += [{"token_id": token_id, "why": NOT_KEPT} for token_id in chosen_ids if token_id not in found_ids]
+    return skipped
+
+
+def _document(deleted: "DeletedToken") -> dict[str, Any]:
+    deletion = {"deleted_ms": deleted.deleted_ms, "until_ms": deleted.until_ms, "by": deleted.by}
+    return token_document(deleted.token) | deletion
+
+
+def _print_preview(output: Output, planned: "Sequence[DeletedToken]", skipped: Sequence[dict[str, Any]]) -> None:
+    output.table(COLUMNS, [_row(deleted) for deleted in planned], CORE, empty="no tokens to restore")
+    for document in skipped:
+        owner = f" of {document['user_id']}" if document.get("user_id") else ""
+        why = SKIPPED.get(document["why"], document["why"])
+        output.answer({}, f"skipping {document['token_id']}{owner}: {why}")
+
+
+def _row(deleted: "DeletedToken") -> tuple[str, ...]:
+    token = deleted.token
+    document = token_document(token)
+    device = ["app" if document["app"] else document["type"], token.serial, token.name]
+    if document["state"] == "disabled":
+        device.append("(disabled)")
+    return (
+        token.user_id or "(unassigned)",
+        " ".join(filter(None, device)),
+        moment(token.last_used_ms),
+        moment(deleted.deleted_ms),
+        _caller_of(deleted),
+        token.token_id,
+        moment(token.created_ms),
+        moment(deleted.until_ms),
+    )
+
+
+def _caller_of(deleted: "DeletedToken") -> str:
+    """Who has deleted the token, as it is written for --client."""
+    kind, _, rest = deleted.by.partition("/")
+    name = rest.partition("/")[0]
+    return name if kind == "client" else f"{kind}/{name}"
+
+
+def _counted(count: int) -> str:
+    return "1 token" if count == 1 else f"{count:,} tokens"
+
+
+async def _restore_all(session: Session, planned: "Sequence[DeletedToken]", *, chosen_by_id: bool) -> _Outcome:
+    """Restore several users' tokens at a time.
+
+    Those of one user return in the order of their deletion. Otherwise a later one could look like a new enrollment.
+    """
+    import asyncio
+
+    by_user: dict[str, list[DeletedToken]] = {}
+    for deleted in planned:
+        by_user.setdefault(deleted.token.user_id or deleted.token.token_id, []).append(deleted)
+    outcome = _Outcome()
+
+    async def restore_next_users(client: "Client", waiting_users: "Iterator[list[DeletedToken]]") -> None:
+        for own_tokens in waiting_users:
+            for deleted in own_tokens:
+                await _restore_one(client, session.output, deleted, outcome, chosen_by_id=chosen_by_id)
+
+    async with session.client() as client:
+        waiting_users = iter(by_user.values())
+        await asyncio.gather(*(restore_next_users(client, waiting_users) for _ in range(USERS_AT_ONCE)))
+    if outcome.outage is not None:
+        session.output.note("the remaining tokens were not tried: repeat the command")
+    return outcome
+
+
+async def _restore_one(
+    client: "Client", output: Output, deleted: "DeletedToken", outcome: _Outcome, *, chosen_by_id: bool
+) -> None:
+    """Add the result to `outcome`. Once the cluster has stopped responding, no further token is tried."""
+    names = {"token_id": deleted.token.token_id, "user_id": deleted.token.user_id or None}
+    if outcome.outage is not None:
+        document, _ = error_document(outcome.outage)
+        outcome.failed.append(names | document)
+        return
+    try:
+        await client.restore_token(deleted, chosen_by_id=chosen_by_id)
+    except WatchwordError as error:
+        document, line = error_document(error)
+        output.note(f"watchword: {deleted.token.token_id}: {line}")
+        outcome.failed.append(names | document)
+        outcome.code = outcome.code or exit_code_of(error)
+        if isinstance(error, Unavailable):
+            outcome.outage = error
+    else:
+        outcome.restored.append({**names, "restored": True})
