@@ -4,7 +4,13 @@ from collections.abc import Iterable
 
 from watchword.calls import Calls, newer_call
 from watchword.v1 import accounts_pb2 as accounts
+from watchword.v1.administration_pb2 import User
 from watchword.verification import text
+
+
+def phones_of(user: User) -> list[str]:
+    """A user's stored phone numbers, as `confirm_phones` takes them."""
+    return [phone for phone in (user.person.phone, user.person.backup_phone) if phone]
 
 
 class AccountCalls(Calls):
@@ -37,6 +43,16 @@ class AccountCalls(Calls):
         )
         with newer_call():
             await self._call(lambda stubs: stubs.administration.ReleasePhones, request)
+
+    async def confirm_phones(self, user_id: str, phones: Iterable[str], *, request_id: str | None = None) -> None:
+        """Put a directory's change of the user's numbers into effect. `phones`: the new ones, as they were shown."""
+        request = accounts.ConfirmPhonesRequest(
+            request_id=self._request_id(request_id),
+            user_id=text("user_id", user_id),
+            phones=[text("phones", phone) for phone in phones],
+        )
+        with newer_call():
+            await self._call(lambda stubs: stubs.administration.ConfirmPhones, request)
 
     async def list_approvals(self, user_id: str = "") -> list[accounts.Approvals]:
         """Return what is waiting for an operator's approval, for one staff member or for all."""

@@ -22,6 +22,7 @@ class PlannedChange(NamedTuple):
     `changed_fields`: the fields of an existing user that would get another value. Nodes of release 0.2.0 name none.
     `disconnects`: the user would be disconnected at an application.
     `old_values`: the values that would be replaced. Nodes before release 0.10.0 report none.
+    `phone_stays_delayed`: the change repeats a directory's phone number that is not in effect yet.
     """
 
     error: WatchwordError | None
@@ -29,6 +30,7 @@ class PlannedChange(NamedTuple):
     changed_fields: Sequence[str] = ()
     disconnects: bool = False
     old_values: people.Person | None = None
+    phone_stays_delayed: bool = False
 
 
 class PeopleCalls(Calls):
@@ -76,7 +78,14 @@ class PeopleCalls(Calls):
         request = people.PutPeopleRequest(changes=changes, lease=lease)
         response = await self._call(lambda stubs: stubs.people.CheckPeople, request)
         return [
-            PlannedChange(error, _effect(result), tuple(result.changed_fields), result.disconnects, _old_values(result))
+            PlannedChange(
+                error,
+                _effect(result),
+                tuple(result.changed_fields),
+                result.disconnects,
+                _old_values(result),
+                result.phone_stays_delayed,
+            )
             for error, result in zip(_refusals(response), response.results, strict=True)
         ]
 

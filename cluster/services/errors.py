@@ -715,6 +715,9 @@ class ErrorKind(Enum):
     OTHER_CHANGE = _precondition(
         "a different change is now waiting for approval", "run `watchword user approve` again", "change"
     )
+    OTHER_PHONES = _precondition(
+        "these are not the user's present phone numbers", "`watchword user show USER` has them", "phones"
+    )
     NO_MAIL_ADDRESS = _precondition(
         "the user has no email address",
         "add one (`watchword user set USER --mail ADDRESS`), or show the link (`watchword user enroll USER --show`)",

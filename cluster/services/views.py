@@ -53,7 +53,7 @@ def user_message(user: UserView) -> administration_pb2.User:
 
 
 def with_block(user: administration_pb2.User, state: State, now_ms: int) -> administration_pb2.User:
-    """Add the user's role, groups, block, allowed methods and call pause to the message, and return it."""
+    """Add the user's role, groups, block, allowed methods, call pause and phone delay to the message, and return it."""
     block = challenge_reads.get_block(state, user.user_id, now_ms)
     if block is not None:
         by = client_reads.full_client(state, block.by)
@@ -63,7 +63,10 @@ def with_block(user: administration_pb2.User, state: State, now_ms: int) -> admi
     if staff is not None:
         user.role = administration_pb2.Role.Value(f"ROLE_{staff.role.name}")
         user.scope.extend(staff.scope)
-    methods = methods_of(state, get_details(state, user.user_id))
+    details = get_details(state, user.user_id)
+    if until_ms := details.delayed_until_ms(now_ms):
+        user.phone_delay.CopyFrom(administration_pb2.PhoneDelay(phones=details.phones_at(now_ms), until_ms=until_ms))
+    methods = methods_of(state, details)
     if working_factors.has_app(state, user.user_id.encode()):
         methods |= {Method.APP}
     user.methods.extend(map(people_pb2.Method.ValueType, sorted(methods)))

@@ -1,8 +1,7 @@
 """Finds configured attributes that no entry has, because they are misspelled or the account can't read them. Pure."""
 
 from collections.abc import Iterable, Sequence
-
-from msgspec.structs import asdict
+from itertools import chain
 
 from connectors.directory.configuration import USER_NAMES
 from connectors.directory.options import AttributeOptions
@@ -12,7 +11,7 @@ from connectors.errors import DirectoryRefused
 from watchword.plurals import counted
 
 # The default attributes. Few directories have all of them.
-_DEFAULTS = {name.lower() for names in (*asdict(AttributeOptions()).values(), *USER_NAMES.values()) for name in names}
+_DEFAULTS = {name.lower() for name in chain(*AttributeOptions().by_option().values(), *USER_NAMES.values())}
 _FIELDS = {"phones": "phone", "mail": "mail"}
 
 Found = Iterable[tuple[object, Iterable[Entry]]]
@@ -23,7 +22,7 @@ def missing_attributes(found: Found, attributes: AttributeOptions) -> list[Probl
     there = _attributes_in(found)
     return [
         Problem(name, Trouble.NOWHERE, f"attributes.{option}")
-        for option, names in asdict(attributes).items()
+        for option, names in attributes.by_option().items()
         for name in names
         if there and name.lower() not in there | _DEFAULTS
     ]
@@ -33,7 +32,7 @@ def check_losses(found: Found, attributes: AttributeOptions, changes: Sequence[C
     """Raise DirectoryRefused if no entry has a phone (or email), and over `allowed` users would lose theirs."""
     there = _attributes_in(found)
     for option, field in _FIELDS.items():
-        names = [name.lower() for name in getattr(attributes, option)]
+        names = [name.lower() for name in attributes.by_option()[option]]
         losses = sum(change.action is Action.CHANGE and getattr(change.person, field) == "" for change in changes)
         if names and there.isdisjoint(names) and losses > max(1, allowed):
             raise DirectoryRefused(

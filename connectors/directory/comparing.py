@@ -30,6 +30,7 @@ class Comparing:
 
     The counts are of the users that the directory selects (`people`), of the cluster's users that were compared
     (`known`), of those among them who have not left before (`present`), and of the entries that stay `undecided`.
+    `texts_elsewhere` counts the enabled users who have a mobile number, and whose text messages go to another one.
     """
 
     def __init__(
@@ -52,6 +53,7 @@ class Comparing:
         self._changes: list[Change] = []
         self.problems: list[Problem] = []
         self.people = self.known = self.present = self.undecided = 0
+        self.texts_elsewhere = 0
         self.own_user = ""  # the user whose entry is `bind_name`; nodes recognize a logon name there themselves
 
     @property
@@ -111,9 +113,25 @@ class Comparing:
         self.known += len(known)
         self.present += sum(not each.left_ms for each in known)
         self.undecided += len(undecided)
+        known_by_id = {user.id: user for user in known}
+        for user in desired.people.values():
+            self.texts_elsewhere += _is_texted_elsewhere(user, known_by_id.get(user.id))
         for entry in (each for _, entries in found for each in entries if self._own and not self.own_user):
             if entry.id in desired.people and canonical_name(entry.name) == self._own:
                 self.own_user = desired.people[entry.id].user_id
+
+
+def _is_texted_elsewhere(user: DirectoryUser, known: KnownUser | None) -> bool:
+    """Text messages go to the first number without an extension. The cluster keeps overridden and unreadable ones."""
+    if not user.later_mobiles or not user.person.enabled:
+        return False
+    for name in ("phone", "backup_phone"):
+        number = getattr(user.person, name)
+        if known is not None and (number is None or name in known.overrides):
+            number = getattr(known.person, name)
+        if number and "x" not in number:
+            return number not in user.later_mobiles
+    return True
 
 
 def _holders(entries: Iterable[Entry], attribute: Sequence[str]) -> dict[str, str]:

@@ -3,6 +3,7 @@
 from typing import TYPE_CHECKING, Annotated, Literal
 
 from msgspec import Meta, Struct, field
+from msgspec.structs import asdict
 
 from connectors.configuration import ConnectorOptions, LeaseName, Secret
 from connectors.languages import Language
@@ -18,6 +19,9 @@ else:
 Percentage = Annotated[str, Meta(pattern=r"^(100|[1-9]?[0-9])%$")]
 
 DAY_S = 86_400
+MOBILE = "mobile"
+MOBILE_FIRST = (MOBILE, "telephoneNumber", "homePhone", "pager", "ipPhone")
+DESK_PHONE_FIRST = ("telephoneNumber", "homePhone", MOBILE, "pager", "ipPhone")  # in clusters from before release 0.10
 
 
 class DirectoryOptions(Struct, frozen=True, forbid_unknown_fields=True):
@@ -39,16 +43,25 @@ class DirectoryOptions(Struct, frozen=True, forbid_unknown_fields=True):
 class AttributeOptions(Struct, frozen=True, forbid_unknown_fields=True):
     """[attributes] The directory's attributes for each value. The first attribute that is set is used.
 
-    The default of `user_name` depends on the directory's kind.
+    The default of `user_name` depends on the directory's kind, and that of `phones` on the cluster: see `phone_order`.
     """
 
     user_name: AttributeList = ()
-    phones: AttributeList = ("telephoneNumber", "homePhone", "mobile", "pager", "ipPhone")
+    phones: AttributeList | None = None
     mail: AttributeList = ("mail",)
     language: AttributeList = ("preferredLanguage",)
     display_name: AttributeList = ("displayName", "cn")
     given_name: AttributeList = ("givenName",)
     family_name: AttributeList = ("sn",)
+
+    @property
+    def phone_attributes(self) -> tuple[str, ...]:
+        """Both default orders have the same attributes, so either serves until the cluster has been asked."""
+        return DESK_PHONE_FIRST if self.phones is None else self.phones
+
+    def by_option(self) -> dict[str, tuple[str, ...]]:
+        """The attributes to read for each option."""
+        return asdict(self) | {"phones": self.phone_attributes}
 
 
 class ItemOptions(Struct, frozen=True, forbid_unknown_fields=True):

@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Protocol
 
-from msgspec.structs import astuple, replace
+from msgspec.structs import replace
 
 from connectors.directory import account_marks, active_directory
 from connectors.directory.account_marks import is_enabled, ldap_time, marks_of_others
@@ -128,7 +128,7 @@ def asked_attributes(options: Options) -> tuple[str, ...]:
         own = [*active_directory.ATTRIBUTES, active_directory.CHANGED, active_directory.OWN_POLICY]
     else:
         own = [LDAP_ID, "uid", BY_UID, BY_NUMBER, *account_marks.ATTRIBUTES]
-    names = [*own, *(name for listed in astuple(mapping) for name in listed)]
+    names = [*own, *(name for listed in mapping.by_option().values() for name in listed)]
     return tuple(dict.fromkeys(names))
 
 

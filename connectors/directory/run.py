@@ -21,6 +21,7 @@ from connectors.directory.connection import Connection, read_from_any
 from connectors.directory.disconnects import DisconnectAllowance
 from connectors.directory.group_names import publish_names
 from connectors.directory.lockout_policy import read_policy
+from connectors.directory.phone_order import with_phone_order
 from connectors.directory.plan import Action, Change, plan, replaced_users, with_successions
 from connectors.directory.reading import (
     Reader,
@@ -71,6 +72,7 @@ class Comparison:
     policy: LockoutPolicy | None = None  # only a full comparison reads it
     own_user: str = ""  # the user whose entry has the distinguished name in `bind_name`
     known: int = 0  # how many users the cluster had from this connector before the changes
+    texts_elsewhere: int = 0  # as in `Comparing`
 
     @property
     def departures(self) -> tuple[str, ...]:
@@ -97,6 +99,7 @@ async def compare(
         DirectoryUnavailable: no server answers.
         DirectoryRefused: the configuration is wrong, or selects no users. That never means that all users have left.
     """
+    configuration = await with_phone_order(client, configuration)
     options = configuration.options
     if full:
         configuration.access.servers.reset()
@@ -145,7 +148,7 @@ async def compare(
         problems += await asyncio.to_thread(missing_attributes, found, options.attributes)
     problems += (*replaced_users(changes), *comparing.problems)
     compared = Comparison(changes, tuple(problems), comparing.people, allowed, examined is None, mark, policy=policy)
-    return replace(compared, own_user=comparing.own_user, known=known)
+    return replace(compared, own_user=comparing.own_user, known=known, texts_elsewhere=comparing.texts_elsewhere)
 
 
 async def _read(
@@ -200,6 +203,7 @@ class Run:
 
     async def run(self, *, full: bool, by_names: bool = False) -> Comparison:
         """Compare, and apply the changes. Errors of either step are recorded, and raised."""
+        self._configuration = await with_phone_order(self._client, self._configuration)
         options = self._configuration.options
         connector = await self._client.get_connector(options.lease)
         memory = unpacked(connector.memory if connector else b"")
@@ -300,7 +304,11 @@ class Run:
         )
         if compared.full:
             memory = msgspec.structs.replace(
-                memory, full_ms=memory.begun_ms, people=compared.people, own_user=compared.own_user
+                memory,
+                full_ms=memory.begun_ms,
+                people=compared.people,
+                own_user=compared.own_user,
+                texts_elsewhere=compared.texts_elsewhere,
             )
         return memory.with_problems(compared.problems, anew=compared.full)
 

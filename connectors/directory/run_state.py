@@ -59,6 +59,7 @@ class Memory(Struct, frozen=True, omit_defaults=True):
     requested_ms: int = 0  # the operator's last request for which a run was begun, by the cluster's clock
     pause_s: int | None = None  # the next run follows within this time; nodes report a problem if it doesn't
     own_user: str = ""  # the user whose entry is the account in `bind_name`, for `watchword status`
+    texts_elsewhere: int = 0  # users whose text messages miss their mobile number, at the last full comparison
 
     def with_failed_servers(self, problems: Mapping[str, str]) -> "Memory":
         failed = tuple((_cut(server, 80), _cut(problem, 80)) for server, problem in problems.items())

@@ -17,7 +17,7 @@ from cluster.state.users.fields import (
     LANGUAGE_TAG,
     NAME_PART_BYTES_MAX,
 )
-from connectors.directory.options import AttributeOptions, ItemOptions
+from connectors.directory.options import MOBILE, AttributeOptions, ItemOptions
 from connectors.display_names import display_name
 from connectors.language_names import tag_of
 from connectors.mail_addresses import mail_address
@@ -152,6 +152,8 @@ class DirectoryUser:
     person: UserDetails
     welcome: bool = False
     active: bool | None = True  # as `Entry.enabled`; only enabled accounts are added to the cluster
+    # The numbers in `mobile`, if another attribute is read before it.
+    later_mobiles: tuple[str, ...] = field(default=(), repr=False, compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -207,7 +209,8 @@ def desired_users(
         if user_id is not None:
             names.add(user_id)
             person = _user(entry, user_id, item, attributes, problems)
-            users[entry.id] = DirectoryUser(entry.id, user_id, person, item.mail, entry.enabled)
+            mobiles = _later_mobiles(entry, item, attributes)
+            users[entry.id] = DirectoryUser(entry.id, user_id, person, item.mail, entry.enabled, mobiles)
     return DesiredUsers(users, tuple(problems), frozenset({*filter(unidentified.get, unidentified)} - names))
 
 
@@ -276,7 +279,7 @@ def _phones(
     """The first two phone numbers. If one is missing, and a number was invalid, the cluster's value stays."""
     numbers: list[str] = []
     is_any_invalid = False
-    for attribute in attributes.phones:
+    for attribute in attributes.phone_attributes:
         for text in entry.values.get(attribute.lower(), ()):
             if len(numbers) == 2 or not text.strip():
                 continue
@@ -288,6 +291,13 @@ def _phones(
                 numbers.append(number)
     rest = None if is_any_invalid else ""
     return (*numbers, rest, rest)[:2]  # type: ignore[return-value]
+
+
+def _later_mobiles(entry: Entry, item: ItemOptions, attributes: AttributeOptions) -> tuple[str, ...]:
+    if MOBILE not in map(str.lower, attributes.phone_attributes[1:]):
+        return ()
+    numbers = (e164(text, item.country or "") for text in entry.values.get(MOBILE, ()))
+    return tuple(number for number in numbers if number)
 
 
 def _attribute_in_use(entry: Entry, names: Iterable[str]) -> str:

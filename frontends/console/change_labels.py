@@ -86,6 +86,7 @@ KINDS: Final = {
         "activation_issued": said("Activation code issued"),
         "phone_lost": said("Phone reported lost"),
         "phone_released": said("Phone allowed again"),
+        "phones_confirmed": said("Phone number change confirmed"),
         "enrolment_requested": said("Setup link requested"),
         "setup_link_requested": said("Setup link requested"),
         "link_shown": said("Setup link shown"),

@@ -15,6 +15,8 @@ DONE: Final[Mapping[str, str]] = {
     "bypass_revoked": said("The bypass code was revoked."),
     "unblocked": said("The user was unblocked, and can sign in again."),
     "phones_released": said("The phone number gets calls and text messages again."),
+    "phones_confirmed": said("The phone number change is in effect."),
+    "saved_but_delayed": said("Saved. The directory’s phone number change is still not in effect."),
     "link_sent": said("The link is being sent. It can be used once."),
     "marked_local": said("The user was marked as local."),
     "unmarked_local": said("The user is no longer marked as local."),
@@ -106,6 +108,9 @@ WRONG: Final[Mapping[str, str]] = {
     "nobody_chosen": said("Select at least one user."),
     "list_over": said("This selection has expired. Select the users again."),
     "nothing_changed": said("There is nothing to change."),
+    "phones_still_delayed": said(
+        "Nothing was changed. To put the directory’s phone number change into effect now, confirm it."
+    ),
     "out_of_range": said("A value is invalid. Nothing was changed."),
     "certificate_needed": said("This is only possible on the command line, with a certificate."),
     "mail_gone": said("This email is no longer queued."),
@@ -154,6 +159,7 @@ REFUSED: Final[Mapping[str, str]] = {
     "NO_SUCH_SERIAL_NUMBER": "no_token",
     "BACKUP_TOO_SOON": "backup_too_soon",
     "SITE_CHANGED": "changed_meanwhile",
+    "OTHER_PHONES": "changed_meanwhile",
     "RULES_CHANGED": "changed_meanwhile",
     "RULES_SHUT_OUT": "rules_shut_out",
     "BRANDING_FIXED": "certificate_needed",

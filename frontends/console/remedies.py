@@ -33,6 +33,7 @@ BUTTONS: Final[Mapping[int, Button]] = {
     console.REMEDY_ENABLE: Button(said("Enable"), action="enable"),
     console.REMEDY_UNBLOCK: Button(said("Unblock"), action="unblock"),
     console.REMEDY_RELEASE_PHONES: Button(said("Release the phone number"), action="release-phones"),
+    console.REMEDY_CONFIRM_PHONES: Button(said("Confirm the change…"), page="confirm-phones"),
     console.REMEDY_SEND_LINK: Button(said("Send a setup link"), action="send-link"),
     console.REMEDY_SEND_PIN_LINK: Button(said("Send a link to choose a PIN"), action="send-link"),
     console.REMEDY_VERIFY_CALLER: Button(said("Verify caller…"), page="verify"),
@@ -62,6 +63,7 @@ FOR_OPERATORS: Final = frozenset(
     {
         *(console.REMEDY_ENABLE, console.REMEDY_DISABLE, console.REMEDY_BLOCK, console.REMEDY_CHANGE_PERSON),
         *(console.REMEDY_OPEN_COUNTRY, console.REMEDY_RETRY_MAIL, console.REMEDY_RESTORE_USER),
+        console.REMEDY_CONFIRM_PHONES,
     }
 )
 OTHER_ACCOUNTS: Final = frozenset({console.HINDRANCE_KIND_UNKNOWN, console.HINDRANCE_KIND_SAME_MAIL})
@@ -131,6 +133,7 @@ def further(shown: Iterable[Button], may: Iterable[int], user: User) -> list[But
         console.REMEDY_UNBLOCK: not user.HasField("block"),
         console.REMEDY_BLOCK: user.HasField("block"),
         console.REMEDY_RELEASE_PHONES: not user.barred_phones,
+        console.REMEDY_CONFIRM_PHONES: not user.HasField("phone_delay"),
         console.REMEDY_ENABLE: is_enabled,
         console.REMEDY_DISABLE: not is_enabled,
         console.REMEDY_SEND_LINK: user.token_count > 0,

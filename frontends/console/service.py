@@ -17,6 +17,7 @@ from frontends.console.callers import CallerPages
 from frontends.console.checklist import Checklist
 from frontends.console.choices import ChoiceLists
 from frontends.console.connectors import ConnectorPages
+from frontends.console.delayed_phones import DelayedPhones
 from frontends.console.deleted_users import DeletedUserPages
 from frontends.console.documents import Documents
 from frontends.console.groups import GroupPages
@@ -49,6 +50,7 @@ PARTS: Final = (
     Overview,
     UserPage,
     UserChange,
+    DelayedPhones,
     CallerPages,
     UserForms,
     UserListPages,

@@ -62,6 +62,7 @@ HINTS: Final = {
         "Notifications are sent only to these hosts and their subdomains. Separate them with spaces."
     ),
     "console_code_alone": said("Otherwise, staff need a passkey, or a code with their PIN or password."),
+    "mobile_first": said("Text messages go to the first number. A change takes effect after a day."),
     "deleted_users_days": said("Their devices and PINs are kept this long. With 0, a deletion is final."),
     "keep_deleted_tokens": said("They are kept as long as deleted users. Removing a device in the console is final."),
     "former_names_days": said("Reports and the audit trail show these names. 0 keeps none."),

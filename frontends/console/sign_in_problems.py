@@ -9,13 +9,13 @@ from frontends.console.clock import Clock
 from frontends.console.words import REASONS
 from frontends.web.languages import said, translated
 from watchword.v1.authentication_pb2 import Reason
-from watchword.v1.console_pb2 import HINDRANCE_KIND_REFUSED, Hindrance, HindranceKind
+from watchword.v1.console_pb2 import HINDRANCE_KIND_CODE_WRONG, HINDRANCE_KIND_REFUSED, Hindrance, HindranceKind
 
 
 class Plain(NamedTuple):
     """The wording of a problem. `title` says what is wrong; `text` says why, and what to do if no button fixes it.
 
-    Both may use `%(since)s`, `%(until)s`, `%(count)s`, `%(detail)s` and `%(device)s`.
+    Both may use `%(since)s`, `%(until)s`, `%(count)s`, `%(detail)s`, `%(phone)s` and `%(device)s`.
     """
 
     title: str
@@ -169,6 +169,14 @@ KINDS: Final[Mapping[str, Plain]] = {
     "CALL_NOT_REACHED": Plain(
         said("The last call was not answered."), said("Check the number, and that the phone is turned on. %(detail)s")
     ),
+    "TEXT_UNUSED": Plain(
+        said("A texted code has not been entered."),
+        said("Check that this is the user’s mobile number, and that the phone has a signal."),
+    ),
+    "TEXT_FAILED": Plain(
+        said("The provider did not accept the last text message."),
+        said("If this happens again, ask an operator to check the provider’s account. Result: “%(detail)s”."),
+    ),
     "CONTESTED": Plain(
         said("Two sign-ins started at the same time."),
         said("Only one call is possible at a time. Ask the user to try again."),
@@ -299,6 +307,13 @@ WITH_DETAIL: Final[Mapping[str, Plain]] = {
     "CALL_NOT_REACHED busy": Plain(said("The phone was busy."), said("Ask the user to end the other call first.")),
     "CALL_NOT_REACHED no action": Plain(
         said("The last call was answered, but # was not pressed."), said("The call says which key to press.")
+    ),
+    "TEXT_FAILED invalid number": Plain(
+        said("The provider refused the last text message, because the number is invalid."), PHONE_WRONG
+    ),
+    "TEXT_FAILED undeliverable": Plain(
+        said("The last text message could not be delivered."),
+        said("Check that this is the user’s mobile number, and that the phone has a signal."),
     ),
     "CODE_WRONG unused": Plain(
         said("The codes don’t come from the registered device."),
@@ -433,6 +448,10 @@ AWAITS_DIRECTORY: Final = Plain(
         "takes more than a few minutes, find out why the directory doesn’t list it."
     ),
 )
+PHONE_REMOVED: Final = Plain(said("The phone number was removed in the directory."), KINDS["PHONE_CHANGED"].text)
+PHONE_WAITS: Final = Plain(
+    KINDS["PHONE_CHANGED"].title, said("The new number gets no calls or text messages until %(until)s.")
+)
 MAIL_GOES: Final = Plain(said("An email is being sent."), said("Created: %(since)s."))
 NOT_SET_UP: Final = Plain(
     said("The user’s method is a call or text message, but these are not set up."),
@@ -447,6 +466,8 @@ BOTH: Final = said("Last attempt: %(application)s, from %(address)s, %(since)s."
 APPLICATION: Final = said("Last attempt: %(application)s, %(since)s.")
 ADDRESS: Final = said("Last attempt: from %(address)s, %(since)s.")
 LAST: Final = {(True, True): BOTH, (True, False): APPLICATION, (False, True): ADDRESS}
+TEXTED: Final = said("Text message to %(phone)s, %(since)s.")
+TEXTED_BEFORE: Final = said("A code was texted to %(phone)s.")
 BY: Final = said("By %(by)s, %(since)s.")
 
 
@@ -463,6 +484,8 @@ def text_of(problem: Hindrance, clock: Clock, device: str) -> Markup:
         sentences.insert(1, LAST.get((bool(client.application), bool(client.address)), ""))
         if problem.by and "%(since)s" not in text:
             sentences.append(BY)
+    if problem.phone:
+        sentences.insert(0, TEXTED_BEFORE if problem.kind == HINDRANCE_KIND_CODE_WRONG else TEXTED)
     return Markup(" ").join(_said(each, problem, clock, device) for each in sentences if each)
 
 
@@ -475,6 +498,8 @@ def _plain(problem: Hindrance) -> Plain:
         return LINK_OPENED
     if name == "LEFT_DIRECTORY" and problem.count:
         return AWAITS_DIRECTORY
+    if name == "PHONE_CHANGED":
+        return _of_changed_phone(problem)
     if name == "MAIL_WAITS" and not problem.remedies and not problem.detail:
         return MAIL_GOES
     if name == "NOT_SEEN" and problem.since_ms and not problem.detail:
@@ -484,6 +509,13 @@ def _plain(problem: Hindrance) -> Plain:
     first = problem.detail.partition(" (")[0].partition(", then")[0]  # the first outcome of a phone call
     exact = WITH_DETAIL.get(f"{name} {first}") or (WITH_DETAIL.get(name) if problem.detail else None)
     return WITH_DETAIL.get(f"{name} {problem.detail}") or exact or KINDS.get(name, OTHER)
+
+
+def _of_changed_phone(problem: Hindrance) -> Plain:
+    is_removed = bool(problem.count)
+    if problem.detail:  # a former number is still in use
+        return PHONE_REMOVED if is_removed else KINDS["PHONE_CHANGED"]
+    return Plain(PHONE_REMOVED.title) if is_removed else PHONE_WAITS
 
 
 def _detail(problem: Hindrance) -> str:
@@ -502,6 +534,7 @@ def _said(sentence: str, problem: Hindrance, clock: Clock, device: str) -> Marku
         "detail": _detail(problem),
         "by": by.removeprefix("person/"),
         "device": device,
+        "phone": problem.phone,
         "application": problem.client.application,
         "address": problem.client.address,
     }

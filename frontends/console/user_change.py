@@ -149,7 +149,10 @@ class UserChange:
             return self._form(staff, found, entries, "not_saved")
         if refusal is not None:
             raise refusal
-        return self.console.go(address(USER, user=user), staff.visit.but(next="", notice="person_changed"))
+        notice = "person_changed"
+        if found.HasField("phone_delay") and (await staff.client.get_user(user)).user.HasField("phone_delay"):
+            notice = "saved_but_delayed" if person.ListFields() else "phones_still_delayed"
+        return self.console.go(address(USER, user=user), staff.visit.but(next="", notice=notice))
 
     def _form(
         self, staff: Staff, found: administration.User, entries: Mapping[str, Entry], notice: str = ""

@@ -371,3 +371,44 @@ def test_an_abandoned_qr_code_is_no_problem_while_another_method_works() -> None
     assert Kind.TOKEN_PENDING not in kinds(portal)
     assert portal.run(OpenByCode("anna", "000000"), client=PORTAL).reason is Reason.WRONG
     assert Kind.TOKEN_PENDING in kinds(portal), "the wrong code may come from that app"
+
+
+@pytest.fixture
+def texted() -> Network:
+    """Anna signs in with text messages."""
+    made = ready()
+    made.person("anna", Method.TEXT_MESSAGE)
+    return made
+
+
+def test_a_code_that_nobody_entered_is_shown_for_a_day(texted: Network) -> None:
+    texted.begin("anna", address=VPN)
+    sent_ms = texted.driver.now_ms
+    for seconds in (0, 25 * 60):
+        texted.pass_time(seconds)
+        (unused,) = found(texted.driver).problems
+        assert (unused.kind, unused.phone, unused.since_ms) == (Kind.TEXT_UNUSED, PHONE, sent_ms)
+        assert unused.at is not None
+        assert (unused.at.application, unused.at.address) == ("vpn", VPN)
+    texted.driver.pass_time(24 * 3600)
+    texted.connect(Method.TEXT_MESSAGE)
+    (quiet,) = found(texted.driver).problems
+    assert (quiet.kind, quiet.since_ms) == (Kind.NOT_SEEN, sent_ms)
+
+
+def test_a_code_that_was_entered_is_no_problem(texted: Network) -> None:
+    code = texted.challenge(texted.begin("anna").token_id).answer
+    texted.pass_time(5)
+    texted.driver.verify("anna", f"{(int(code) + 1) % 10**6:06}")
+    (wrong,) = found(texted.driver).problems
+    assert (wrong.kind, wrong.phone) == (Kind.CODE_WRONG, PHONE)
+    assert texted.driver.verify("anna", code).reason is Reason.ACCEPTED
+    assert kinds(texted.driver) == []
+
+
+@pytest.mark.parametrize("outcome", [Reached.NO_LINE, Reached.INVALID_NUMBER, Reached.UNDELIVERABLE])
+def test_a_refused_text_message_is_not_called_an_unanswered_call(texted: Network, outcome: Reached) -> None:
+    texted.report(texted.begin("anna").token_id, outcome)
+    (failed,) = found(texted.driver).problems
+    assert (failed.kind, failed.phone) == (Kind.TEXT_FAILED, PHONE)
+    assert failed.detail == outcome.name.lower().replace("_", " ")

@@ -428,6 +428,12 @@ def a_used_token_is_imported_again_and_deleted(site):
     site.ok(DeleteToken(token_id))
 
 
+def a_backup_phone_is_added_during_a_delay(site):
+    site.from_directory("carla", phone=PHONE)
+    site.from_directory("carla", phone=BACKUP)
+    site.ok(PutUser("carla", values=(("backup_phone", "+493023125003"),)))
+
+
 SCENARIOS = {  # by the version of the cluster in which they run
     7: (
         a_machine_without_services_takes_the_turn,
@@ -483,6 +489,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         staff_resynchronize_with_wrong_codes,
     ),
     12: (a_stranger_sprays_words, a_used_token_is_imported_again_and_deleted),
+    13: (a_backup_phone_is_added_during_a_delay,),
 }
 
 

@@ -15,7 +15,8 @@ ONLY_LISTED = """account_bound account_released application_applied application_
     cluster_restored connector_approved country_set destination_added exempt_group_joined group_joined group_left
     group_methods_set group_rebound holder_certified join_code_redeemed kek_exchanged keys_rotated kit_created
     machine_certificate_issued machine_changed offline_key_renewed offline_key_stored passkey_linked
-    password_changed permitted_groups_changed phone_released pin_changed pin_set rule_added rule_changed
+    password_changed permitted_groups_changed phone_released phones_confirmed pin_changed pin_set
+    rule_added rule_changed
     rule_removed rules_changed saml_key_activated saml_key_prepared secret_set secrets_delivered settings_changed
     site_changed user_enabled user_forgotten user_marked_local user_unblocked user_unlocked user_unmarked_local"""
 # These take something away, or only report.

@@ -116,6 +116,7 @@ def _compare_phones(sides: _Sides, key: bytes, token_ids: tuple[str, ...]) -> It
         sides.new.read(USER_DETAILS, key) or NOBODY,
         key.decode(),
     )
+    end_ms = sides.old.position.stamp_ms
     numbers = {"phone": here.phone, "backup_phone": here.backup_phone}
     usable = {field: number for field, number in numbers.items() if number and not here.is_barred(number)}
     if lost := {field for field, number in usable.items() if there.is_barred(number)}:
@@ -123,6 +124,8 @@ def _compare_phones(sides: _Sides, key: bytes, token_ids: tuple[str, ...]) -> It
         yield Revocation("phone_lost", name, f"a phone of {name} was reported lost", repeat)
     elif set(usable.values()) - set(there.phones):
         yield Revocation("phone_changed", name, f"{name} has a phone number that is missing on the old side")
+    elif set(here.phones_at(end_ms)) - {*here.phones, *there.phones_at(end_ms)}:
+        yield Revocation("phone_changed", name, f"a former phone number of {name} is in use, but not on the old side")
 
 
 def _tokens(sides: _Sides) -> Iterator[Revocation]:

@@ -53,9 +53,27 @@ async def check(session: Session, config: InsteadOfSiteOption = None, name: Name
     from tools.users.directory_view import checked_document, checked_lines
 
     async with configured(session, config, name) as configuration:
-        found = await look(configuration)
+        found = await look(await _with_known_phone_order(session, configuration))
     session.output.answer(checked_document(found), *checked_lines(found))
     return ExitCode.OK
+
+
+async def _with_known_phone_order(session: Session, configuration: "Configuration") -> "Configuration":
+    """Ask the cluster for the order of phone numbers. The directory can also be checked without a cluster."""
+    from connectors.directory.phone_order import with_phone_order
+    from watchword.client import Client
+    from watchword.errors import WatchwordError
+    from watchword.profile import load_profile
+
+    if configuration.options.attributes.phones is not None:
+        return configuration
+    try:
+        async with Client(load_profile(configuration.profile)) as client:
+            return await with_phone_order(client, configuration)
+    except WatchwordError:
+        if not session.output.as_json:
+            session.output.note("The cluster wasn't reached, so the order of phone numbers may differ.")
+        return configuration
 
 
 @command(directory, "groups")
@@ -182,8 +200,8 @@ async def status(session: Session, lease: LeaseOption = "directory") -> ExitCode
     Exit codes: 1 if the connector has never run.
 
     With --json: {"ended_ms", "full_ms", "people", "done", "changes", "running", "run", "departures", "replaced",
-    "error", "failed_servers", "problem_count", "problems", "disconnects": [{"run", "application", "users"}]}; "run" is
-    null if no approval is needed
+    "error", "failed_servers", "texts_elsewhere", "problem_count", "problems", "disconnects": [{"run", "application",
+    "users"}]}; "run" is null if no approval is needed
     """
     from connectors.directory.run_state import unpacked
     from tools.users.directory_view import status_document, status_lines

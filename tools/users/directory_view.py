@@ -202,6 +202,7 @@ def status_document(memory: Memory, approved: str, *, running: bool) -> dict[str
         "replaced": memory.replaced if waiting else 0,
         "error": memory.error,
         "failed_servers": failed_servers_document(memory.failed_servers),
+        "texts_elsewhere": memory.texts_elsewhere,
         "problem_count": memory.problems,
         "problems": [{"who": each.who, "trouble": each.trouble, "where": each.where} for each in memory.told],
     }
@@ -216,6 +217,11 @@ def status_lines(document: dict[str, Any]) -> list[str]:
     if document["error"]:
         lines.append(f"the last run failed: {document['error']}")
     lines += failed_server_lines(document["failed_servers"])
+    if document["texts_elsewhere"]:
+        users = counted(document["texts_elsewhere"], "user")
+        lines.append(f"text messages for {users} don't go to the number in `mobile`")
+        lines.append("  to change that: watchword settings set mobile_first on")
+        lines.append("  if attributes.phones is set, put mobile first there instead")
     if document["run"]:
         lines.append(
             f"run {document['run']} needs an approval: it would disable or remove"

@@ -1,4 +1,4 @@
-"""`watchword user enroll`, `user lost` and `user release`: a user's first device, and the loss of a phone."""
+"""`watchword user enroll`, `lost`, `release` and `confirm-phones`: a first device, and a lost or changed phone."""
 
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -10,6 +10,7 @@ from tools.session import Session, command
 from tools.times import moment
 from tools.users import token_view
 from tools.users.several_users import UsersArgument, change_users
+from tools.users.user_view import NO_PHONES, phone_delay_advice, phone_delay_lines
 from tools.users.users import UserArgument, users
 from watchword.errors import InvalidArgument
 
@@ -136,9 +137,68 @@ async def release(session: Session, user: UsersArgument) -> ExitCode:
 
     async def release_one(client: "Client", name: str) -> dict[str, Any]:
         await client.release_phones(name)
+        for line in phone_delay_advice(session, (await client.get_user(name)).user):
+            session.output.note(line)  # a former number gets codes again
         return {"user_id": name, "barred_phones": []}
 
     def line_of(document: dict[str, Any]) -> str:
         return f"no phone number of {document['user_id']} is barred"
 
     return await change_users(session, user, release_one, line_of)
+
+
+@command(users, "confirm-phones")
+async def confirm_phones(
+    session: Session,
+    user: UserArgument,
+    numbers: Annotated[
+        list[str] | None,
+        typer.Argument(
+            metavar="[NUMBER…]",
+            help=f"The new phone and backup phone from `user show`, or {NO_PHONES}. Required without a terminal.",
+            show_default=False,
+        ),
+    ] = None,
+) -> ExitCode:
+    """Confirm a directory's change of phone numbers.
+
+    If a directory changes or removes a number, the former one stays in use for a day. This ends the delay, and the
+    numbers go on following the directory. If a former number is dropped, the user's sessions and open codes end too.
+
+    Anyone who has the user's password may be able to change the number in the directory, so verify the user's identity
+    first.
+
+    Exit codes: 1 if you did not confirm.
+
+    With --json: {"user_id", "phones", "confirmed"}
+    """
+    from watchword.account_calls import phones_of
+
+    if not numbers and not is_interactive():
+        raise InvalidArgument(
+            "there is no terminal on which to show the numbers",
+            field="phones",
+            advice=f"add the new numbers from `watchword user show`, or {NO_PHONES} if all were removed",
+        )
+    async with session.client() as client:
+        found = (await client.get_user(user)).user
+        phones = [number for number in numbers if number != NO_PHONES] if numbers else phones_of(found)
+        document = {"user_id": user, "phones": phones, "confirmed": True}
+        listed = ", ".join(phones) or "no phone number"
+        if not numbers and not found.HasField("phone_delay"):
+            session.output.answer(document, f"no change is delayed; {user} has {listed}")
+            return ExitCode.OK
+        if not numbers:
+            for line in (*phone_delay_lines(found), f"after the change: {listed}"):
+                session.output.note(line)
+            if not confirmed(f"Confirm this change for {user}?", yes=False):
+                session.output.answer(document | {"confirmed": False}, "nothing was changed")
+                return ExitCode.REJECTED
+        await client.confirm_phones(user, phones)
+    barred = [number for number in phones if number.partition("x")[0] in found.barred_phones]
+    session.output.answer(
+        document,
+        f"confirmed: {user} has {listed}",
+        *(f"barred until `watchword user release`: {number}" for number in barred),
+    )
+    return ExitCode.OK

@@ -7,6 +7,7 @@ from tools.times import moment
 from tools.users.detail_view import contact_lines, details_document
 
 if TYPE_CHECKING:
+    from tools.session import Session
     from watchword.v1 import administration_pb2 as administration
 
 COLUMNS = ("USER", "STATE", "TOKENS", "FAILURES", "LOCKED UNTIL", "CREATED")
@@ -16,6 +17,7 @@ STANDINGS = {
     "local": "local user, without a directory account",
     "unmatched": "unmatched: neither synchronized nor marked with `watchword user local`",
 }
+NO_PHONES = "none"  # in place of the numbers, for `user confirm-phones`
 ATTEMPT_COLUMNS = ("ATTEMPT", "DECISION", "REASON", "TOKEN", "ASKED BY", "APPLICATION", "ADDRESS", "NOTE")
 ATTEMPT_CORE = ("ATTEMPT", "DECISION", "REASON", "APPLICATION", "ADDRESS")
 
@@ -106,12 +108,46 @@ def detail_lines(user: "administration.User") -> list[str]:
         until = moment(user.paused_until_ms)
         lines.append(f"calls, text messages and app requests are paused until {until}: too many were denied or ignored")
     lines += [f"barred until `watchword user release`: {number}" for number in user.barred_phones]
+    lines += phone_delay_lines(user)
     if any(each.name != user.person.group or each.source != "local" for each in user.groups):
         lines.append(f"member of {'; '.join(groups_of(user))}")
     lines += [
         f"still restricted by {name} from before a deletion, until added or removed" for name in user.former_groups
     ]
     return [*lines, *contact_lines(user.person, user.source)]
+
+
+def phone_delay_document(user: "administration.User") -> dict[str, Any] | None:
+    if not user.HasField("phone_delay"):
+        return None
+    return {"phones": list(user.phone_delay.phones), "until_ms": user.phone_delay.until_ms}
+
+
+def phone_delay_lines(user: "administration.User") -> list[str]:
+    """Say which numbers are in use while a directory's change is delayed."""
+    if not user.HasField("phone_delay"):
+        return []
+    numbers = ", ".join(user.phone_delay.phones) or "no phone number"
+    return [f"in use until {moment(user.phone_delay.until_ms)}: {numbers}"]
+
+
+def confirming_words(user: "administration.User") -> list[str]:
+    """The command that confirms the user's present numbers."""
+    from watchword.account_calls import phones_of
+
+    return ["user", "confirm-phones", user.user_id, *(phones_of(user) or [NO_PHONES])]
+
+
+def phone_delay_advice(session: "Session", user: "administration.User") -> list[str]:
+    """The lines for a command that has left a delay in place."""
+    if not user.HasField("phone_delay"):
+        return []
+    return [
+        "the directory's change of the phone numbers is not in effect yet",
+        *phone_delay_lines(user),
+        "to confirm the change now:",
+        f"  {session.command_line(*confirming_words(user))}",
+    ]
 
 
 def attempt_document(attempt: "administration.Attempt") -> dict[str, Any]:

@@ -35,8 +35,11 @@ from tools.users.user_view import (
     CORE,
     attempt_document,
     attempt_row,
+    confirming_words,
     detail_lines,
     groups_of,
+    phone_delay_advice,
+    phone_delay_document,
     user_document,
     user_row,
 )
@@ -140,13 +143,15 @@ async def set_(
         bool, typer.Option("--follow-directory", help="Discard local overrides and use the directory's values.")
     ] = False,
 ) -> ExitCode:
-    """Change a user's phone number, email address or other details.
+    """Change a user's phone, email address or other details.
 
     An empty value ("") clears a field. If the user is managed by a directory, a value set here overrides the
-    directory's until you use --follow-directory.
+    directory's until you use --follow-directory. Repeating a phone number that the directory has just changed doesn't
+    put it into effect: `watchword user confirm-phones` does.
 
     With --json: {"phone", "backup_phone", "mail", "language", "group", "display_name", "method", "allowed",
-    "pin_mode", "notify", "source"}, and "doubts" if there are warnings about a value
+    "pin_mode", "notify", "source"}, "doubts" if there are warnings about a value, and "phone_delay" as in `watchword
+    user show` if a delay remains
     """
     from watchword.v1.people_pb2 import PRESENCE_EXISTING
 
@@ -155,6 +160,7 @@ async def set_(
     if not person.ListFields() and not follow_directory:
         raise InvalidArgument("there is nothing to change", advice="add an option; --help lists them")
     async with session.client() as client:
+        before = (await client.get_user(user)).user if phone or backup_phone else None
         await put_user(client, user, person, PRESENCE_EXISTING, follow_source=follow_directory)
         found = (await client.get_user(user)).user
     if not (user.isascii() and user.isalnum()):
@@ -163,7 +169,12 @@ async def set_(
         notes += filter(None, [username_warning(user)])
     document = details_document(found.person, found.source)
     now = f"; further methods are now: {', '.join(document['allowed']) or 'none'}" if allow else ""
-    return _answer(session, document, notes, f"changed {user}{now}")
+    if before is None or not found.HasField("phone_delay"):
+        return _answer(session, document, notes, f"changed {user}{now}")
+    document["phone_delay"] = phone_delay_document(found)
+    is_changed = (before.person, before.source) != (found.person, found.source)
+    result = f"changed {user}{now}" if is_changed else f"{user} has these values already"
+    return _answer(session, document, notes, result, *phone_delay_advice(session, found))
 
 
 def _answer(session: Session, document: Mapping[str, Any], notes: Sequence[str], *lines: str) -> ExitCode:
@@ -195,7 +206,8 @@ async def put_user(
 async def show(session: Session, user: UserArgument) -> ExitCode:
     """Show a user's details, tokens and recent sign-ins.
 
-    With --json: an object that docs/command-line.md describes
+    With --json: an object that docs/command-line.md describes; "phone_delay" is null, or {"phones", "until_ms"} with
+    the numbers that are in use until a directory's change takes effect
     """
     from watchword.v1 import settings_pb2
 
@@ -205,6 +217,7 @@ async def show(session: Session, user: UserArgument) -> ExitCode:
         summary = [] if session.output.as_json else await _problem_lines(client, user)
     document = user_document(found.user)
     document["groups"] = groups_of(found.user)
+    document["phone_delay"] = phone_delay_document(found.user)
     document["tokens"] = [token_view.token_document(token) for token in found.tokens]
     document["attempts"] = [attempt_document(attempt) for attempt in found.attempts]
     if session.output.as_json:
@@ -233,7 +246,7 @@ async def _problem_lines(client: "Client", user: str) -> list[str]:
     from frontends.console.clock import Clock
     from frontends.console.sign_in_problems import text_of, title_of
     from frontends.console.words import disconnect_text
-    from watchword.v1.console_pb2 import REMEDY_UNBLOCK, REMEDY_UNLOCK
+    from watchword.v1.console_pb2 import REMEDY_CONFIRM_PHONES, REMEDY_UNBLOCK, REMEDY_UNLOCK
 
     try:
         explained = await client.explain_person(user)
@@ -248,6 +261,9 @@ async def _problem_lines(client: "Client", user: str) -> list[str]:
         verbs = [commands[remedy] for remedy in each.remedies if remedy in commands]
         lines += [title[:1].upper() + title[1:], *(f"  {line}" for line in textwrap.wrap(text, 78))]
         lines += [f"  To end this now, run: watchword user {verb} {shlex.quote(user)}" for verb in verbs]
+        if REMEDY_CONFIRM_PHONES in each.remedies:
+            lines.append("  To confirm the change now, run:")
+            lines.append(f"    watchword {shlex.join(confirming_words(explained.user))}")
     lines += ["", "Disconnects"] * bool(explained.disconnects)
     for receipt in (each for each in explained.disconnects if not each.is_unused):
         text = f"{', '.join(receipt.applications)}: {disconnect_text(receipt)}"

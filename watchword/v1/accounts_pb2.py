@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1bwatchword/v1/accounts.proto\x12\x0cwatchword.v1\"F\n\x11ReportLostRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\x0c\n\x04keep\x18\x03 \x03(\t\"\x14\n\x12ReportLostResponse\";\n\x14ReleasePhonesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\"\x17\n\x15ReleasePhonesResponse\"I\n\x0fShowLinkRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\x11\n\tfor_staff\x18\x03 \x01(\x08\"4\n\x10ShowLinkResponse\x12\x0e\n\x06secret\x18\x01 \x01(\t\x12\x10\n\x08until_ms\x18\x02 \x01(\x03\"\x88\x01\n\rWaitingChange\x12\x37\n\x06values\x18\x01 \x03(\x0b\x32\'.watchword.v1.WaitingChange.ValuesEntry\x12\x0f\n\x07renamed\x18\x02 \x01(\x08\x1a-\n\x0bValuesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\\\n\tApprovals\x12\x0f\n\x07user_id\x18\x01 \x01(\t\x12\x11\n\ttoken_ids\x18\x02 \x03(\t\x12+\n\x06\x63hange\x18\x03 \x01(\x0b\x32\x1b.watchword.v1.WaitingChange\"\'\n\x14ListApprovalsRequest\x12\x0f\n\x07user_id\x18\x01 \x01(\t\"?\n\x15ListApprovalsResponse\x12&\n\x05users\x18\x01 \x03(\x0b\x32\x17.watchword.v1.Approvals\"O\n\x15\x41pproveDevicesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\x11\n\ttoken_ids\x18\x03 \x03(\t\"\x18\n\x16\x41pproveDevicesResponse\"x\n\x13\x44\x65\x63ideChangeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12+\n\x06\x63hange\x18\x03 \x01(\x0b\x32\x1b.watchword.v1.WaitingChange\x12\x0f\n\x07\x61pprove\x18\x04 \x01(\x08\"\x16\n\x14\x44\x65\x63ideChangeResponse*\xb1\x01\n\x07\x41\x64\x64\x65\x64\x42y\x12\x18\n\x14\x41\x44\x44\x45\x44_BY_UNSPECIFIED\x10\x00\x12\x15\n\x11\x41\x44\x44\x45\x44_BY_OPERATOR\x10\x01\x12\x11\n\rADDED_BY_LINK\x10\x02\x12\x17\n\x13\x41\x44\x44\x45\x44_BY_TWO_PROOFS\x10\x03\x12\x16\n\x12\x41\x44\x44\x45\x44_BY_ONE_PROOF\x10\x04\x12\x15\n\x11\x41\x44\x44\x45\x44_BY_HELPDESK\x10\x05\x12\x1a\n\x16\x41\x44\x44\x45\x44_BY_SELF_ENROLLED\x10\x06\x42\x1aZ\x18watchword/v1;watchwordv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1bwatchword/v1/accounts.proto\x12\x0cwatchword.v1\"F\n\x11ReportLostRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\x0c\n\x04keep\x18\x03 \x03(\t\"\x14\n\x12ReportLostResponse\";\n\x14ReleasePhonesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\"\x17\n\x15ReleasePhonesResponse\"K\n\x14\x43onfirmPhonesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\x0e\n\x06phones\x18\x03 \x03(\t\"\x17\n\x15\x43onfirmPhonesResponse\"I\n\x0fShowLinkRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\x11\n\tfor_staff\x18\x03 \x01(\x08\"4\n\x10ShowLinkResponse\x12\x0e\n\x06secret\x18\x01 \x01(\t\x12\x10\n\x08until_ms\x18\x02 \x01(\x03\"\x88\x01\n\rWaitingChange\x12\x37\n\x06values\x18\x01 \x03(\x0b\x32\'.watchword.v1.WaitingChange.ValuesEntry\x12\x0f\n\x07renamed\x18\x02 \x01(\x08\x1a-\n\x0bValuesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\\\n\tApprovals\x12\x0f\n\x07user_id\x18\x01 \x01(\t\x12\x11\n\ttoken_ids\x18\x02 \x03(\t\x12+\n\x06\x63hange\x18\x03 \x01(\x0b\x32\x1b.watchword.v1.WaitingChange\"\'\n\x14ListApprovalsRequest\x12\x0f\n\x07user_id\x18\x01 \x01(\t\"?\n\x15ListApprovalsResponse\x12&\n\x05users\x18\x01 \x03(\x0b\x32\x17.watchword.v1.Approvals\"O\n\x15\x41pproveDevicesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\x11\n\ttoken_ids\x18\x03 \x03(\t\"\x18\n\x16\x41pproveDevicesResponse\"x\n\x13\x44\x65\x63ideChangeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12+\n\x06\x63hange\x18\x03 \x01(\x0b\x32\x1b.watchword.v1.WaitingChange\x12\x0f\n\x07\x61pprove\x18\x04 \x01(\x08\"\x16\n\x14\x44\x65\x63ideChangeResponse*\xb1\x01\n\x07\x41\x64\x64\x65\x64\x42y\x12\x18\n\x14\x41\x44\x44\x45\x44_BY_UNSPECIFIED\x10\x00\x12\x15\n\x11\x41\x44\x44\x45\x44_BY_OPERATOR\x10\x01\x12\x11\n\rADDED_BY_LINK\x10\x02\x12\x17\n\x13\x41\x44\x44\x45\x44_BY_TWO_PROOFS\x10\x03\x12\x16\n\x12\x41\x44\x44\x45\x44_BY_ONE_PROOF\x10\x04\x12\x15\n\x11\x41\x44\x44\x45\x44_BY_HELPDESK\x10\x05\x12\x1a\n\x16\x41\x44\x44\x45\x44_BY_SELF_ENROLLED\x10\x06\x42\x1aZ\x18watchword/v1;watchwordv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,8 +34,8 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._serialized_options = b'Z\030watchword/v1;watchwordv1'
   _globals['_WAITINGCHANGE_VALUESENTRY']._loaded_options = None
   _globals['_WAITINGCHANGE_VALUESENTRY']._serialized_options = b'8\001'
-  _globals['_ADDEDBY']._serialized_start=947
-  _globals['_ADDEDBY']._serialized_end=1124
+  _globals['_ADDEDBY']._serialized_start=1049
+  _globals['_ADDEDBY']._serialized_end=1226
   _globals['_REPORTLOSTREQUEST']._serialized_start=45
   _globals['_REPORTLOSTREQUEST']._serialized_end=115
   _globals['_REPORTLOSTRESPONSE']._serialized_start=117
@@ -44,26 +44,30 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_RELEASEPHONESREQUEST']._serialized_end=198
   _globals['_RELEASEPHONESRESPONSE']._serialized_start=200
   _globals['_RELEASEPHONESRESPONSE']._serialized_end=223
-  _globals['_SHOWLINKREQUEST']._serialized_start=225
-  _globals['_SHOWLINKREQUEST']._serialized_end=298
-  _globals['_SHOWLINKRESPONSE']._serialized_start=300
-  _globals['_SHOWLINKRESPONSE']._serialized_end=352
-  _globals['_WAITINGCHANGE']._serialized_start=355
-  _globals['_WAITINGCHANGE']._serialized_end=491
-  _globals['_WAITINGCHANGE_VALUESENTRY']._serialized_start=446
-  _globals['_WAITINGCHANGE_VALUESENTRY']._serialized_end=491
-  _globals['_APPROVALS']._serialized_start=493
-  _globals['_APPROVALS']._serialized_end=585
-  _globals['_LISTAPPROVALSREQUEST']._serialized_start=587
-  _globals['_LISTAPPROVALSREQUEST']._serialized_end=626
-  _globals['_LISTAPPROVALSRESPONSE']._serialized_start=628
-  _globals['_LISTAPPROVALSRESPONSE']._serialized_end=691
-  _globals['_APPROVEDEVICESREQUEST']._serialized_start=693
-  _globals['_APPROVEDEVICESREQUEST']._serialized_end=772
-  _globals['_APPROVEDEVICESRESPONSE']._serialized_start=774
-  _globals['_APPROVEDEVICESRESPONSE']._serialized_end=798
-  _globals['_DECIDECHANGEREQUEST']._serialized_start=800
-  _globals['_DECIDECHANGEREQUEST']._serialized_end=920
-  _globals['_DECIDECHANGERESPONSE']._serialized_start=922
-  _globals['_DECIDECHANGERESPONSE']._serialized_end=944
+  _globals['_CONFIRMPHONESREQUEST']._serialized_start=225
+  _globals['_CONFIRMPHONESREQUEST']._serialized_end=300
+  _globals['_CONFIRMPHONESRESPONSE']._serialized_start=302
+  _globals['_CONFIRMPHONESRESPONSE']._serialized_end=325
+  _globals['_SHOWLINKREQUEST']._serialized_start=327
+  _globals['_SHOWLINKREQUEST']._serialized_end=400
+  _globals['_SHOWLINKRESPONSE']._serialized_start=402
+  _globals['_SHOWLINKRESPONSE']._serialized_end=454
+  _globals['_WAITINGCHANGE']._serialized_start=457
+  _globals['_WAITINGCHANGE']._serialized_end=593
+  _globals['_WAITINGCHANGE_VALUESENTRY']._serialized_start=548
+  _globals['_WAITINGCHANGE_VALUESENTRY']._serialized_end=593
+  _globals['_APPROVALS']._serialized_start=595
+  _globals['_APPROVALS']._serialized_end=687
+  _globals['_LISTAPPROVALSREQUEST']._serialized_start=689
+  _globals['_LISTAPPROVALSREQUEST']._serialized_end=728
+  _globals['_LISTAPPROVALSRESPONSE']._serialized_start=730
+  _globals['_LISTAPPROVALSRESPONSE']._serialized_end=793
+  _globals['_APPROVEDEVICESREQUEST']._serialized_start=795
+  _globals['_APPROVEDEVICESREQUEST']._serialized_end=874
+  _globals['_APPROVEDEVICESRESPONSE']._serialized_start=876
+  _globals['_APPROVEDEVICESRESPONSE']._serialized_end=900
+  _globals['_DECIDECHANGEREQUEST']._serialized_start=902
+  _globals['_DECIDECHANGEREQUEST']._serialized_end=1022
+  _globals['_DECIDECHANGERESPONSE']._serialized_start=1024
+  _globals['_DECIDECHANGERESPONSE']._serialized_end=1046
 # @@protoc_insertion_point(module_scope)

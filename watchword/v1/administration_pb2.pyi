@@ -262,6 +262,7 @@ class User(_message.Message):
     LOCAL_GROUPS_FIELD_NUMBER: _builtins.int
     STANDING_FIELD_NUMBER: _builtins.int
     SCOPE_FIELD_NUMBER: _builtins.int
+    PHONE_DELAY_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
     state: Global___UserState.ValueType
     created_ms: _builtins.int
@@ -327,6 +328,10 @@ class User(_message.Message):
     def scope(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The groups to which the role ROLE_HELPDESK is limited; empty if it is not limited."""
 
+    @_builtins.property
+    def phone_delay(self) -> Global___PhoneDelay:
+        """Present while a directory's change of the phone numbers is not in effect yet. Only from GetUser and ExplainPerson."""
+
     def __init__(
         self,
         *,
@@ -352,16 +357,45 @@ class User(_message.Message):
         local_groups: _abc.Iterable[_builtins.str] | None = ...,
         standing: _identities_pb2.Standing.ValueType = ...,
         scope: _abc.Iterable[_builtins.str] | None = ...,
+        phone_delay: Global___PhoneDelay | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "block", b"block", "had_token", b"had_token", "lockout", b"lockout", "person", b"person", "pin", b"pin", "source", b"source"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "block", b"block", "had_token", b"had_token", "lockout", b"lockout", "person", b"person", "phone_delay", b"phone_delay", "pin", b"pin", "source", b"source"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "barred_phones", b"barred_phones", "block", b"block", "bypass_until_ms", b"bypass_until_ms", "created_ms", b"created_ms", "former_groups", b"former_groups", "groups", b"groups", "had_token", b"had_token", "local_groups", b"local_groups", "locked_without_password_until_ms", b"locked_without_password_until_ms", "lockout", b"lockout", "methods", b"methods", "paused_until_ms", b"paused_until_ms", "person", b"person", "pin", b"pin", "recovery_codes", b"recovery_codes", "role", b"role", "scope", b"scope", "source", b"source", "standing", b"standing", "state", b"state", "token_count", b"token_count", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "barred_phones", b"barred_phones", "block", b"block", "bypass_until_ms", b"bypass_until_ms", "created_ms", b"created_ms", "former_groups", b"former_groups", "groups", b"groups", "had_token", b"had_token", "local_groups", b"local_groups", "locked_without_password_until_ms", b"locked_without_password_until_ms", "lockout", b"lockout", "methods", b"methods", "paused_until_ms", b"paused_until_ms", "person", b"person", "phone_delay", b"phone_delay", "pin", b"pin", "recovery_codes", b"recovery_codes", "role", b"role", "scope", b"scope", "source", b"source", "standing", b"standing", "state", b"state", "token_count", b"token_count", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__had_token: _TypeAlias = _typing.Literal["had_token"]  # noqa: Y015
     _WhichOneofArgType__had_token: _TypeAlias = _typing.Literal["_had_token", b"_had_token"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType__had_token) -> _WhichOneofReturnType__had_token | None: ...
 
 Global___User: _TypeAlias = User  # noqa: Y015
+
+@_typing.final
+class PhoneDelay(_message.Message):
+    """A directory's change or removal of a phone number takes effect after a day, or with ConfirmPhones."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PHONES_FIELD_NUMBER: _builtins.int
+    UNTIL_MS_FIELD_NUMBER: _builtins.int
+    until_ms: _builtins.int
+    """Unix time in milliseconds."""
+    @_builtins.property
+    def phones(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The numbers that get calls and text messages meanwhile. There may be none."""
+
+    def __init__(
+        self,
+        *,
+        phones: _abc.Iterable[_builtins.str] | None = ...,
+        until_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["phones", b"phones", "until_ms", b"until_ms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___PhoneDelay: _TypeAlias = PhoneDelay  # noqa: Y015
 
 @_typing.final
 class Block(_message.Message):

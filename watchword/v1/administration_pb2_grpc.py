@@ -234,6 +234,11 @@ class AdministrationStub(object):
                 request_serializer=watchword_dot_v1_dot_accounts__pb2.ReleasePhonesRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_accounts__pb2.ReleasePhonesResponse.FromString,
                 _registered_method=True)
+        self.ConfirmPhones = channel.unary_unary(
+                '/watchword.v1.Administration/ConfirmPhones',
+                request_serializer=watchword_dot_v1_dot_accounts__pb2.ConfirmPhonesRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_accounts__pb2.ConfirmPhonesResponse.FromString,
+                _registered_method=True)
         self.ListApprovals = channel.unary_unary(
                 '/watchword.v1.Administration/ListApprovals',
                 request_serializer=watchword_dot_v1_dot_accounts__pb2.ListApprovalsRequest.SerializeToString,
@@ -566,6 +571,14 @@ class AdministrationServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ConfirmPhones(self, request, context):
+        """Ends a User's `phone_delay`. The numbers go on following the directory. It also succeeds if the named numbers are in
+        effect already. FAILED_PRECONDITION (OTHER_PHONES) if the user has others. It needs command version 14.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def ListApprovals(self, request, context):
         """Returns what is waiting for approval with an operator's certificate: staff devices, and directory changes to staff.
         """
@@ -826,6 +839,11 @@ def add_AdministrationServicer_to_server(servicer, server):
                     servicer.ReleasePhones,
                     request_deserializer=watchword_dot_v1_dot_accounts__pb2.ReleasePhonesRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_accounts__pb2.ReleasePhonesResponse.SerializeToString,
+            ),
+            'ConfirmPhones': grpc.unary_unary_rpc_method_handler(
+                    servicer.ConfirmPhones,
+                    request_deserializer=watchword_dot_v1_dot_accounts__pb2.ConfirmPhonesRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_accounts__pb2.ConfirmPhonesResponse.SerializeToString,
             ),
             'ListApprovals': grpc.unary_unary_rpc_method_handler(
                     servicer.ListApprovals,
@@ -1926,6 +1944,33 @@ class Administration(object):
             '/watchword.v1.Administration/ReleasePhones',
             watchword_dot_v1_dot_accounts__pb2.ReleasePhonesRequest.SerializeToString,
             watchword_dot_v1_dot_accounts__pb2.ReleasePhonesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ConfirmPhones(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Administration/ConfirmPhones',
+            watchword_dot_v1_dot_accounts__pb2.ConfirmPhonesRequest.SerializeToString,
+            watchword_dot_v1_dot_accounts__pb2.ConfirmPhonesResponse.FromString,
             options,
             channel_credentials,
             insecure,

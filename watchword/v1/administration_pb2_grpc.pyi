@@ -140,6 +140,10 @@ class AdministrationStub:
     """
     ReleasePhones: _grpc.UnaryUnaryMultiCallable[_accounts_pb2.ReleasePhonesRequest, _accounts_pb2.ReleasePhonesResponse]
     """Allows calls and text messages to the user's barred numbers again."""
+    ConfirmPhones: _grpc.UnaryUnaryMultiCallable[_accounts_pb2.ConfirmPhonesRequest, _accounts_pb2.ConfirmPhonesResponse]
+    """Ends a User's `phone_delay`. The numbers go on following the directory. It also succeeds if the named numbers are in
+    effect already. FAILED_PRECONDITION (OTHER_PHONES) if the user has others. It needs command version 14.
+    """
     ListApprovals: _grpc.UnaryUnaryMultiCallable[_accounts_pb2.ListApprovalsRequest, _accounts_pb2.ListApprovalsResponse]
     """Returns what is waiting for approval with an operator's certificate: staff devices, and directory changes to staff."""
     ApproveDevices: _grpc.UnaryUnaryMultiCallable[_accounts_pb2.ApproveDevicesRequest, _accounts_pb2.ApproveDevicesResponse]
@@ -264,6 +268,10 @@ class AdministrationAsyncStub(AdministrationStub):
     """
     ReleasePhones: _aio.UnaryUnaryMultiCallable[_accounts_pb2.ReleasePhonesRequest, _accounts_pb2.ReleasePhonesResponse]  # type: ignore[assignment]
     """Allows calls and text messages to the user's barred numbers again."""
+    ConfirmPhones: _aio.UnaryUnaryMultiCallable[_accounts_pb2.ConfirmPhonesRequest, _accounts_pb2.ConfirmPhonesResponse]  # type: ignore[assignment]
+    """Ends a User's `phone_delay`. The numbers go on following the directory. It also succeeds if the named numbers are in
+    effect already. FAILED_PRECONDITION (OTHER_PHONES) if the user has others. It needs command version 14.
+    """
     ListApprovals: _aio.UnaryUnaryMultiCallable[_accounts_pb2.ListApprovalsRequest, _accounts_pb2.ListApprovalsResponse]  # type: ignore[assignment]
     """Returns what is waiting for approval with an operator's certificate: staff devices, and directory changes to staff."""
     ApproveDevices: _aio.UnaryUnaryMultiCallable[_accounts_pb2.ApproveDevicesRequest, _accounts_pb2.ApproveDevicesResponse]  # type: ignore[assignment]
@@ -619,6 +627,16 @@ class AdministrationServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_accounts_pb2.ReleasePhonesResponse, _abc.Awaitable[_accounts_pb2.ReleasePhonesResponse]]:
         """Allows calls and text messages to the user's barred numbers again."""
+
+    @_abc_1.abstractmethod
+    def ConfirmPhones(
+        self,
+        request: _accounts_pb2.ConfirmPhonesRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_accounts_pb2.ConfirmPhonesResponse, _abc.Awaitable[_accounts_pb2.ConfirmPhonesResponse]]:
+        """Ends a User's `phone_delay`. The numbers go on following the directory. It also succeeds if the named numbers are in
+        effect already. FAILED_PRECONDITION (OTHER_PHONES) if the user has others. It needs command version 14.
+        """
 
     @_abc_1.abstractmethod
     def ListApprovals(

@@ -132,7 +132,7 @@ class _HindranceKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Hindran
     """A phone was reported lost, and its number gets no calls or text messages."""
     HINDRANCE_KIND_PHONE_CHANGED: _HindranceKind.ValueType  # 15
     """The directory has changed the phone numbers. The previous ones are used until `until_ms`; `detail` is the first of
-    them.
+    them. `count` is 1 if the directory has removed all numbers.
     """
     HINDRANCE_KIND_NO_CONNECTOR: _HindranceKind.ValueType  # 16
     """No connector of this kind is running: `detail` is "voice", "texts" or "push". If `since_ms` is 0, none has ever
@@ -187,6 +187,10 @@ class _HindranceKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Hindran
     """The user hung up or denied the request."""
     HINDRANCE_KIND_CALL_NOT_REACHED: _HindranceKind.ValueType  # 45
     """The user could not be reached. `detail` is the outcome of the call."""
+    HINDRANCE_KIND_TEXT_UNUSED: _HindranceKind.ValueType  # 50
+    """A code was texted to `phone` at `since_ms`, and no attempt has followed."""
+    HINDRANCE_KIND_TEXT_FAILED: _HindranceKind.ValueType  # 51
+    """A text message to `phone` was refused or not delivered. `detail` is the outcome, with the provider's answer."""
     HINDRANCE_KIND_CONTESTED: _HindranceKind.ValueType  # 46
     """Two sign-ins began at the same time."""
     HINDRANCE_KIND_CLIENT_ENDED: _HindranceKind.ValueType  # 47
@@ -268,7 +272,7 @@ HINDRANCE_KIND_PHONE_BARRED: HindranceKind.ValueType  # 28
 """A phone was reported lost, and its number gets no calls or text messages."""
 HINDRANCE_KIND_PHONE_CHANGED: HindranceKind.ValueType  # 15
 """The directory has changed the phone numbers. The previous ones are used until `until_ms`; `detail` is the first of
-them.
+them. `count` is 1 if the directory has removed all numbers.
 """
 HINDRANCE_KIND_NO_CONNECTOR: HindranceKind.ValueType  # 16
 """No connector of this kind is running: `detail` is "voice", "texts" or "push". If `since_ms` is 0, none has ever
@@ -323,6 +327,10 @@ HINDRANCE_KIND_CALL_DENIED: HindranceKind.ValueType  # 44
 """The user hung up or denied the request."""
 HINDRANCE_KIND_CALL_NOT_REACHED: HindranceKind.ValueType  # 45
 """The user could not be reached. `detail` is the outcome of the call."""
+HINDRANCE_KIND_TEXT_UNUSED: HindranceKind.ValueType  # 50
+"""A code was texted to `phone` at `since_ms`, and no attempt has followed."""
+HINDRANCE_KIND_TEXT_FAILED: HindranceKind.ValueType  # 51
+"""A text message to `phone` was refused or not delivered. `detail` is the outcome, with the provider's answer."""
 HINDRANCE_KIND_CONTESTED: HindranceKind.ValueType  # 46
 """Two sign-ins began at the same time."""
 HINDRANCE_KIND_CLIENT_ENDED: HindranceKind.ValueType  # 47
@@ -399,6 +407,8 @@ class _RemedyEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Remedy.ValueTy
     """Administration.SendEnrolment, for a first PIN."""
     REMEDY_RELEASE_PHONES: _Remedy.ValueType  # 22
     """Administration.ReleasePhones."""
+    REMEDY_CONFIRM_PHONES: _Remedy.ValueType  # 23
+    """Administration.ConfirmPhones."""
     REMEDY_REPORT_LOST: _Remedy.ValueType  # 30
     """Administration.ReportLost."""
     REMEDY_VERIFY_CALLER: _Remedy.ValueType  # 31
@@ -448,6 +458,8 @@ REMEDY_SEND_PIN_LINK: Remedy.ValueType  # 21
 """Administration.SendEnrolment, for a first PIN."""
 REMEDY_RELEASE_PHONES: Remedy.ValueType  # 22
 """Administration.ReleasePhones."""
+REMEDY_CONFIRM_PHONES: Remedy.ValueType  # 23
+"""Administration.ConfirmPhones."""
 REMEDY_REPORT_LOST: Remedy.ValueType  # 30
 """Administration.ReportLost."""
 REMEDY_VERIFY_CALLER: Remedy.ValueType  # 31
@@ -1006,6 +1018,7 @@ class Hindrance(_message.Message):
     DETAIL_FIELD_NUMBER: _builtins.int
     BY_FIELD_NUMBER: _builtins.int
     REMEDIES_FIELD_NUMBER: _builtins.int
+    PHONE_FIELD_NUMBER: _builtins.int
     kind: Global___HindranceKind.ValueType
     total: _builtins.bool
     """Whether this problem prevents the user from signing in at all."""
@@ -1018,6 +1031,8 @@ class Hindrance(_message.Message):
     detail: _builtins.str
     by: _builtins.str
     """An identity; see Block.by."""
+    phone: _builtins.str
+    """The number to which the text message was sent, if it is known."""
     @_builtins.property
     def client(self) -> _authentication_pb2.ClientInfo:
         """The application and IP address of the attempt."""
@@ -1039,10 +1054,11 @@ class Hindrance(_message.Message):
         detail: _builtins.str = ...,
         by: _builtins.str = ...,
         remedies: _abc.Iterable[Global___Remedy.ValueType] | None = ...,
+        phone: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["client", b"client"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "client", b"client", "count", b"count", "detail", b"detail", "kind", b"kind", "remedies", b"remedies", "since_ms", b"since_ms", "token_id", b"token_id", "total", b"total", "until_ms", b"until_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "client", b"client", "count", b"count", "detail", b"detail", "kind", b"kind", "phone", b"phone", "remedies", b"remedies", "since_ms", b"since_ms", "token_id", b"token_id", "total", b"total", "until_ms", b"until_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

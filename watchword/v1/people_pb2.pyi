@@ -443,12 +443,17 @@ class PersonResult(_message.Message):
     CHANGED_FIELDS_FIELD_NUMBER: _builtins.int
     DISCONNECTS_FIELD_NUMBER: _builtins.int
     OLD_VALUES_FIELD_NUMBER: _builtins.int
+    PHONE_STAYS_DELAYED_FIELD_NUMBER: _builtins.int
     exists: _builtins.bool
     """Only from CheckPeople: whether there is such a user already. Absent if an older node answers."""
     unchanged: _builtins.bool
     """Only from CheckPeople: the user already has all these values."""
     disconnects: _builtins.bool
     """Only from CheckPeople: the change would disconnect the user at an application that the user has signed in to."""
+    phone_stays_delayed: _builtins.bool
+    """The change repeats a phone number, or its removal, that is not in effect yet. That ends no delay: see
+    Administration.ConfirmPhones.
+    """
     @_builtins.property
     def error(self) -> _status_pb2.Status:
         """The error with which this change failed, with code and details. Absent if the change was made."""
@@ -470,10 +475,11 @@ class PersonResult(_message.Message):
         changed_fields: _abc.Iterable[_builtins.str] | None = ...,
         disconnects: _builtins.bool = ...,
         old_values: Global___Person | None = ...,
+        phone_stays_delayed: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_exists", b"_exists", "error", b"error", "exists", b"exists", "old_values", b"old_values"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_exists", b"_exists", "changed_fields", b"changed_fields", "disconnects", b"disconnects", "error", b"error", "exists", b"exists", "old_values", b"old_values", "unchanged", b"unchanged"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_exists", b"_exists", "changed_fields", b"changed_fields", "disconnects", b"disconnects", "error", b"error", "exists", b"exists", "old_values", b"old_values", "phone_stays_delayed", b"phone_stays_delayed", "unchanged", b"unchanged"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__exists: _TypeAlias = _typing.Literal["exists"]  # noqa: Y015
     _WhichOneofArgType__exists: _TypeAlias = _typing.Literal["_exists", b"_exists"]  # noqa: Y015

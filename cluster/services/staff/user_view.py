@@ -43,6 +43,7 @@ from cluster.state.tokens.records import TokenStatus
 from cluster.state.users import reads as user_reads
 from cluster.state.users.commands import (
     BlockUser,
+    ConfirmPhones,
     DeleteUser,
     DisableUser,
     EnableUser,
@@ -105,6 +106,7 @@ def _problem(state: State, found: Problem) -> messages.Hindrance:
         client=None if at is None else authentication.ClientInfo(application=at.application, address=at.address),
         token_id=found.token_id,
         detail=found.detail,
+        phone=found.phone,
         by=client_reads.full_client(state, found.by),
         remedies=map(messages.Remedy.ValueType, found.remedies),
     )
@@ -160,6 +162,7 @@ def _allowed(gateway: StateGateway, user: UserView, tokens: Sequence[TokenView])
         Remedy.SEND_PIN_LINK if is_for_pin else Remedy.SEND_LINK: may(SendEnrollment(user_id)),
         Remedy.CHANGE_PERSON: may(PutUser(user_id, values=(("pin_mode", str(int(not user.person.pin_mode))),))),
         Remedy.RELEASE_PHONES: may(ReleasePhones(user_id)),
+        Remedy.CONFIRM_PHONES: may(ConfirmPhones(user_id, user.person.phones)),
         Remedy.REPORT_LOST: may(ReportLost(user_id)),
         Remedy.OPEN_COUNTRY: may(SetCountries((CountryRule("DE", calls=True, texts=True, home=False),))),
         Remedy.RETRY_MAIL: may(RetryMail()),

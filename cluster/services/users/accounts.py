@@ -23,6 +23,8 @@ from cluster.state.staff import approvals as staff_approvals
 from cluster.state.staff.commands import ApproveDevices, DecideChange
 from cluster.state.staff.records import STAFF, WAITING_CHANGES, WaitingChange
 from cluster.state.tokens.commands import ReleasePhones, ReportLost
+from cluster.state.users.commands import ConfirmPhones
+from cluster.state.users.fields import PHONE_CHARACTERS_MAX, PHONES
 from watchword.v1 import accounts_pb2 as messages
 from watchword.v1 import administration_pb2_grpc, browsers_pb2
 
@@ -67,6 +69,15 @@ class AccountAdministration(administration_pb2_grpc.AdministrationServicer):
     ) -> messages.ReleasePhonesResponse:
         await self._gateway.change(ReleasePhones(fields.user_id(request.user_id)), request.request_id, context)
         return messages.ReleasePhonesResponse()
+
+    async def ConfirmPhones(
+        self, request: messages.ConfirmPhonesRequest, context: Context
+    ) -> messages.ConfirmPhonesResponse:
+        if len(request.phones) > len(PHONES):
+            raise invalid("phones", f"must have at most {len(PHONES)} entries")
+        phones = tuple(fields.visible_ascii("phones", phone, PHONE_CHARACTERS_MAX) for phone in request.phones)
+        await self._gateway.change(ConfirmPhones(fields.user_id(request.user_id), phones), request.request_id, context)
+        return messages.ConfirmPhonesResponse()
 
     async def ListApprovals(
         self, request: messages.ListApprovalsRequest, context: Context

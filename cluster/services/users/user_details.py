@@ -32,6 +32,7 @@ from cluster.state.clients import reads as client_reads
 from cluster.state.clients.commands import ApproveConnector, PutConnector, RequestSync
 from cluster.state.clients.records import Connector
 from cluster.state.core import expiring
+from cluster.state.core.context import Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Result
 from cluster.state.disconnects import queue
@@ -58,7 +59,7 @@ from cluster.state.users.commands import (
 )
 from cluster.state.users.details import changed_fields
 from cluster.state.users.fields import ALLOWED, FIELDS, GROUP_BYTES_MAX, PERSONAL_NAMES, PHONES
-from cluster.state.users.records import USERS, Method
+from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, Method
 from factors import pin as pins
 from watchword.v1 import people_pb2 as messages
 from watchword.v1 import people_pb2_grpc
@@ -141,6 +142,8 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
             answer.changed_fields.extend(changed_fields(self._gateway.state, command))
             answer.old_values.CopyFrom(self._old_values(command.user_id, answer.changed_fields))
         answer.disconnects = transaction is not None and queue.is_added_to(transaction)
+        if transaction is not None and result.code is Code.OK:
+            answer.phone_stays_delayed = self._stays_delayed(command, transaction)
         return answer
 
     def _old_values(self, user_id: str, changed: Collection[str]) -> messages.Person:
@@ -150,6 +153,15 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         person.enabled = user is not None and user.enabled
         values = {field.name: value for field, value in person.ListFields() if field.name in changed}
         return messages.Person(**values)
+
+    def _stays_delayed(self, command: PutUser, after: Reads) -> bool:
+        """Whether an operator's command names a phone field whose value is not in effect afterward."""
+        details = after.read(USER_DETAILS, command.user_id.encode()) or NOBODY
+        if command.lease or not details.delayed_until_ms(self._gateway.state.position.stamp_ms):
+            return False
+        named = [getattr(details, name) for name, _ in command.values if name in PHONES]
+        is_removal_delayed = len(details.phones_before) > len(details.phones)
+        return any(number not in details.phones_before if number else is_removal_delayed for number in named)
 
     async def _tell_former_phone(self, user_id: str, before_ms: int, request_id: str, until: float) -> None:
         """Text the previous number if a directory has just changed it. Unlike the email, this is best effort."""
@@ -184,7 +196,9 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
                 await self._tell_former_phone(command.user_id, before_ms, request_id, until)
         except CallError as error:
             return details_result(error)
-        return details_result(details_refusal(result))
+        answer = details_result(details_refusal(result))
+        answer.phone_stays_delayed = result.code is Code.OK and self._stays_delayed(command, self._gateway.state)
+        return answer
 
     async def _initial_pin(self, command: PutUser) -> bytes:
         """Return a packed InitialPin if the command needs one, and empty bytes otherwise."""

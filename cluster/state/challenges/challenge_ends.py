@@ -95,6 +95,8 @@ def end_by_code(transaction: Transaction, key: bytes, context: Context, *, texte
     if texted:
         rate_limits.count(transaction, context.now_ms, latest.user_id, latest.phone, accepted=1, apart=latest.apart)
         rate_limits.count_outcome(transaction, context.now_ms, latest, Outcome.PRESSED)
+        if own.last_text is not None:
+            transaction.write(USER_CHALLENGES, key, replace(own, last_text=None))
     if latest.method is Method.APP and end_of(transaction, latest, context.now_ms) is Reason.NONE:
         transaction.write(USER_CHALLENGES, key, rate_limits.without_miss(own, latest.began_ms))
     return (end(transaction, own.latest, latest, Reason.CANCELLED, context),)

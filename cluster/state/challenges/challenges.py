@@ -59,6 +59,7 @@ from cluster.state.challenges.records import (
     Challenge,
     Expected,
     Phone,
+    SentText,
     UserChallenges,
 )
 from cluster.state.clients.records import LEASES
@@ -554,6 +555,8 @@ def _started(
         own = transaction.read(USER_CHALLENGES, wanted.user_id.encode()) or UserChallenges()
         if method is Method.APP and not wanted.apart:
             own = rate_limits.asked(own, now_ms, context.rules.phones)
+        if is_text and not is_quiet and context.command_version >= features.LAST_TEXTS:
+            own = replace(own, last_text=SentText(now_ms, phones[0].number, wanted.application, wanted.address))
         transaction.write(USER_CHALLENGES, wanted.user_id.encode(), replace(own, latest=challenge_id))
     return challenge_id, (*events, event_of(challenge, "challenge_begun", context, challenge_id))
 

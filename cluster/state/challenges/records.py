@@ -109,6 +109,15 @@ class Challenge(Record, frozen=True):
         return TOKEN_IDS.get(self.method, self.device)
 
 
+class SentText(Record, frozen=True):
+    """When and where a code was texted, and for which sign-in. It outlasts its challenge, and decides nothing."""
+
+    at_ms: int
+    phone: str
+    application: str
+    address: str
+
+
 class UserChallenges(Record, frozen=True):
     """The data on which a user's next challenge depends. The table's key is the user id.
 
@@ -122,6 +131,7 @@ class UserChallenges(Record, frozen=True):
     contested_until_ms: int = 0  # until then calls ask for the number on the screen
     accepted_ms: int = 0  # when the user last accepted a call, and where: see `place_of`
     accepted_at: bytes = b""
+    last_text: SentText | None = None  # until its code is typed; since command version 14
 
 
 def place_of(client: str, application: str, address: str) -> bytes:
@@ -157,6 +167,6 @@ def _client(_key: bytes, packed: bytes) -> tuple[bytes]:
 
 
 CHALLENGES: Final[Table[Challenge]] = Table("challenges", Challenge, later_fields=3, terms=_client)  # by id
-USER_CHALLENGES: Final = Table("user_challenges", UserChallenges, of_user=DISCARDED, revoked=ENDED)
+USER_CHALLENGES: Final = Table("user_challenges", UserChallenges, later_fields=1, of_user=DISCARDED, revoked=ENDED)
 REACHED: Final = Table("reached", Reached)  # by hour and user, number or country
 COUNTRIES: Final = Table("countries", Country)  # the countries that were opened, by code

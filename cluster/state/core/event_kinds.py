@@ -138,6 +138,7 @@ EVENT_KINDS: Final[Mapping[str, Kind]] = {
     "session_confirmed": Kind(NO_ALERT, routine=True),
     "phone_lost": Kind(NO_ALERT),
     "phone_released": Kind(NO_ALERT),
+    "phones_confirmed": Kind(NO_ALERT),
     "token_approved": Kind(NO_ALERT),
     "change_rejected": Kind(NO_ALERT),
     "link_shown": Kind(NO_ALERT),

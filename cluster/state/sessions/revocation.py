@@ -33,7 +33,7 @@ _ALWAYS: Final = frozenset({"user_disabled", "user_left", "user_blocked", "phone
 _OF_THEFT: Final = frozenset({"user_blocked", "phone_lost"})
 _OF_TOKENS: Final = frozenset({"token_deleted", "token_disabled", "token_unassigned"})
 _OF_PINS: Final = frozenset({"pin_set", "pin_changed"})
-_WATCHED: Final = _ALWAYS | _OF_TOKENS | _OF_PINS | {"user_changed"}
+_WATCHED: Final = _ALWAYS | _OF_TOKENS | _OF_PINS | {"user_changed", "phones_confirmed"}
 
 
 def follow(before: Reads, transaction: Transaction, command: Command, result: Result, context: Context) -> Result:
@@ -75,6 +75,8 @@ def _revokes(before: Reads, after: Reads, event: Event) -> bool:
     if event.kind in _ALWAYS:
         return True
     was, now = before.read(USER_DETAILS, key) or NOBODY, after.read(USER_DETAILS, key) or NOBODY
+    if event.kind == "phones_confirmed":
+        return not set(was.phones_before) <= set(now.phones)
     keeps_phones = set(was.phones) <= set(now.phones) and working_factors.has_phone(after, now)
     return was.mail not in ("", now.mail) or (working_factors.has_phone(before, was) and not keeps_phones)
 

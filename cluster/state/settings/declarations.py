@@ -857,6 +857,17 @@ class Settings(Record, frozen=True):
         since=14,
         initial=1,
     )
+    mobile_first: int = _declare(
+        0,
+        SWITCH,
+        Group.PHONES,
+        Needs.PASSKEY,
+        said("Read the directory’s mobile number first"),
+        meaning="Whether a directory without `attributes.phones` [reads `mobile` first](directory.md#phone-numbers),"
+        " instead of after `telephoneNumber` and `homePhone`. Text messages go to the first number.",
+        since=14,
+        initial=1,
+    )
 
     @property
     def pin_rules(self) -> pins.Rules:

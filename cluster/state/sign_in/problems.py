@@ -16,10 +16,18 @@ from cluster.state.break_in import exposure
 from cluster.state.break_in.records import Kind as Work
 from cluster.state.challenges import rate_limits
 from cluster.state.challenges.first_method import Screen, first_method
-from cluster.state.challenges.records import COUNTRIES, LEASE_OF, PROOF_OF, USER_CHALLENGES, UserChallenges
+from cluster.state.challenges.records import (
+    COUNTRIES,
+    KEPT_MS,
+    LEASE_OF,
+    PROOF_OF,
+    USER_CHALLENGES,
+    SentText,
+    UserChallenges,
+)
 from cluster.state.clients.records import LEASES, ROLES
 from cluster.state.core.records import AccessContext
-from cluster.state.core.results import ACCEPTANCES, BYPASS, RECOVERY_CODE, Reason
+from cluster.state.core.results import ACCEPTANCES, BYPASS, RECOVERY_CODE, TEXT_MESSAGE, Reason
 from cluster.state.first_factor import allowance
 from cluster.state.first_factor.records import PASSWORD_CHANGES, PasswordChanges, Source
 from cluster.state.mail.records import MAILS, MAILS_FAILED, USER_MAILS, MailKind
@@ -49,7 +57,6 @@ from cluster.state.users.records import (
     BLOCKS,
     FORMER_USERS,
     NOBODY,
-    PHONE_DELAY_MS,
     USER_DETAILS,
     USERS,
     Method,
@@ -106,6 +113,8 @@ class Kind(IntEnum):
     CLIENT_ENDED = 47
     NOT_SEEN = 48
     REPORTED = 49
+    TEXT_UNUSED = 50
+    TEXT_FAILED = 51
     RULE_DENIED = 60
     RULE_METHOD = 61
     NOT_PERMITTED = 62
@@ -138,6 +147,7 @@ class Remedy(IntEnum):
     CHANGE_DIRECTORY = 20
     SEND_PIN_LINK = 21
     RELEASE_PHONES = 22
+    CONFIRM_PHONES = 23
     REPORT_LOST = 30
     VERIFY_CALLER = 31
     DELETE_USER = 40
@@ -158,6 +168,7 @@ class Problem(NamedTuple):
     detail: str = ""
     by: str = ""  # an identity, stored as in Attempt
     total: bool = False  # this problem prevents the user from signing in at all
+    phone: str = ""  # the number to which a text message was sent
 
 
 class Explained(NamedTuple):
@@ -185,6 +196,10 @@ class _Case(NamedTuple):
             if Reason(each.reason) in ACCEPTANCES:
                 return self.tries[:place]
         return self.tries
+
+    @property
+    def last_text(self) -> SentText | None:
+        return (self.state.read(USER_CHALLENGES, self.key) or UserChallenges()).last_text
 
 
 def explain(
@@ -227,7 +242,8 @@ def explain(
     problems = tuple(
         dict.fromkeys((*offline, *barred, *long, *_of_deletion(case), *_of_allowance(case), *of_methods, *recent))
     )
-    seen_ms = max([tried_ms, *(each.latest.at_ms for each in refusals.of_user(state, key))])
+    texted_ms = case.last_text.at_ms if case.last_text else 0
+    seen_ms = max([tried_ms, texted_ms, *(each.latest.at_ms for each in refusals.of_user(state, key))])
     if not problems and seen_ms < now_ms - QUIET_MS:
         problems = (Problem(Kind.NOT_SEEN, (Remedy.TRY_AGAIN,), seen_ms),)
     problems += tuple(_of_break_in(case))
@@ -399,11 +415,14 @@ def _of_methods(case: _Case, works: tuple[Method, ...]) -> Iterator[Problem]:
             yield from _of_method(case, method)
     if any(map(case.person.is_barred, case.person.phones)):
         yield Problem(Kind.PHONE_BARRED, (Remedy.SEND_LINK, Remedy.RELEASE_PHONES))
-    elif case.person.phones_changed_ms and case.person.phones != case.person.phones_at(case.now_ms):
-        until_ms = case.person.phones_changed_ms + PHONE_DELAY_MS
-        former = next(iter(case.person.phones_before), "")
+    if until_ms := case.person.delayed_until_ms(case.now_ms):
         yield Problem(
-            Kind.PHONE_CHANGED, (Remedy.CHANGE_PERSON,), case.person.phones_changed_ms, until_ms, detail=former
+            Kind.PHONE_CHANGED,
+            (Remedy.CONFIRM_PHONES,),
+            case.person.phones_changed_ms,
+            until_ms,
+            times=int(not case.person.phones),
+            detail=next(iter(case.person.phones_at(case.now_ms)), ""),
         )
     if not works:
         yield from _without_any(case)
@@ -419,7 +438,7 @@ def _of_method(case: _Case, method: Method) -> Iterator[Problem]:
         return
     phones = case.person.phones_at(case.now_ms)
     if not phones:
-        if not any(map(case.person.is_barred, case.person.phones)):
+        if not case.person.phones:  # otherwise the number is barred or delayed, which is a problem of its own
             yield Problem(Kind.NO_PHONE, (Remedy.CHANGE_PERSON,))
         return
     if method is Method.TEXT_MESSAGE and all("x" in phone for phone in phones):
@@ -510,6 +529,7 @@ def _recent(case: _Case) -> Iterator[Problem]:
     pin = case.state.read(PINS, case.key)
     if case.rules.pin_required and pin is not None and is_due(pin, case.now_ms, case.rules.pin_max_age_ms):
         yield Problem(Kind.PIN_DUE, (Remedy.SEND_LINK, Remedy.SET_PIN), pin.changed_ms)
+    yield from _of_unused_text(case)
     ahead = tuple(_of_clocks_ahead(case))
     yield from ahead
     is_explained = ahead and case.failed[0].reason in {Reason.WRONG, Reason.TOO_OLD}
@@ -523,6 +543,24 @@ def _recent(case: _Case) -> Iterator[Problem]:
         yield Problem(Kind.REPORTED, remedies, reported[0].at_ms, times=len(reported), at=reported[0])
     if case.tries and (ended := _ended_client(case, case.tries[0].client)):
         yield ended
+
+
+def _of_unused_text(case: _Case) -> Iterator[Problem]:
+    """Yield a texted code that no attempt has followed. A lost message leaves no other trace."""
+    text = case.last_text
+    if text is None or text.at_ms < case.now_ms - REFUSED_MS:
+        return
+    if max(case.tries[0].at_ms if case.tries else 0, refusals.accepted_ms(case.state, case.key)) >= text.at_ms:
+        return
+    begun = Attempt(text.at_ms, Reason.NONE, TEXT_MESSAGE, "", text.application, text.address)
+    remedies = (Remedy.TRY_AGAIN, Remedy.CHANGE_PERSON, Remedy.BYPASS)
+    yield Problem(Kind.TEXT_UNUSED, remedies, text.at_ms, at=begun, phone=text.phone)
+
+
+def _texted_number(case: _Case, attempt: Attempt) -> str:
+    """Return the number to which a code was texted shortly before this attempt, or an empty string."""
+    text = case.last_text
+    return text.phone if text is not None and 0 <= attempt.at_ms - text.at_ms <= KEPT_MS else ""
 
 
 def _of_long_lock(case: _Case) -> Iterator[Problem]:
@@ -578,13 +616,16 @@ def _of_latest(case: _Case, failed: tuple[Attempt, ...]) -> Iterator[Problem]:
                 remedies, detail = (Remedy.ASSIGN_TOKEN, Remedy.BYPASS), "serial"
             else:
                 remedies, detail = (Remedy.BYPASS, Remedy.DELETE_TOKEN), "unused"
+    if kind is Kind.CALL_NOT_REACHED and latest.token_id == TEXT_MESSAGE:
+        kind = Kind.TEXT_FAILED
     if kind is Kind.CALL_NOT_REACHED and detail.startswith(_NUMBER_WORKS):
         remedies = (Remedy.TRY_AGAIN, Remedy.BYPASS)
     if kind is Kind.TOKEN_OUT_OF_STEP and any(
         each == token_id and token.type is TokenType.HOTP for each, token in case.tokens
     ):
         detail = "counter"
-    yield Problem(kind, remedies, latest.at_ms, 0, count, latest, token_id, detail)
+    phone = _texted_number(case, latest) if kind in {Kind.TEXT_FAILED, Kind.CODE_WRONG} else ""
+    yield Problem(kind, remedies, latest.at_ms, 0, count, latest, token_id, detail, phone=phone)
 
 
 def _with_codes(case: _Case) -> list[tuple[str, Token]]:

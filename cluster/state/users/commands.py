@@ -121,6 +121,16 @@ class ImportUser(PutUser, frozen=True):
     ACCESS = PutUser.ACCESS
 
 
+class ConfirmPhones(Command, frozen=True):
+    """Puts a directory's change of the user's numbers into effect. `phones` are the new ones, as they were shown."""
+
+    KIND = 1780
+    SINCE = 14
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.NEVER, effect=Effect.FACTORS)
+    user_id: str
+    phones: tuple[str, ...]
+
+
 class InitialPin(Record, frozen=True):
     """The `generated` part of PutUser. It is used only if the user needs a PIN."""
 

@@ -27,7 +27,7 @@ from cluster.state.sign_in import pins, working_factors
 from cluster.state.sign_in.records import PINS
 from cluster.state.staff import protection as staff_protection
 from cluster.state.tokens import account_links
-from cluster.state.users import former_users, identities, resolver, watched_accounts
+from cluster.state.users import delayed_phones, former_users, identities, resolver, watched_accounts
 from cluster.state.users.accounts import is_disabled_here, is_enabled_after_leaving, remove_user, rename_user
 from cluster.state.users.commands import ImportUser, InitialPin, MoveUser, Presence, PutReviewedUser, PutUser
 from cluster.state.users.fields import (
@@ -275,7 +275,7 @@ def _changed(
         events.append(context.event("user_enabled" if enabled else "user_disabled", command.user_id))
     kind, pin = _late_welcome(transaction, command, context, user, after) if enabled and after.mail else (None, "")
     if context.command_version >= features.DELAYED_PHONES:
-        after = _with_delayed_phones(before, after, command, context)
+        after = delayed_phones.with_delay(before, after, context, by_connector=bool(command.lease))
     if after != before:
         always = (own and context.rules.own.notices) or _is_always_told(transaction, before, after, command, context)
         but_at = after.mail if kind or is_known else ""
@@ -321,7 +321,7 @@ def change_approved(
     before = transaction.read(USER_DETAILS, user_id.encode()) or NOBODY
     after = replace(before, **{name: FIELDS[name].parse(text) for name, text in texts})
     if after.phones != before.phones:
-        after = replace(after, phones_before=(), phones_changed_ms=0)
+        after = delayed_phones.without_delay(after)
     return Result(Code.OK, events=store(transaction, user_id, before, after, context, always=True))
 
 
@@ -334,16 +334,6 @@ def change_own(
     assert user is not None, "a session belongs to a user"
     command = PutUser(user_id, Presence.EXISTING)
     return _changed(transaction, command, context, values, user, before, own=True, is_known=is_known)
-
-
-def _with_delayed_phones(before: UserDetails, after: UserDetails, command: PutUser, context: Context) -> UserDetails:
-    """Delay numbers that a connector changes (`Person.phones_at`). An operator's take effect immediately."""
-    if (after.phone, after.backup_phone) == (before.phone, before.backup_phone):
-        return after
-    counting = before.phones_at(context.now_ms)
-    if not command.lease or after.phones == counting:
-        return replace(after, phones_before=(), phones_changed_ms=0)
-    return replace(after, phones_before=counting, phones_changed_ms=context.now_ms)
 
 
 def _late_welcome(

@@ -93,6 +93,12 @@ class UserDetails(Record, frozen=True):
         phones = self.phones_before if is_new else self.phones
         return tuple(phone for phone in phones if not self.is_barred(phone)) if self.barred else phones
 
+    def delayed_until_ms(self, now_ms: int) -> int:
+        """When a directory's change of the numbers takes effect; 0 if none waits."""
+        until_ms = self.phones_changed_ms + PHONE_DELAY_MS
+        is_waiting = self.phones_changed_ms and now_ms < until_ms and self.phones != self.phones_before
+        return until_ms if is_waiting else 0
+
     def is_barred(self, phone: str) -> bool:
         return phone.partition("x")[0] in self.barred
 

@@ -27,6 +27,9 @@ SHARED: Final = worded(
     "an earlier row has the same phone number or email address; check that these are different people"
 )
 SECOND_USER: Final = worded("these users are new, but an existing user has the same phone number or email address")
+STAYS_DELAYED: Final = worded(
+    "the directory’s change of this phone number is not in effect yet, and an import doesn’t confirm it"
+)
 EMPTY_STATUS: Final = worded(
     "an empty status changes nothing, so new users are enabled; for no, use --value enabled:=no"
 )
@@ -92,6 +95,8 @@ class Review:
             self.plan.counts["disconnected"] += 1
         if "enabled" in planned.changed_fields and person.enabled:
             self.plan.warn(row.line, ENABLES)
+        if planned.phone_stays_delayed:
+            self.plan.warn(row.line, STAYS_DELAYED)
         if planned.effect == "added" and len(self._new_contacts) < NEW_CONTACTS_MAX:
             self._new_contacts |= dict.fromkeys(_contacts(person), row.line)
 

@@ -58,7 +58,7 @@ async def test_active_directory_from_first_run_to_removal(
     assert [(each.who, each.where) for each in first.problems] == [("berta@example.test", "telephoneNumber")]
     users = await site.users()
     anna, berta = users["anna@example.test"].person, users["berta@example.test"].person
-    assert (anna.phone, anna.backup_phone, anna.mail) == ("+4930901820x12", "+491711234567", "anna@example.test")
+    assert (anna.phone, anna.backup_phone, anna.mail) == ("+491711234567", "+4930901820x12", "anna@example.test")
     assert (anna.group, anna.language, berta.language) == ("vpn", "de", "fr-CH")
 
     # The next run reads only changes, and keeps what an operator has changed in the cluster.
