@@ -172,10 +172,11 @@ def _row(deleted: "DeletedToken") -> tuple[str, ...]:
     device = ["app" if document["app"] else document["type"], token.serial, token.name]
     if document["state"] == "disabled":
         device.append("(disabled)")
+    last_used_day = moment(token.last_used_ms).partition(" ")[0]  # this leaves room for names in 80 columns
     return (
         token.user_id or "(unassigned)",
         " ".join(filter(None, device)),
-        moment(token.last_used_ms),
+        last_used_day or "never",
         moment(deleted.deleted_ms),
         _caller_of(deleted),
         token.token_id,

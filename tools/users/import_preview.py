@@ -18,6 +18,7 @@ KEPT = "an empty cell keeps the phone number or email address that a user has; w
 ROWS_AT_ONCE = 500  # a large file is printed in parts, so that it is not held in memory
 REPLACED_IN_DRY_RUN_MAX = 100_000  # these are held until all rows are printed
 REPLACED_IN_PLAN_MAX = 10
+REPLACED_COLUMNS = ("LINE", "USER", "FIELD", "OLD VALUE", "NEW VALUE")
 
 
 class Preview:
@@ -96,7 +97,7 @@ class ReplacedValues:
                 for value in self.documents
             ]
             output.answer({}, "")
-            output.table(("LINE", "USER", "FIELD", "OLD VALUE", "NEW VALUE"), rows)
+            output.table(REPLACED_COLUMNS, rows, REPLACED_COLUMNS[1:])
         if self._left_out:
             advice = "" if self._is_dry_run else "; --dry-run shows them"
             output.note(f"further values that would be replaced: {self._left_out:,}{advice}")
