@@ -74,6 +74,18 @@ async def test_a_phished_code_adds_no_passkey_for_a_rule_without_codes(org: Orga
     assert not await counts(org, second), LET_IN
 
 
+async def test_an_operators_restore_makes_no_passkey_count_for_a_rule(org: Organization, phished: bytes) -> None:
+    await org.operator.set_settings(settings_pb2.Settings(deleted_users_days=30, keep_deleted_tokens=True))
+    passkey, token_id = await org.add_passkey(phished)
+    await limit_wiki(org, "passkey")
+    await org.operator.delete_token(token_id)
+    (deleted,) = await org.operator.list_deleted_tokens()
+    await org.operator.restore_token(deleted)
+    assert not await counts(org, passkey), LET_IN
+    await org.operator.approve_devices("anna", [token_id])
+    assert await counts(org, passkey)
+
+
 async def test_a_password_alone_adds_no_passkey_for_a_rule_for_passkeys(org: Organization) -> None:
     await org.add("anna", token=False)
     await org.manage(oidc=["wiki", "mail"], portal=[])

@@ -7,7 +7,10 @@ import pytest
 
 from cluster.services.tokens import deleted_tokens
 from cluster.state.settings.records import Settings as StoredSettings
+from cluster.state.tokens.commands import EraseToken
 from tests.support.rules.fixtures import org
+from tests.support.rules.organization import organization, problems
+from tests.support.services.site import RecordingNode
 from tools.users import import_preview
 from watchword import errors
 from watchword.v1 import administration_pb2 as administration
@@ -88,6 +91,24 @@ async def test_an_upgraded_cluster_deletes_for_good_and_says_how_to_change_that(
     assert capsys.readouterr().out == f"deleted {token_id}\n"
     assert await org.command("token", "restore", token_id, "--yes") == 1
     assert "settings set keep_deleted_tokens on" in capsys.readouterr().err
+
+
+async def test_status_does_not_ask_to_keep_deleted_tokens(org):
+    await org.operator.set_settings(KEEPING)
+    while_kept = problems(org)
+    await org.operator.set_settings(Settings(keep_deleted_tokens=False))
+    assert problems(org) == while_kept
+
+
+async def test_while_the_version_is_held_nothing_is_kept_and_final_works(tmp_path):
+    async with organization(tmp_path, RecordingNode(command_version=EraseToken.SINCE - 1)) as held:
+        with pytest.raises(errors.FailedPrecondition) as refused:
+            await held.operator.set_settings(KEEPING)
+        assert refused.value.reason == "CLUSTER_VERSION"
+        answer = await held.operator.delete_token(await add_with_token(held, "anna"), final=True)
+        assert answer.restorable_until_ms == 0
+        assert await held.operator.list_tokens("anna") == []
+        assert await held.operator.list_deleted_tokens() == []
 
 
 async def test_delete_takes_a_list_and_final_erases_a_kept_token(org, capsys, give_input):
