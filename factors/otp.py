@@ -106,6 +106,13 @@ def codes(otp: Otp, first: int, count: int) -> list[int]:
     return found
 
 
+def shortest_key(otp: Otp) -> bytes:
+    """The shortest secret with the same codes. HMAC hashes a long key, and pads a short one with zero bytes."""
+    new_hash, block_bytes = _HASHES[otp.algorithm]
+    key: bytes = otp.secret if len(otp.secret) <= block_bytes else new_hash(otp.secret).digest()
+    return key.rstrip(b"\0")
+
+
 def code_at(otp: Otp, position: int) -> str:
     """The code of one counter or step."""
     return f"{codes(otp, position, 1)[0]:0{otp.digits}}"

@@ -1,40 +1,86 @@
 """Collects the codes that were used after the point in time to which a cluster is restored.
 
-A restore to an earlier time drops the later entries, and with them the fact that codes were used. If these entries can
-still be read, `LaterTokenUse` collects the last used position of each token. That includes tokens that were deleted
-later, because the restored state may still have them.
+A restore or a failover drops the later entries, and with them the fact that codes were used. If these entries can still
+be read, `LaterTokenUse` collects how far each token has come, and `TokenAdvancer` carries that into the new state.
+`tokens.used_codes` says what counts as accepted.
+
+For example, Anna's token is at counter 10 at the recovery point. Later it accepts the codes up to 19 and is deleted.
+Its secret is imported for Ben, who uses the codes up to 59. Carla's token is imported for the first time, and accepts 0
+to 4.
+
+- Anna's token returns, and continues after 59, because Ben's was its *successor*. Had both been assigned at the same
+  time, they would be *twins*, which count separately, and Anna's would continue after 19.
+- Ben's and Carla's tokens are gone. The records of their secrets get 59 and 4, so a repeated import continues there.
+
+If the later data may be forged, the same positions are only claimed, so that the cure gives them back.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
-from functools import reduce
-from typing import Final
+from functools import cached_property
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from cluster.state.apply import State
 from cluster.state.core import features
-from cluster.state.core.commands import Command
-from cluster.state.core.context import Context
+from cluster.state.core.commands import VERSION, Command
+from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import Handler
 from cluster.state.tokens import used_codes
 from cluster.state.tokens.deleted_tokens import REMEMBERED_MAX
-from cluster.state.tokens.records import DELETED_TOKENS, TOKENS, Token, TokenType
+from cluster.state.tokens.records import DELETED_TOKENS, TOKENS, USED_CODES, Token, TokenType, UsedCodes
+from cluster.state.tokens.used_codes import Progress, identify_codes
 from cluster.state.users.records import DELETED_USERS
+from factors.otp import STEP_NONE
 
 # If an earlier attempt has skipped more codes than this, they are not skipped again, so that it can be corrected.
 SKIPPED_CODES_MAX: Final = 200
 
 
+class LaterToken(NamedTuple):
+    """The furthest that a token has come in any later data. `token` is the version that has the drift of that use."""
+
+    token: Token
+    progress: Progress
+    last_used_ms: int
+
+    def merge(self, other: LaterToken) -> LaterToken:
+        token = other.token if other.progress.claimed > self.progress.claimed else self.token
+        return LaterToken(token, self.progress.merge(other.progress), max(self.last_used_ms, other.last_used_ms))
+
+
+class _TokensBySecret:
+    """The tokens of one state that have a user, who may be deleted. The index is built when it is needed."""
+
+    def __init__(self, state: State) -> None:
+        self.state = state
+
+    @cached_property
+    def _keys(self) -> dict[tuple[int, bytes], list[bytes]]:
+        keys = defaultdict(list)
+        for key, token in _list_tokens(self.state, lambda _key, _packed: True):
+            if token.user_id and token.type.has_codes:
+                keys[identify_codes(token)].append(key)
+        return keys
+
+    def find(self, token: Token) -> list[bytes]:
+        """The keys of those that have this token's codes."""
+        return self._keys.get(identify_codes(token), [])
+
+
 @dataclass(slots=True)
 class LaterTokenUse:
-    """The latest known use of each token, by its key. `stamp_ms` is the latest known stamp.
+    """What the later data shows about tokens. `stamp_ms` is its latest stamp.
 
+    - `tokens` has the tokens that have changed, by their key, and `records` the changed records of USED_CODES.
+    - `withdrawn` has the keys of the restored state's tokens that were deleted or unassigned at some later time.
+    - `twins` has, for a token of the restored state, the later tokens with its secret that were assigned beside it.
     - `highest` is the number of the last incarnation that this accounts for, and `unread` counts those that could not
       be read. Each of these has skipped counters, and may have used the codes that follow them.
     - `unproven` is the same for data that may be forged.
@@ -42,89 +88,199 @@ class LaterTokenUse:
     """
 
     stamp_ms: int = 0
-    tokens: dict[bytes, Token] = field(default_factory=dict)
+    tokens: dict[bytes, LaterToken] = field(default_factory=dict)
+    records: dict[bytes, UsedCodes] = field(default_factory=dict)
+    withdrawn: set[bytes] = field(default_factory=set)
+    twins: dict[bytes, set[bytes]] = field(default_factory=dict)
     highest: int = 0
     unread: int = 0
     unproven: LaterTokenUse | None = None
     exposed: set[tuple[str, bytes]] = field(default_factory=set)
 
-    def watch(self, state: State) -> None:
-        """Collect every token that the entries applied from now on write."""
-        state.vocabulary = state.vocabulary.watched(self._watched)
-
-    def take(self, state: State, known: State | None = None) -> None:
-        """Collect the tokens of a later state, except those that are the same in `known`, and those deleted since."""
-        for key, token in _tokens(state, lambda key, packed: known is None or packed != known.packed(TOKENS, key)):
-            self._note(key, token)
-        for key, token in _tokens(known, lambda key, _: state.packed(TOKENS, key) is None) if known else ():
-            self._note(key, used_codes.as_deleted(state, token))
+    def follow(self, later: State, restored: State) -> None:
+        """Collect how a later state differs from the restored one, and all that is applied to it from now on."""
+        restored_tokens = _TokensBySecret(restored)
+        for key, token in _list_tokens(later, lambda key, packed: packed != restored.packed(TOKENS, key)):
+            self._note_token(later, key, token, restored_tokens)
+        self.withdrawn.update(key for key in restored.keys(TOKENS) if later.packed(TOKENS, key) is None)
+        for key in later.keys(USED_CODES):
+            packed = later.packed(USED_CODES, key)
+            if packed is not None and packed != restored.packed(USED_CODES, key):
+                self._note_record(key, USED_CODES.decode(packed))
+        later.vocabulary = later.vocabulary.watched(lambda handler: self._watch(handler, restored_tokens))
 
     def count_jumps(self, restored: int, new: int) -> int:
         """How often a counter jumps when the incarnation with the number `restored` is continued as `new`."""
         return self.unread + new - max(restored, self.highest)
 
-    def _watched(self, handler: Handler) -> Handler:
+    def _watch(self, handler: Handler, restored_tokens: _TokensBySecret) -> Handler:
         def handle(transaction: Transaction, command: Command, context: Context) -> Result:
             result = handler(transaction, command, context)
             for (table, key), packed in transaction.writes.items():
-                if table == TOKENS.name and packed is not None:
-                    self._note(key, TOKENS.decode(packed))
+                if table == TOKENS.name and packed is None:
+                    self.withdrawn.add(key)
+                elif table == TOKENS.name and packed is not None:
+                    self._note_token(transaction, key, TOKENS.decode(packed), restored_tokens)
+                elif table == USED_CODES.name and packed is not None:
+                    self._note_record(key, USED_CODES.decode(packed))
             return result
 
         return handle
 
-    def _note(self, key: bytes, token: Token) -> None:
-        if token.type is TokenType.HOTP and token.closed > SKIPPED_CODES_MAX:
-            token = replace(token, counter=token.counter - token.closed, closed=0)
-        before = self.tokens.get(key)
-        self.tokens[key] = token if before is None else furthest(before, token)
+    def _note_token(self, reads: Reads, key: bytes, token: Token, restored_tokens: _TokensBySecret) -> None:
+        noted = LaterToken(token, _lasting_progress(reads, token), token.last_used_ms)
+        self.tokens[key] = self.tokens[key].merge(noted) if key in self.tokens else noted
+        if not token.user_id:
+            self.withdrawn.add(key)
+        elif token.type.has_codes and not _is_assigned(restored_tokens.state, key) and _is_assigned(reads, key):
+            for restored_key in restored_tokens.find(token):
+                if restored_key != key and _is_assigned(reads, restored_key):
+                    self.twins.setdefault(restored_key, set()).add(key)
+
+    def _note_record(self, key: bytes, record: UsedCodes) -> None:
+        record = UsedCodes(record.positions, claimed=record.claimed)  # its other fields are about the later tokens
+        self.records[key] = used_codes.merge_records(self.records.get(key, record), record)
 
 
-def _tokens(state: State, is_wanted: Callable[[bytes, bytes], bool]) -> Iterator[tuple[bytes, Token]]:
+def _lasting_progress(reads: Reads, token: Token) -> Progress:
+    """A later token's progress, without the skips of an earlier restore that are not repeated.
+
+    These are very large jumps, and all time steps, since that restore's clock may have been wrong.
+    """
+    if not token.type.has_codes:
+        return Progress(STEP_NONE, STEP_NONE, STEP_NONE)
+    progress = used_codes.progress_of(token, used_codes.read_record(reads, token, VERSION))
+    if token.type is TokenType.TOTP or token.closed > SKIPPED_CODES_MAX:
+        return progress._replace(closed=progress.claimed)
+    return progress
+
+
+def _is_assigned(reads: Reads, key: bytes) -> bool:
+    token = reads.read(TOKENS, key)
+    return token is not None and bool(token.user_id)
+
+
+def _list_tokens(state: State, is_wanted: Callable[[bytes, bytes], bool]) -> Iterator[tuple[bytes, Token]]:
     """The tokens that are wanted by their key and packed record, and all those of deleted users."""
     for key in state.keys(TOKENS):
-        if (packed := state.packed(TOKENS, key)) and is_wanted(key, packed):
+        packed = state.packed(TOKENS, key)
+        if packed is not None and is_wanted(key, packed):
             yield key, TOKENS.decode(packed)
-    for deleted in (state.read(DELETED_USERS, key) for key in state.keys(DELETED_USERS)):
-        yield from ((it.token_id.encode(), it.token) for it in (deleted.devices if deleted else ()) if it.token)
+    for key in state.keys(DELETED_USERS):
+        deleted = state.read(DELETED_USERS, key)
+        for device in deleted.devices if deleted else ():
+            if device.token is not None:
+                yield device.token_id.encode(), device.token
 
 
 def shows_all_use(earlier: State, later: State) -> bool:
     """Whether `later` shows all that the entries since `earlier` would. Time-based codes expire in any case."""
-    if earlier.identity.command_version >= features.USED_CODES and later.count(DELETED_TOKENS) < REMEMBERED_MAX:
-        return True
-    gone = _tokens(earlier, lambda key, _: later.packed(TOKENS, key) is None)
-    return all(token.type is not TokenType.HOTP for _, token in gone)
+    missing = _list_tokens(earlier, lambda key, _packed: later.packed(TOKENS, key) is None)
+    deleted = [token for _, token in missing if token.type is TokenType.HOTP]
+    if earlier.identity.command_version < features.USED_CODES or later.count(DELETED_TOKENS) >= REMEMBERED_MAX:
+        return not deleted  # their codes were not recorded
+    # The record of a secret doesn't say which of two twins has accepted its codes.
+    earlier_tokens = _TokensBySecret(earlier)
+    return all(len(earlier_tokens.find(token)) <= 1 for token in deleted)
 
 
-def advancing(restored: State, later: Mapping[bytes, Token]) -> Callable[[bytes, Token], Token]:
-    """Return a function that uses up a restored token's later codes, also if it was added again under another ID."""
-    added: defaultdict[tuple[object, ...], list[Token]] = defaultdict(list)
-    for key, token in later.items():
-        if token.last_used_ms and restored.packed(TOKENS, key) is None:
-            added[_device(token)].append(token)
+class TokenAdvancer:
+    """Carries one `LaterTokenUse` into the restored state. Unless it `is_proven`, it marks no code as accepted."""
 
-    def advance(key: bytes, token: Token) -> Token:
-        token = furthest(token, later[key]) if key in later else token
-        return reduce(furthest, added.get(_device(token), ()), token) if added else token
+    def __init__(self, restored: State, later: LaterTokenUse, *, is_proven: bool) -> None:
+        self._restored = restored
+        self._later = later
+        self._is_proven = is_proven
+        self._restored_tokens = _TokensBySecret(restored)
 
-    return advance
+    def advance(self, key: bytes, token: Token) -> Token:
+        """Return a token of the restored state with its own later codes used up, and those of its successors."""
+        if not self._later.tokens and not self._later.records:
+            return token
+        uses = [self._later.tokens[key]] if key in self._later.tokens else []
+        if not token.type.has_codes:
+            return replace(token, last_used_ms=max(token.last_used_ms, uses[0].last_used_ms)) if uses else token
+        is_out_of_service = not token.user_id or self._restored.packed(TOKENS, key) is None
+        if is_out_of_service or key in self._later.withdrawn:
+            uses += self._list_uses_of_successors(key, token)
+        for use in uses:
+            token = self._apply(token, use)
+        return token
+
+    def count_imported(self, key: bytes, token: Token) -> int:
+        """By how many counters a later import has advanced a token of the restored state, with no sign-in since."""
+        later = self._later.tokens.get(key)
+        if later is None or token.type is not TokenType.HOTP:
+            return 0
+        return later.progress.claimed - max(later.progress.accepted, token.counter - 1)
+
+    def list_records(self) -> Iterator[tuple[bytes, UsedCodes]]:
+        """What must be merged into USED_CODES, so that a token which is added or assigned refuses the later codes."""
+        records = [*self._later.records.items()]
+        for key, later in self._later.tokens.items():
+            if later.progress.accepted > STEP_NONE and not _is_assigned(self._restored, key):
+                record_key = used_codes.list_keys(later.token, VERSION)[0]
+                records.append((record_key, UsedCodes((later.progress.accepted,))))
+        for record_key, record in records:
+            if self._is_proven:
+                yield record_key, record
+            else:
+                yield record_key, UsedCodes(claimed=max((*record.positions, record.claimed)))
+
+    def _apply(self, token: Token, use: LaterToken) -> Token:
+        own = used_codes.progress_of(token, used_codes.read_record(self._restored, token, VERSION))
+        if not self._is_proven:
+            return used_codes.with_progress(token, own.merge(use.progress._replace(accepted=own.accepted)))
+        if use.progress.claimed > own.claimed:
+            token = replace(token, drift_steps=use.token.drift_steps)
+        token = replace(token, last_used_ms=max(token.last_used_ms, use.last_used_ms))
+        return used_codes.with_progress(token, own.merge(use.progress))
+
+    def _list_uses_of_successors(self, key: bytes, token: Token) -> Iterator[LaterToken]:
+        twin_keys = {*self._restored_tokens.find(token), *self._later.twins.get(key, ())} - {key}
+        twins_accepted = max(self._list_accepted(twin_keys), default=STEP_NONE)
+        for later_key in self._later_keys_by_secret.get(identify_codes(token), ()):
+            later = self._later.tokens[later_key]
+            if later_key in twin_keys or later_key == key:
+                continue
+            if later.last_used_ms:
+                yield later
+            elif later.progress.accepted > twins_accepted:  # an unused token's counter is only an import's word
+                yield _accepted_only(later.token, later.progress.accepted)
+
+        # Only the secret's record shows a token that was deleted before the backup that was read.
+        known = used_codes.read_record(self._restored, token, VERSION).positions
+        for record_key in used_codes.list_keys(token, VERSION):
+            record = self._later.records.get(record_key, UsedCodes())
+            last = max(set(record.positions).difference(known), default=STEP_NONE)
+            if last > twins_accepted:
+                yield _accepted_only(token, last)
+
+    def _list_accepted(self, keys: Iterable[bytes]) -> Iterator[int]:
+        """The last positions that these tokens have accepted, in the restored state and later."""
+        for key in keys:
+            if (token := self._restored.read(TOKENS, key)) is not None:
+                yield _lasting_progress(self._restored, token).accepted
+            if key in self._later.tokens:
+                yield self._later.tokens[key].progress.accepted
+
+    @cached_property
+    def _later_keys_by_secret(self) -> dict[tuple[int, bytes], list[bytes]]:
+        keys = defaultdict(list)
+        for key, later in self._later.tokens.items():
+            if later.token.type.has_codes:
+                keys[identify_codes(later.token)].append(key)
+        return keys
 
 
-def _device(token: Token) -> tuple[object, ...]:
-    return token.secret, token.type, token.period_s, token.serial or token.user_id
+def merge_later_records(*advancers: TokenAdvancer) -> dict[bytes, UsedCodes]:
+    """The records that the later data adds to USED_CODES, by their keys."""
+    records: dict[bytes, UsedCodes] = {}
+    for advancer in advancers:
+        for key, record in advancer.list_records():
+            records[key] = used_codes.merge_records(records.get(key, record), record)
+    return records
 
 
-def furthest(token: Token, later: Token) -> Token:
-    """Return `token` with every code used up that either version has used, and with the drift of its last use.
-
-    Counters that a restore has skipped stay skipped. Time steps don't, since that restore's clock may have been wrong.
-    """
-    if token.type is TokenType.HOTP:
-        counter = max(token.counter, later.counter)
-        closed = counter - max(each.counter - max(each.closed, 0) for each in (token, later))
-        token = replace(token, counter=counter, closed=closed)
-    elif (used := later.last_step - later.closed) > token.last_step - token.closed:
-        last_step = max(token.last_step, used)
-        token = replace(token, last_step=last_step, closed=last_step - used, drift_steps=later.drift_steps)
-    return replace(token, last_used_ms=max(token.last_used_ms, later.last_used_ms))
+def _accepted_only(token: Token, position: int) -> LaterToken:
+    return LaterToken(token, Progress(position, position, position), last_used_ms=0)

@@ -22,6 +22,7 @@ from cluster.state.break_in.records import BREAK_IN, EXPOSED_VALUES, RECOVERIES,
 from cluster.state.challenges.records import LEASE_OF
 from cluster.state.clients.records import CONNECTORS, ISSUING_KEY, ROLES, IssuingKey
 from cluster.state.codes_used_later import LaterTokenUse
+from cluster.state.core.commands import VERSION
 from cluster.state.core.records import RequestKey
 from cluster.state.core.requests import CLIENTS, REQUESTS
 from cluster.state.core.store import REQUEST_KEY, SINGLE, TABLES, Table, Transaction
@@ -120,9 +121,9 @@ def _note_later_secrets(later: LaterTokenUse, draft: Transaction) -> None:
     """Mark the secrets from after the recovery point as exposed, in case the operator stores them again."""
     for table, key in sorted(later.exposed):
         draft.write(TABLES[table], key, True)
-    for key, token in chain(later.tokens.items(), later.unproven.tokens.items() if later.unproven else ()):
-        if token.type.has_codes and draft.packed(TOKENS, key) is None:
-            draft.write(DELETED_TOKENS, deleted_tokens.key_of(token.secret), True)
+    for key, used in chain(later.tokens.items(), later.unproven.tokens.items() if later.unproven else ()):
+        if used.token.type.has_codes and draft.packed(TOKENS, key) is None:
+            draft.write(DELETED_TOKENS, deleted_tokens.list_keys(used.token.otp, VERSION)[0], True)
 
 
 def _revoke(state: State, draft: Transaction, now_ms: int, by: str) -> None:

@@ -19,7 +19,7 @@ from cluster.state.break_in.cleaning import LINKS_AND_SESSIONS
 from cluster.state.challenges.records import CHALLENGES, REACHED, USER_CHALLENGES
 from cluster.state.clients.leases import epoch_floor
 from cluster.state.clients.records import CERTIFICATES_KEPT, LEASES, REPLACEMENT, ROLES, IssuedCertificate, Step
-from cluster.state.codes_used_later import LaterTokenUse, advancing
+from cluster.state.codes_used_later import SKIPPED_CODES_MAX, LaterTokenUse, TokenAdvancer, merge_later_records
 from cluster.state.core import digest, features
 from cluster.state.core.commands import VERSION
 from cluster.state.core.requests import CLIENTS, GENERATION_MS, REQUESTS
@@ -70,16 +70,14 @@ from cluster.state.sign_in.records import (
 )
 from cluster.state.site.acknowledgments import ACKNOWLEDGMENTS
 from cluster.state.site.records import MACHINE_REPORTS, MACHINES
-from cluster.state.tokens.records import COUNTER_MAX, TOKENS, Token, TokenStatus, TokenType
+from cluster.state.tokens.records import COUNTER_MAX, TOKENS, USED_CODES, Token, TokenStatus, TokenType
+from cluster.state.tokens.used_codes import UNPROVEN_CODES_MAX, UNPROVEN_STEPS_MAX, merge_records
 from cluster.state.users import deleted_users
 from cluster.state.users.records import DELETED_USERS, RESTORABLE_TOKENS
 from factors.otp import step_at
 
 COUNTER_JUMP: Final = 20
 COUNTER_JUMP_MAX: Final = 100_000
-# How far data that may be forged can move a counter, and a time-based token beyond the steps that every restore skips.
-UNPROVEN_CODES_MAX: Final = 200
-UNPROVEN_STEPS_MAX: Final = 10
 CLOSED_CODES_KEPT: Final = 4  # lists of recovery codes, and bypasses, of a user
 # How far this machine's clock may be behind that of the leader that stamped the last entry.
 CLOCK_BEHIND_MAX_MS: Final = 2_000
@@ -137,6 +135,7 @@ class Closed:
     jumped: list[tuple[str, str]] = field(default_factory=list)  # HOTP: user id, token id
     shut: list[tuple[str, str]] = field(default_factory=list)  # TOTP, disabled until enrolled again: user id, token id
     held_back: list[str] = field(default_factory=list)  # tokens that unproven data would have moved too far
+    imported: list[str] = field(default_factory=list)  # HOTP tokens that a later import has advanced far
     ahead: list[str] = field(default_factory=list)  # TOTP tokens that later data shows as used in the future
     recovery_codes: list[tuple[str, int]] = field(default_factory=list)  # user id, number of codes
     bypasses: list[tuple[str, int]] = field(default_factory=list)  # user id, when it would have expired
@@ -180,7 +179,9 @@ class _Work:
             raise ClockIsEarlier(behind_ms)
         self._earlier = state.position.stamp_ms - successor.now_ms > CLOCK_BEHIND_MAX_MS
         unproven, numbers = later.unproven or later, (state.identity.incarnation_counter, successor.incarnation_counter)
-        self._advance, self._advance_unproven = (advancing(state, each.tokens) for each in (later, unproven))
+        self._proven = TokenAdvancer(state, later, is_proven=True)
+        self._unproven = TokenAdvancer(state, later.unproven or LaterTokenUse(), is_proven=False)
+        self._used_codes = merge_later_records(self._proven, self._unproven)
         self._unproven_jump = unproven.count_jumps(*numbers) * options.counter_jump
         self.closed = Closed(counter_jump=later.count_jumps(*numbers) * options.counter_jump)
         self.now_ms = successor.now_ms if self._earlier else max(successor.now_ms, state.position.stamp_ms)
@@ -211,9 +212,9 @@ class _Work:
             REPLACEMENT.name: _replacement,
             ROLES.name: self._client,
             TOKENS.name: self._token,
-            **{
-                each.name: partial(_keep_record, each.name) for each in (BOUND_NAMES, ORIGINS, TRIAL)
-            },  # these only gain one
+            USED_CODES.name: self._used_codes_record,
+            # These only gain a record.
+            **{table.name: partial(_keep_record, table.name) for table in (BOUND_NAMES, ORIGINS, TRIAL)},
             # The only member is a new one. It starts with a new data key, under the key that the restore was given.
             MEMBER_REPORTS.name: _gone,
             KEY_ROTATIONS.name: _gone,
@@ -260,6 +261,8 @@ class _Work:
             yield FORMER_MEMBERS.name, key, _encode(self._former[key])
         for key, codes in self._codes.items():
             yield CLOSED_CODES.name, key, _encode(codes[-CLOSED_CODES_KEPT:])
+        for key, record in self._used_codes.items():
+            yield USED_CODES.name, key, USED_CODES.encode(record)
         for key, count in self._asked.items():
             yield CLIENTS, key, count.to_bytes(_NUMBER_BYTES, "big")
 
@@ -330,8 +333,16 @@ class _Work:
     def _token(self, key: bytes, packed: bytes) -> Iterator[Record]:
         yield TOKENS.name, key, TOKENS.encode(self._moved(key, TOKENS.decode(packed)))
 
-    def _moved(self, key: bytes, token: Token) -> Token:
-        token = self._advance(key, token)
+    def _used_codes_record(self, key: bytes, packed: bytes) -> Iterator[Record]:
+        if key in self._used_codes:
+            self._used_codes[key] = merge_records(USED_CODES.decode(packed), self._used_codes[key])
+        else:
+            yield USED_CODES.name, key, packed
+
+    def _moved(self, key: bytes, restored: Token) -> Token:
+        token = self._proven.advance(key, restored)
+        if self._proven.count_imported(key, restored) > SKIPPED_CODES_MAX:
+            self.closed.imported.append(key.decode())
         if not token.type.has_codes:
             return token
         return self._event_based(key, token) if token.type is TokenType.HOTP else self._time_based(key, token)
@@ -354,15 +365,15 @@ class _Work:
         key = deleted_users.key_at(
             max(0, deleted_users.deleted_ms(key) + self._shift_ms), key[deleted_users.TIME_BYTES :]
         )
-        yield DELETED_USERS.name, key, _encode(replace(deleted, devices=devices, records=tuple(records)))
+        yield DELETED_USERS.name, key, DELETED_USERS.encode(replace(deleted, devices=devices, records=tuple(records)))
 
     def _event_based(self, key: bytes, token: Token) -> Token:
         self.closed.jumped.append((token.user_id, key.decode()))
-        claimed = self._advance_unproven(key, token)
+        claimed = self._unproven.advance(key, token)
         reached = self._limit(key, claimed.counter, token.counter + UNPROVEN_CODES_MAX)
         counter = min(max(token.counter + self.closed.counter_jump, reached + self._unproven_jump), COUNTER_MAX + 1)
         used = claimed if reached == claimed.counter else token
-        return replace(token, counter=counter, closed=used.closed + counter - used.counter)
+        return replace(used, counter=counter, closed=used.closed + counter - used.counter)
 
     def _limit(self, key: bytes, claimed: int, limit: int) -> int:
         if claimed > limit:
@@ -376,7 +387,7 @@ class _Work:
         if self._earlier and (token.last_used_ms > self.now_ms or token.last_step > used):
             self.closed.shut.append((token.user_id, key.decode()))
             return replace(token, status=TokenStatus.DISABLED, last_step=COUNTER_MAX, closed=0)
-        last_step, claimed = max(token.last_step, used), self._advance_unproven(key, token).last_step
+        last_step, claimed = max(token.last_step, used), self._unproven.advance(key, token).last_step
         last_step = max(last_step, self._limit(key, claimed, last_step + UNPROVEN_STEPS_MAX))
         if token.last_used_ms > self.now_ms and token.last_step > used:
             self.closed.ahead.append(key.decode())

@@ -66,7 +66,7 @@ MUTANTS = (
     ),
     _row(
         "restore_a_secret_that_another_user_has_lost",
-        editing(lifecycle.remove_token, "restorable_tokens.erase_secret(transaction, token.secret)", "pass"),
+        editing(lifecycle.remove_token, "restorable_tokens.erase_secret(transaction, token)", "pass"),
         "a_secret_that_another_user_has_lost_does_not_return",
         "the lost secret has returned",
     ),

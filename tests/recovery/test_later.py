@@ -15,11 +15,11 @@ from cluster.state.break_in import site_secrets
 from cluster.state.break_in.records import EXPOSED_VALUES
 from cluster.state.codes_used_later import LaterTokenUse
 from cluster.state.core import features
-from cluster.state.restored_state import UNPROVEN_CODES_MAX
 from cluster.state.sign_in.commands import Verify
 from cluster.state.site.commands import SetSecret
 from cluster.state.tokens.commands import AddToken, DeleteToken
 from cluster.state.tokens.records import TOKENS, TokenType
+from cluster.state.tokens.used_codes import UNPROVEN_CODES_MAX
 from cluster.state.users.commands import DisableUser, EnableUser
 from datastore.backups.files import BackupFiles
 from datastore.keys import KeyRing, new_kek
@@ -126,12 +126,12 @@ def test_an_old_file_needs_no_replay_of_the_archive_and_a_deleted_token_keeps_it
     site.work()
     site.sign_in("ben", 25)
     site.work()
-    replayed, watched = [], LaterTokenUse._watched
+    replayed, watched = [], LaterTokenUse._watch
 
-    def watching(use, handler):
-        return watched(use, lambda *words: replayed.append(words[1]) or handler(*words))
+    def watching(use, handler, restored):
+        return watched(use, lambda *words: replayed.append(words[1]) or handler(*words), restored)
 
-    monkeypatch.setattr(LaterTokenUse, "_watched", watching)
+    monkeypatch.setattr(LaterTokenUse, "_watch", watching)
     restore(site, site.copies[1])
     assert [site.token(each).counter for each in ("anna", "ben")] == [30 + JUMP, 25 + JUMP]
     assert {each.user_id for each in replayed if isinstance(each, Verify)} == {"ben"}

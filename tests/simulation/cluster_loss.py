@@ -177,7 +177,7 @@ class ClusterLoss:
         world.note("restored", found.recovered.kind, at.index, made.identity.incarnation_counter)
         founding = cluster.founding.successor(made.identity, made.state, self._random)
         founding.admit(name, made.member_id)
-        later = {key.decode(): token.counter - 1 for key, token in found.recovered.later.tokens.items()}
+        later = {key.decode(): used.progress.closed for key, used in found.recovered.later.tokens.items()}
         passed_over = found.incarnation is not incarnations.now
         jump = COUNTER_JUMP * (self._highest - found.incarnation.number)
         lost, its_checks = incarnations.now, cluster.checks

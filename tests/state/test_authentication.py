@@ -3,6 +3,7 @@
 import pytest
 
 import factors.otp
+from cluster.state.core import features
 from cluster.state.core.results import Code, Decision, Reason
 from cluster.state.settings.records import Settings
 from cluster.state.sign_in.commands import Verify, VerifyApart
@@ -203,11 +204,18 @@ def test_only_the_named_token_accepts(driver: Driver) -> None:
     assert driver.verify("ben", driver.totp(), token_id=first).reason is Reason.NO_TOKEN
 
 
+def add_with_same_codes(driver: Driver) -> str:
+    """Earlier versions have let a user have one secret twice, with and without a last zero byte."""
+    with pytest.MonkeyPatch.context() as former_version:
+        former_version.setattr(features, "CODES_BY_SECRET", 127)
+        return driver.add_hotp("anna", SECRET + b"\0", counter=0)
+
+
 def test_a_code_used_with_one_token_is_not_taken_by_another_that_shows_it_too(driver: Driver) -> None:
     """Equal secrets are refused at enrolment, but different secrets can be the same key."""
     first = driver.add_hotp("anna", counter=0)
     # This secret gives the same codes: RFC 2104 pads a key with zeros.
-    second = driver.add_hotp("anna", SECRET + b"\0", counter=0)
+    second = add_with_same_codes(driver)
     result = driver.verify("anna", hotp(0))
     assert result.decision is Decision.ACCEPT
     for token_id in ("", first, second):
@@ -216,7 +224,7 @@ def test_a_code_used_with_one_token_is_not_taken_by_another_that_shows_it_too(dr
 
 def test_a_code_one_token_knows_as_used_is_a_replay_whatever_others_say(driver: Driver) -> None:
     driver.add_hotp("anna", counter=9)
-    driver.add_hotp("anna", SECRET + b"\0", counter=0)
+    add_with_same_codes(driver)
     assert driver.verify("anna", hotp(8)).reason is Reason.REPLAYED
 
 

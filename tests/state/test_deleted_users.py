@@ -248,8 +248,9 @@ def test_a_cluster_restore_closes_the_codes_of_deleted_users(site):
     assert made.driver.verify("anna", hotp(20)).reason is Reason.ACCEPTED
     assert (made.driver.state.count(RECOVERY_CODES), made.closed.jumped) == (0, [])
     site.ok(DeleteUser("anna"))
-    (later := LaterTokenUse()).take(site.state)
-    assert later.tokens[token_id.encode()].counter == 1
+    later = LaterTokenUse()
+    later.follow(site.state, backup)
+    assert later.tokens[token_id.encode()].progress.accepted == 0
 
 
 def test_namesakes_are_never_guessed_and_get_no_rule_of_each_other(site):

@@ -122,6 +122,26 @@ def test_a_restored_token_refuses_what_its_secret_has_accepted_under_another_id(
     assert site.reason(4) is Reason.ACCEPTED
 
 
+def test_a_token_does_not_return_once_its_secret_was_assigned_from_stock(site):
+    site.user("ben")
+    site.hardware("", secret=SECRET + bytes(1))
+    site.delete(site.token_id)
+    site.ok(AssignToken("S1", "ben"))
+    assert site.reason(1, "ben") is Reason.ACCEPTED
+    assert not site.is_restored(site.token_id), "used codes: those of its successor work again"
+
+
+def test_tokens_with_one_secret_return_with_their_own_counters(site):
+    site.user("ben")
+    twin_id = site.add_hotp("ben", SECRET)
+    assert site.reason(9, "ben") is Reason.ACCEPTED
+    for token_id in (twin_id, site.token_id):
+        site.delete(token_id)
+    assert [site.is_restored(token_id) for token_id in (twin_id, site.token_id)] == [True, True]
+    assert site.reason(1) is Reason.ACCEPTED, "used codes: a token has the counter of another"
+    assert site.reason(9, "ben") is Reason.REPLAYED
+
+
 def test_passkeys_apps_and_hardware_tokens_return(site):
     passkey_id = site.add_passkey(site.by_code("anna")).token_id
     app_id = site.activate(site.activation("anna"))

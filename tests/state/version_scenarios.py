@@ -37,7 +37,7 @@ from cluster.state.site.records import (
     LaterFileFacts,
     Program,
 )
-from cluster.state.tokens.commands import DeleteToken, PutToken, ResyncToken
+from cluster.state.tokens.commands import AssignToken, DeleteToken, PutToken, ResyncToken, UnassignToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import (
     AccountState,
@@ -55,7 +55,7 @@ from frontends.site import editable, services
 from tests.state.api_keys import KEY, adding
 from tests.state.released_logs import Log
 from tests.support.state.accounts import CLIENTS, Accounts, person
-from tests.support.state.fixtures import FRONTEND
+from tests.support.state.fixtures import FRONTEND, SECRET, hotp
 from tests.support.state.phones import BACKUP, PHONE
 from tests.support.state.site import PREFIX, Site, needs_of
 
@@ -434,6 +434,35 @@ def a_backup_phone_is_added_during_a_delay(site):
     site.ok(PutUser("carla", values=(("backup_phone", "+493023125003"),)))
 
 
+def a_secret_has_several_tokens(site):
+    site.add_user("anna")
+    in_use = site.add_hotp("anna", bytes(range(1, 21)))
+    put = PutToken("", TokenType.HOTP, period_s=0, secret=bytes(range(1, 21)), serial="in-stock")
+    site.ok(put, generated=bytes(30))
+    site.run(Verify("anna", site.code("anna")), client=FRONTEND)
+    site.ok(DeleteToken(in_use))
+    site.ok(AssignToken("in-stock", "anna"))
+
+
+def a_used_token_is_advanced(site):
+    site.add_user("anna")
+    site.add_hotp("anna", SECRET)
+    site.run(Verify("anna", hotp(0)), client=FRONTEND)
+    site.ok(PutToken("anna", TokenType.HOTP, period_s=0, counter=50, secret=SECRET))
+
+
+def a_used_token_is_unassigned(site):
+    site.add_user("anna")
+    site.ok(PutToken("anna", TokenType.HOTP, period_s=0, secret=SECRET, serial="in-use"), generated=bytes(30))
+    site.run(Verify("anna", hotp(0)), client=FRONTEND)
+    site.ok(UnassignToken("in-use"))
+
+
+def a_secret_with_a_zero_byte_is_deleted(site):
+    site.add_user("anna")
+    site.ok(DeleteToken(site.add_hotp("anna", SECRET + bytes(1))))
+
+
 SCENARIOS = {  # by the version of the cluster in which they run
     7: (
         a_machine_without_services_takes_the_turn,
@@ -489,7 +518,13 @@ SCENARIOS = {  # by the version of the cluster in which they run
         staff_resynchronize_with_wrong_codes,
     ),
     12: (a_stranger_sprays_words, a_used_token_is_imported_again_and_deleted),
-    13: (a_backup_phone_is_added_during_a_delay,),
+    13: (
+        a_backup_phone_is_added_during_a_delay,
+        a_secret_has_several_tokens,
+        a_used_token_is_advanced,
+        a_used_token_is_unassigned,
+        a_secret_with_a_zero_byte_is_deleted,
+    ),
 }
 
 

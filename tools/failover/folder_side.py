@@ -50,12 +50,12 @@ def with_later_entries(place: Place, own: Recovered, output: Output) -> tuple[Re
             output.note(f"  {one_line(each.text)}")
     if later.warnings and not later.ends:
         output.note("warning: the backup folder can't be read, so it is not known whether it has later changes.")
-    return replace(own, later=gathered.later and LaterTokenUse(tokens=gathered.later.tokens)), later.ends
+    return replace(own, later=gathered.later and replace(gathered.later, highest=0, unread=0, unproven=None)), later.ends
 
 
 def with_used_codes(own: Recovered, folder: Recovered) -> Recovered:
     """The node's state, with what a new incarnation must know about the folder's history."""
     later = LaterTokenUse(folder.state.position.stamp_ms)
-    later.take(folder.state, own.state)
+    later.follow(folder.state, own.state)
     highest = max(own.highest_incarnation, folder.highest_incarnation)
     return replace(own, later=later, highest_incarnation=highest)

@@ -61,7 +61,7 @@ IRRELEVANT_FIELDS: Final[Mapping[str, str]] = {
     "rule_lists": "revision at_ms by together",
     "site_secrets": "version set_ms set_by previous is_fresh",
     "staff": "since_ms by",
-    "tokens": "counter last_step drift_steps last_used_ms closed hidden",
+    "tokens": "counter last_step drift_steps last_used_ms closed claimed hidden",
     "users": "token_ids",
 }
 # A restore drops these itself. So the lack of one matters only if it was made after the sides parted.

@@ -241,8 +241,7 @@ class _LaterHistoryScan:
         use = self._proven_use if is_proven else self._unproven_use
 
         def on_load(state: State) -> None:
-            use.take(state, self._recovered.state)
-            use.watch(state)
+            use.follow(state, self._recovered.state)
 
         start = None
         if fork is not None and fork.identity.name == replay.parts[0].history.incarnation:

@@ -45,19 +45,26 @@ def build_incarnation(
     output.note("Preparing the new incarnation.")
     made = restore_in_memory(prepared.recovered, plan, os.urandom, now_ms)
     document = report.document_of(prepared.recovered, plan, made, now_ms, prepared.later.ends)
-    return made, document | {"warnings": [*prepared.warnings, *_check_result(prepared, plan, made)], "dry_run": False}
+    return made, document | {"warnings": [*prepared.warnings, *check_result(prepared, plan, made)], "dry_run": False}
 
 
-def _check_result(prepared: Prepared, plan: Plan, made: Restoration) -> Iterator[str]:
+def check_result(prepared: Prepared, plan: Plan, made: Restoration) -> Iterator[str]:
+    """The warnings that depend on the new incarnation."""
     if plan.kek.id in prepared.later.keys.retired:
-        yield (
-            f"the key-encryption key {plan.kek.id} was retired, and seals the restored cluster again; name the present"
-            " key with the first --kek, or rotate the key as soon as the node runs"
-        )
+        advice = "rotate the key as soon as the node runs"
+        if not plan.options.failover:
+            advice = f"name the present key with the first --kek, or {advice}"
+        yield f"the key-encryption key {plan.kek.id} was retired, and seals the restored cluster again; {advice}"
     if held := made.closed.held_back:
         yield (
             f"data that may be forged moves the token {held[0]}{count_rest(tuple(held))} further than a restore allows,"
             " so used codes may work again; use the newest kit or key, or resynchronize or replace these tokens"
+        )
+    if imported := made.closed.imported:
+        yield (
+            f"an import after the recovery point has advanced the counter of the token {imported[0]}"
+            f"{count_rest(tuple(imported))}, and these codes stay skipped; if that import was wrong, delete the tokens"
+            " and import them again"
         )
     if ahead := made.closed.ahead:
         yield (

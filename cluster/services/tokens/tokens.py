@@ -24,6 +24,7 @@ from cluster.state.tokens import deleted_tokens
 from cluster.state.tokens import reads as token_reads
 from cluster.state.tokens.commands import TOKEN_ID_RANDOM_BYTES, AssignToken, ImportToken, PutToken, UnassignToken
 from cluster.state.users.records import USERS
+from factors.otp import Otp
 from watchword.v1 import administration_pb2 as messages
 from watchword.v1 import administration_pb2_grpc
 
@@ -80,7 +81,9 @@ class TokenAdministration(administration_pb2_grpc.AdministrationServicer):
         answer = self._result(command, result, token_id=result.token_id if stored else "")
         if stored and not answer.HasField("error"):
             answer.stored.CopyFrom(stored)
-        answer.was_deleted = not stored and deleted_tokens.was_deleted(self._gateway.state, command.secret)
+        state = self._gateway.state
+        otp = Otp(command.secret, command.algorithm, command.digits)
+        answer.was_deleted = not stored and deleted_tokens.was_deleted(state, otp, state.identity.command_version)
         return answer
 
     def _token_command(self, token: messages.AddTokenRequest) -> PutToken:

@@ -84,7 +84,7 @@ def remove_device(transaction: Transaction, command: RemoveDevice, context: Cont
     device = ("removed", *own_rights.described(transaction, command.token_id))
     if token.serial:
         lifecycle.take(transaction, command.token_id, token)
-        transaction.write(TOKENS, command.token_id.encode(), replace(token, user_id=""))
+        lifecycle.put_into_stock(transaction, command.token_id, token, context)
         kind = "token_unassigned"
     else:
         deleted_tokens.remember(transaction, token, context)

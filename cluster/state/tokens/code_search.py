@@ -92,9 +92,9 @@ def codes_around(token: Token, now_ms: int, rules: Rules) -> list[str]:
 def used(token: Token, position: int, now_ms: int) -> Token:
     """The token after it accepted the code of `position`, which is a counter or a step. Earlier codes are invalid."""
     if token.type is TokenType.HOTP:
-        return replace(token, counter=position + 1, last_used_ms=now_ms, closed=0)
+        return replace(token, counter=position + 1, last_used_ms=now_ms, closed=0, claimed=0)
     drift = position - step_at(now_ms, token.period_s)
-    return replace(token, last_step=position, drift_steps=drift, last_used_ms=now_ms, closed=0)
+    return replace(token, last_step=position, drift_steps=drift, last_used_ms=now_ms, closed=0, claimed=0)
 
 
 def used_hidden(token: Token, position: int, now_ms: int) -> Token:
@@ -112,8 +112,10 @@ def resynchronised(token: Token, pair: tuple[str, str], now_ms: int, rules: Rule
     reach = rules.resync_positions
     if token.type is TokenType.HOTP:
         found = resynchronise(token.otp, pair, token.counter, reach)
-        return None if found is None else replace(token, counter=found + 2, closed=0)
+        return None if found is None else replace(token, counter=found + 2, closed=0, claimed=0)
     now = step_at(now_ms, token.period_s)
     first = max(now - reach, token.last_step + 1)
     found = resynchronise(token.otp, pair, first, now + reach - first)
-    return None if found is None else replace(token, last_step=found + 1, drift_steps=found + 1 - now, closed=0)
+    if found is None:
+        return None
+    return replace(token, last_step=found + 1, drift_steps=found + 1 - now, closed=0, claimed=0)

@@ -13,6 +13,7 @@ from cluster.state.core.context import Context, Reads
 from cluster.state.core.store import Transaction
 from cluster.state.tokens import used_codes
 from cluster.state.tokens.records import DELETED_TOKENS, Token, TokenStatus
+from factors.otp import Otp
 
 REMEMBERED_MAX: Final = 1_000_000  # later deletions are not remembered
 KEY_BYTES: Final = 16
@@ -29,19 +30,27 @@ def remember(transaction: Transaction, token: Token, context: Context) -> None:
     if transaction.count(DELETED_TOKENS) < REMEMBERED_MAX:
         break_in = exposure.open_break_in(transaction)
         record = True if break_in is None or exposure.is_old(break_in, token.created_ms) else break_in.stamp
-        transaction.write(DELETED_TOKENS, key_of(token.secret), record)
-        used_codes.note(transaction, token, context)
+        transaction.write(DELETED_TOKENS, list_keys(token.otp, context.command_version)[0], record)
+        used_codes.note_deleted(transaction, token, context)
 
 
-def was_deleted(reads: Reads, secret: bytes) -> bool:
+def was_deleted(reads: Reads, otp: Otp, command_version: int) -> bool:
     """Whether a token with this secret was ever deleted."""
-    return reads.packed(DELETED_TOKENS, key_of(secret)) is not None
+    return any(reads.packed(DELETED_TOKENS, key) is not None for key in list_keys(otp, command_version))
 
 
-def date_for(reads: Reads, secret: bytes, now_ms: int) -> int:
+def date_for(reads: Reads, token: Token, context: Context) -> int:
     """The creation time for a new token. A secret from before a break-in stays exposed when it is imported again."""
-    break_in, record = exposure.open_break_in(reads), reads.read(DELETED_TOKENS, key_of(secret))
-    return min(now_ms, break_in.stamp) if break_in and record not in {None, break_in.stamp} else now_ms
+    break_in = exposure.open_break_in(reads)
+    records = (reads.read(DELETED_TOKENS, key) for key in list_keys(token.otp, context.command_version))
+    if break_in and any(record not in {None, break_in.stamp} for record in records):
+        return min(context.now_ms, break_in.stamp)
+    return context.now_ms
+
+
+def list_keys(otp: Otp, command_version: int) -> list[bytes]:
+    """The keys for all spellings of a secret. New records get the first one."""
+    return [key_of(secret) for secret in used_codes.spell_secret(otp, command_version)]
 
 
 def key_of(secret: bytes) -> bytes:

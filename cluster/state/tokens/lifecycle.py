@@ -1,7 +1,6 @@
 """Adds, confirms, resynchronizes, disables and deletes tokens."""
 
 from base64 import b32encode
-from hmac import compare_digest
 
 from msgspec.structs import replace
 
@@ -62,7 +61,7 @@ def check_last_use(command: AddUsedToken, context: Context) -> None:
 
 def _enroll(transaction: Transaction, command: AddToken, context: Context) -> Result:
     token_id, token = new_token(transaction, command, context)
-    restorable_tokens.erase_secret(transaction, token.secret)
+    restorable_tokens.erase_secret(transaction, token)
     give(transaction, command.user_id, token_id, token, context)
     return context.done("token_added", command.user_id, token_id)
 
@@ -86,12 +85,13 @@ def new_token(transaction: Transaction, command: AddToken, context: Context) -> 
         digits=command.digits,
         period_s=command.period_s,
         secret=secret,
-        created_ms=deleted_tokens.date_for(transaction, secret, context.now_ms),
+        created_ms=context.now_ms,
         counter=command.counter,
         last_step=used.last_step if used else STEP_NONE,
         drift_steps=used.drift_steps if used else 0,
     )
-    return token_id, used_codes.continued(transaction, token, context.now_ms)
+    token = replace(token, created_ms=deleted_tokens.date_for(transaction, token, context))
+    return token_id, used_codes.refuse_used(transaction, token, context)
 
 
 def give(
@@ -106,11 +106,11 @@ def give(
     user = existing_user(transaction, user_id)
     for other_id in user.token_ids:
         # Two tokens with the same secret would accept one code twice.
-        if compare_digest(existing_token(transaction, other_id).secret, token.secret):
+        if used_codes.is_same_secret(existing_token(transaction, other_id), token, context.command_version):
             raise Refused(Code.ALREADY_EXISTS, "secret")
     if len(user.token_ids) >= context.rules.tokens_per_user_max:
         raise Refused(Code.FAILED_PRECONDITION, "tokens_per_user")
-    deleted_users.release_secret(transaction, token.secret)
+    deleted_users.release_secret(transaction, token, context)
     added_by = device_trust.added_by(context) if added_by is None else added_by
     transaction.write(TOKENS, token_id.encode(), replace(token, user_id=user_id, added_by=added_by, approved=False))
     transaction.write(USERS, user_id.encode(), replace(user, token_ids=(*user.token_ids, token_id)))
@@ -123,6 +123,12 @@ def take(transaction: Transaction, token_id: str, token: Token) -> None:
         left = tuple(each for each in user.token_ids if each != token_id)
         had_token = user.had_token or (token.status is not TokenStatus.PENDING and _keeps_later_fields(transaction))
         transaction.write(USERS, token.user_id.encode(), replace(user, token_ids=left, had_token=had_token))
+
+
+def put_into_stock(transaction: Transaction, token_id: str, token: Token, context: Context) -> None:
+    """Write a token with a serial number as unassigned. The caller removes it from its user's list."""
+    used_codes.note_unassigned(transaction, token, context)
+    transaction.write(TOKENS, token_id.encode(), replace(token, user_id=""))
 
 
 def _keeps_later_fields(transaction: Transaction) -> bool:
@@ -162,8 +168,7 @@ def resync_token(transaction: Transaction, command: ResyncToken, context: Contex
         return _reject_guess(transaction, token, "first_code", context)
     _accept_guess(transaction, token, context)
     transaction.write(TOKENS, command.token_id.encode(), found)
-    last = used_codes.last_position(found)
-    used_codes.note(transaction, token, context, accepted=(last - 1, last))
+    used_codes.note_resynchronized(transaction, token, found, context)
     return context.done("token_resynchronised", token.user_id, command.token_id)
 
 
@@ -225,7 +230,7 @@ def erase_token(transaction: Transaction, command: EraseToken, context: Context)
     kept = restorable_tokens.find(transaction, command.token_id)
     if kept is None:
         return delete_token(transaction, command, context)
-    restorable_tokens.erase_secret(transaction, kept.token.secret)
+    restorable_tokens.erase_secret(transaction, kept.token)
     # The name of a deleted user may belong to somebody else by now.
     user_id = kept.token.user_id if restorable_tokens.has_its_user(transaction, kept) else ""
     return context.done("token_erased", user_id, command.token_id)
@@ -233,7 +238,7 @@ def erase_token(transaction: Transaction, command: EraseToken, context: Context)
 
 def remove_token(transaction: Transaction, token_id: str, token: Token) -> None:
     """Delete a token for good. No deleted token with the same secret can be restored afterward."""
-    restorable_tokens.erase_secret(transaction, token.secret)
+    restorable_tokens.erase_secret(transaction, token)
     _delete_records(transaction, token_id, token)
 
 

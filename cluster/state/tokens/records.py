@@ -84,6 +84,8 @@ class Token(Record, frozen=True):
     # A passkey that was added with a proof that can be phished, since command version 9. An application that accepts
     # only passkeys refuses it.
     phishable: bool = False
+    # How many used-up positions before the closed ones were only claimed, since command version 14: see `used_codes`.
+    claimed: int = 0
 
     @property
     def otp(self) -> Otp:
@@ -94,14 +96,16 @@ class UsedCodes(Record, frozen=True):
     """See `used_codes`."""
 
     positions: tuple[int, ...] = ()  # the last accepted counter or time step, and accepted steps of the future
-    imported: int = STEP_NONE  # the last used counter according to an import, which may be wrong
+    imported: int = STEP_NONE  # of command version 13, which lacks `Token.claimed`: the counter that an import claims
+    claimed: int = STEP_NONE  # the last position according to data that may be forged, until a token is deleted
+    accepted_ms: int = 0  # when the latest of these codes was accepted, since command version 14
 
 
-TOKENS: Final = Table("tokens", Token, later_fields=13)  # by token id
+TOKENS: Final = Table("tokens", Token, later_fields=14)  # by token id
 SERIAL_NUMBERS: Final = Table("serial_numbers", str, in_order=True)  # token ids, by `names.serial_key`
 # By a hash of the secret: see `deleted_tokens`.
 DELETED_TOKENS: Final[Table[bool | int]] = Table("deleted_tokens", cast("type[bool | int]", bool | int))
-USED_CODES: Final = Table("used_codes", UsedCodes)  # by a hash of the secret and the period
+USED_CODES: Final = Table("used_codes", UsedCodes, later_fields=2)  # by a hash of the secret and the period
 PASSKEYS: Final = Table("passkeys", bool)  # the token ids of all passkeys
 # See `provenance.listed`.
 ADDED_WITH: Final = Table("added_with", tuple[tuple[str, Proofs], ...], of_user=RESTORED, revoked=KEPT)

@@ -15,11 +15,13 @@ from msgspec.structs import replace
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.break_in import exposure
 from cluster.state.break_in.records import BREAK_IN
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.expiring import FORGOTTEN_MAX
 from cluster.state.core.store import SINGLE, Store, Transaction
 from cluster.state.settings.records import SETTINGS, Settings
 from cluster.state.sign_in import working_factors
+from cluster.state.tokens import used_codes
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus
 from cluster.state.users import identities, resolver
 from cluster.state.users.deleted_users import DAY_MS, key_at
@@ -100,7 +102,7 @@ def keep(transaction: Transaction, token_id: str, token: Token, context: Context
         token_id=token_id,
         token=token,
         app=transaction.read(APP_DEVICES, token_id.encode()),
-        fingerprint=_fingerprint(token.secret),
+        fingerprint=_fingerprint(token),
         permanent_id=identities.permanent_id(transaction, user_id) if user_id else b"",
         deleted_ms=context.now_ms,
         by=context.client_short,
@@ -116,9 +118,9 @@ def _may_be_known_from_break_in(reads: Reads, token: Token) -> bool:
     return break_in is not None and exposure.is_old(break_in, token.created_ms)
 
 
-def erase_secret(transaction: Transaction, secret: bytes) -> None:
-    """Erase the deleted tokens with this secret, because it is being added again or removed for good."""
-    for key in transaction.find(RESTORABLE_TOKENS, _fingerprint(secret)):
+def erase_secret(transaction: Transaction, token: Token) -> None:
+    """Erase the deleted tokens with this one's secret, because it is being added, assigned or removed for good."""
+    for key in transaction.find(RESTORABLE_TOKENS, _fingerprint(token)):
         transaction.delete(RESTORABLE_TOKENS, key)
 
 
@@ -135,7 +137,7 @@ def follow_lost_phone(transaction: Transaction, user_id: str) -> None:
             names.add(deleted.user_id)
     for name in sorted(names):
         for kept in _with_user_name(transaction, name):
-            erase_secret(transaction, kept.token.secret)
+            erase_secret(transaction, kept.token)
 
 
 def follow_rename(transaction: Transaction, former: str, user_id: str) -> None:
@@ -172,8 +174,9 @@ def _with_term(reads: Reads, term: bytes) -> list[RestorableToken]:
     return [kept for kept in records if kept is not None]
 
 
-def _fingerprint(secret: bytes) -> bytes:
+def _fingerprint(token: Token) -> bytes:
     """Its first byte is not UTF-8, so it never equals a name in the index."""
+    secret = used_codes.list_spellings(token, features.CODES_BY_SECRET)[0]  # the table is no older than that version
     return b"\xff" + sha256(b"watchword restorable token\0" + secret).digest()[:16]
 
 

@@ -90,9 +90,7 @@ def _has_enrolled_again(reads: Reads, kept: RestorableToken) -> bool:
 def _put_back(transaction: Transaction, kept: RestorableToken, context: Context) -> None:
     """Add the token as any other is added, but with its own ID, origin and date."""
     key = kept.token_id.encode()
-    token = kept.token
-    if token.type.has_codes:
-        token = used_codes.continued(transaction, token, context.now_ms)
+    token = used_codes.bring_back(transaction, kept.token, kept.deleted_ms, context)
     if token.serial:
         if transaction.count(SERIAL_NUMBERS) >= NUMBERED_TOKENS_MAX:
             raise Refused(Code.FAILED_PRECONDITION, "numbered_tokens_max")

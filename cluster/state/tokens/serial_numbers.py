@@ -18,7 +18,7 @@ from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in import one_time_codes
 from cluster.state.tokens import restorable_tokens, used_codes
 from cluster.state.tokens.commands import AddNumberedToken, AssignToken, ImportToken, PutToken, UnassignToken
-from cluster.state.tokens.lifecycle import check_last_use, give, new_token, take
+from cluster.state.tokens.lifecycle import check_last_use, give, new_token, put_into_stock, take
 from cluster.state.tokens.records import COUNTER_MAX, NUMBERED_TOKENS_MAX, SERIAL_NUMBERS, TOKENS, Token, TokenType
 from cluster.state.users import deleted_users
 from cluster.state.users.records import USERS
@@ -34,11 +34,10 @@ def put_token(transaction: Transaction, command: PutToken, context: Context) -> 
     stored = _stored(transaction, command)
     token_id, token = stored or new_token(transaction, command, context)
     if stored is None:
-        restorable_tokens.erase_secret(transaction, token.secret)
+        restorable_tokens.erase_secret(transaction, token)
     advanced: tuple[Event, ...] = ()
     if stored and _is_ahead(command, token) and context.command_version >= features.ADVANCED_COUNTERS:
-        used_codes.note(transaction, token, context, imported=command.counter - 1)
-        token = replace(token, counter=command.counter, closed=0)
+        token = used_codes.advance_by_import(transaction, token, command.counter, context)
         transaction.write(TOKENS, token_id.encode(), token)
         advanced = (context.change("token_resynchronised", token.serial, token.user_id, token_id),)
     is_numbered = bool(token.serial) or not command.serial
@@ -53,10 +52,10 @@ def put_token(transaction: Transaction, command: PutToken, context: Context) -> 
         token = replace(token, serial=command.serial)
         transaction.write(SERIAL_NUMBERS, serial_key(command.serial), token_id)
     if is_assigned:
-        deleted_users.release_secret(transaction, token.secret)
+        deleted_users.release_secret(transaction, token, context)
         transaction.write(TOKENS, token_id.encode(), token)
     else:
-        give(transaction, command.user_id, token_id, token, context)
+        _assign(transaction, command.user_id, token_id, token, context)
     kind = "token_added" if stored is None else "token_numbered" if is_assigned else "token_assigned"
     event = context.change(kind, command.serial, command.user_id or token.user_id, token_id)
     return Result(Code.OK, value=token_id, events=(event, *advanced))
@@ -100,9 +99,14 @@ def assign_token(transaction: Transaction, command: AssignToken, context: Contex
         return Result(Code.OK, value=token_id)
     if token.user_id:
         raise Refused(Code.FAILED_PRECONDITION, "token_assigned")
-    give(transaction, command.user_id, token_id, token, context)
+    _assign(transaction, command.user_id, token_id, token, context)
     event = context.change("token_assigned", token.serial, command.user_id, token_id)
     return Result(Code.OK, value=token_id, events=(event,))
+
+
+def _assign(transaction: Transaction, user_id: str, token_id: str, token: Token, context: Context) -> None:
+    restorable_tokens.erase_secret(transaction, token)
+    give(transaction, user_id, token_id, used_codes.take_from_stock(transaction, token, context), context)
 
 
 @handles(UnassignToken)
@@ -111,7 +115,7 @@ def unassign_token(transaction: Transaction, command: UnassignToken, context: Co
     if not token.user_id:
         return Result(Code.OK, value=token_id)
     take(transaction, token_id, token)
-    transaction.write(TOKENS, token_id.encode(), replace(token, user_id=""))
+    put_into_stock(transaction, token_id, token, context)
     event = context.change("token_unassigned", token.serial, token.user_id, token_id)
     return Result(Code.OK, value=token_id, events=(event,))
 

@@ -22,7 +22,7 @@ from cluster.state.sessions import sessions
 from cluster.state.sign_in import one_time_codes
 from cluster.state.sign_in.records import FAILURES_WITHOUT_PASSWORD, MAIN_FAILURES, SECOND_PROOF_FAILURES, STREAKS
 from cluster.state.tokens import deleted_tokens, restorable_tokens
-from cluster.state.tokens.lifecycle import existing_token, forget_token
+from cluster.state.tokens.lifecycle import existing_token, forget_token, put_into_stock
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users import deleted_users, former_users, identities, resolver, watched_accounts
 from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, EnableUser, UnlockUser
@@ -120,7 +120,7 @@ def erase_records(transaction: Transaction, user_id: str, user: User, context: C
     for token_id in user.token_ids:
         token = existing_token(transaction, token_id)
         if token.serial:
-            transaction.write(TOKENS, token_id.encode(), replace(token, user_id=""))
+            put_into_stock(transaction, token_id, token, context)
         else:
             deleted_tokens.remember(transaction, token, context)
             forget_token(transaction, token_id)

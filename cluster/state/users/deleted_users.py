@@ -21,7 +21,8 @@ from cluster.state.rules.records import MEMBERSHIPS
 from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in.records import BYPASSES, RECOVERY_CODES
 from cluster.state.staff.records import STAFF
-from cluster.state.tokens.records import TOKENS
+from cluster.state.tokens import used_codes
+from cluster.state.tokens.records import TOKENS, Token
 from cluster.state.users import identities, resolver
 from cluster.state.users.records import (
     DELETED_USERS,
@@ -87,7 +88,7 @@ def keep(transaction: Transaction, user_id: str, user: User, context: Context, *
         context.client_short,
         by_synchronization,
         tuple(sorted((name, packed) for name, packed in records if packed is not None)),
-        tuple(_device(transaction, each) for each in user.token_ids),
+        tuple(_device(transaction, token_id, context) for token_id in user.token_ids),
         named_users.named_in(transaction, user_id),
         dict(memberships).get(details.source, ()),
         tuple(lost),
@@ -95,10 +96,11 @@ def keep(transaction: Transaction, user_id: str, user: User, context: Context, *
     transaction.write(DELETED_USERS, key_at(context.now_ms, identities.permanent_id(transaction, user_id)), deleted)
 
 
-def _device(reads: Reads, token_id: str) -> KeptDevice:
+def _device(reads: Reads, token_id: str, context: Context) -> KeptDevice:
     token, app = reads.read(TOKENS, token_id.encode()), reads.read(APP_DEVICES, token_id.encode())
     assert token is not None, "a user's token is in the table of tokens"
-    return KeptDevice(token_id, _fingerprint(token.secret), None if token.serial else token, app)
+    secret = used_codes.list_spellings(token, context.command_version)[0]
+    return KeptDevice(token_id, _fingerprint(secret), None if token.serial else token, app)
 
 
 def _fingerprint(secret: bytes) -> bytes:
@@ -106,13 +108,14 @@ def _fingerprint(secret: bytes) -> bytes:
     return b"\xff" + sha256(b"watchword kept device\0" + secret).digest()[:16]
 
 
-def release_secret(transaction: Transaction, secret: bytes) -> None:
+def release_secret(transaction: Transaction, token: Token, context: Context) -> None:
     """Take a device from deleted users, because it is being imported again or assigned to a user."""
-    fingerprint = _fingerprint(secret)
-    for key in transaction.find(DELETED_USERS, fingerprint):
-        if deleted := transaction.read(DELETED_USERS, key):
-            others = tuple(each for each in deleted.devices if each.fingerprint != fingerprint)
-            transaction.write(DELETED_USERS, key, replace(deleted, devices=others))
+    for secret in used_codes.list_spellings(token, context.command_version):
+        fingerprint = _fingerprint(secret)
+        for key in transaction.find(DELETED_USERS, fingerprint):
+            if deleted := transaction.read(DELETED_USERS, key):
+                others = tuple(each for each in deleted.devices if each.fingerprint != fingerprint)
+                transaction.write(DELETED_USERS, key, replace(deleted, devices=others))
 
 
 def follow_lost_phone(transaction: Transaction, user_id: str) -> None:

@@ -6,6 +6,8 @@ from functools import lru_cache
 from typing import Any, Final
 from unicodedata import combining, normalize
 
+from msgspec.structs import astuple, replace
+
 from cluster.state.app.records import AppDevice
 from cluster.state.core.records import Record
 from cluster.state.core.results import Code, Refused
@@ -14,6 +16,7 @@ from cluster.state.tokens.records import Token
 from cluster.state.users.fields import Method as Method  # noqa: PLC0414 - exported with the records that hold it
 from cluster.state.users.spellings import split_name
 
+_KEPT_TOKEN_FIELDS: Final = Token.__struct_fields__.index("claimed")
 SOURCE_ID_CHARACTERS_MAX: Final = 128
 PHONE_DELAY_MS: Final = 24 * 3600 * 1000
 BLOCK_SECONDS_MIN: Final = 60
@@ -265,6 +268,21 @@ def account_term(account: str) -> bytes:
     return b"\xfd" + account.encode()
 
 
+class _DeletedUsersTable(Table[DeletedUser]):
+    """Earlier versions can't read a kept token with the field `claimed`, so it is left out while it is 0."""
+
+    __slots__ = ()
+
+    def encode(self, record: DeletedUser) -> bytes:
+        devices = []
+        for device in record.devices:
+            if device.token is None or device.token.claimed:
+                devices.append(device)
+            else:
+                devices.append(replace(device, token=astuple(device.token)[:_KEPT_TOKEN_FIELDS]))
+        return super().encode(replace(record, devices=devices))
+
+
 def _terms_of_deleted(_key: bytes, packed: bytes) -> set[bytes]:
     deleted = DELETED_USERS.decode(packed)
     accounts = [account_term(deleted.account)] if deleted.account else []
@@ -342,7 +360,7 @@ FRAUD_REPORTS: Final = Table("fraud_reports", FraudReport, of_user=RESTORED, rev
 FORMER_USERS: Final = Table("former_users", FormerUser, terms=_short_name)  # by user id
 FORMER_ACCOUNTS: Final = Table("former_accounts", FormerAccount, later_fields=4, terms=_name_of_former)
 FORMER_TIES: Final = Table("former_ties", FormerTies, of_user=RESTORED, revoked=KEPT)
-DELETED_USERS: Final = Table("deleted_users", DeletedUser, in_order=True, terms=_terms_of_deleted)
+DELETED_USERS: Final = _DeletedUsersTable("deleted_users", DeletedUser, in_order=True, terms=_terms_of_deleted)
 RESTORABLE_TOKENS: Final = Table("restorable_tokens", RestorableToken, in_order=True, terms=_terms_of_restorable)
 DELETIONS: Final = Table("deletions", Deletions)  # one record for users, and one for tokens
 FORMER_NAMES: Final = Table("former_names", tuple[str, ...], of_user=RESTORED, revoked=KEPT, terms=_former_short_names)

@@ -14,6 +14,7 @@ from cluster.state.rules import memberships, named_users
 from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in.records import PINS
 from cluster.state.staff.records import STAFF
+from cluster.state.tokens import used_codes
 from cluster.state.tokens.records import PASSKEYS, TOKENS, TokenStatus, TokenType
 from cluster.state.users import accounts, deleted_users, former_ties, former_users, resolver
 from cluster.state.users.commands import RestoreUser
@@ -60,7 +61,7 @@ def restore_user(transaction: Transaction, command: RestoreUser, context: Contex
     signed_in = transaction.read(SIGNED_IN, key)  # what that user has open must still end with a later revocation
     withheld = accounts.erase_records(transaction, user_id, interim, context) if interim else ()
     transaction.delete(DELETED_USERS, found[0])
-    lost = _put_back(transaction, deleted)
+    lost = _put_back(transaction, deleted, deleted_users.deleted_ms(found[0]), context)
     former_users.extend_block(transaction, key, block)
     if interim and pin and pin.changed_ms != interim.created_ms:  # not the initial PIN that came with the welcome
         transaction.write(PINS, key, pin)
@@ -104,13 +105,17 @@ def restorable(reads: Reads, user_id: str, now_ms: int) -> tuple[bytes, DeletedU
     return None
 
 
-def _put_back(transaction: Transaction, deleted: DeletedUser) -> list[Lost]:
+def _put_back(transaction: Transaction, deleted: DeletedUser, deleted_ms: int, context: Context) -> list[Lost]:
     """Move the records back into their tables. Returns what is missing."""
     key, lost = deleted.user_id.encode(), list(deleted.lost)
     for name, packed in deleted.records:
         transaction.write_packed(TABLES[name], key, packed)
     user = existing_user(transaction, deleted.user_id)
-    token_ids = tuple(each.token_id for each in deleted.devices if _put_device(transaction, deleted.user_id, each))
+    token_ids = tuple(
+        device.token_id
+        for device in deleted.devices
+        if _put_device(transaction, deleted.user_id, device, deleted_ms, context)
+    )
     if token_ids != user.token_ids:
         transaction.write(USERS, key, replace(user, token_ids=token_ids, had_token=True))
         lost.append(Lost.DEVICES)
@@ -123,7 +128,7 @@ def _put_back(transaction: Transaction, deleted: DeletedUser) -> list[Lost]:
     return lost
 
 
-def _put_device(transaction: Transaction, user_id: str, device: KeptDevice) -> bool:
+def _put_device(transaction: Transaction, user_id: str, device: KeptDevice, deleted_ms: int, context: Context) -> bool:
     """Give a device back, and return whether that was possible. One from the stock keeps its present state."""
     key, token = device.token_id.encode(), device.token
     present, settings = transaction.read(TOKENS, key), transaction.read(SETTINGS, SINGLE)
@@ -134,7 +139,7 @@ def _put_device(transaction: Transaction, user_id: str, device: KeptDevice) -> b
         token = replace(present, user_id=user_id)
     elif present is not None or (token.type is TokenType.PASSKEY and token.domain != settings.passkey_domain):
         return False
-    transaction.write(TOKENS, key, token)
+    transaction.write(TOKENS, key, used_codes.bring_back(transaction, token, deleted_ms, context))
     if token.type is TokenType.PASSKEY:
         transaction.write(PASSKEYS, key, True)
     if device.app is not None:
