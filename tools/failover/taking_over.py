@@ -23,13 +23,18 @@ from cluster.state.members.records import FAILOVER
 from cluster.state.restored_state import Options
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
+from datastore.recipients import OpeningKeys
 from tools.failover import rejoining
-from tools.failover.folder_side import folder_side, with_later_entries, with_used_codes
+from tools.failover.folder_side import describe_later_data
 from tools.failover.place import Place
 from tools.output import ExitCode, Output, command_line
 from tools.prompt import confirmed, is_interactive
-from tools.restore.later_histories import HistoryEnd
+from tools.restore.keys import Keys
+from tools.restore.preparation import Prepared, prepare_failover
 from tools.restore.report import closed_lines, document_of
+from tools.restore.request import Request
+from tools.restore.restore_run import seen_by_clients
+from tools.restore.steps import check_result
 from tools.session import Session
 from tools.times import duration, moment
 from watchword.client import Client
@@ -41,7 +46,9 @@ ASK_S: Final = 3.0
 
 
 async def fail_over(place: Place, session: Session, *, counter_jump: int, yes: bool) -> ExitCode:
-    output, document, recovered = session.output, dict[str, Any](), None
+    output = session.output
+    document: dict[str, Any] = {}
+    prepared = None
     if not place.is_interrupted:
         if place.host is not None and not is_interactive():
             confirmed("", yes)  # refuses before the node is stopped
@@ -50,9 +57,11 @@ async def fail_over(place: Place, session: Session, *, counter_jump: int, yes: b
         place.stop()
         try:
             place.check_ports()
-            recovered, ends = _with_folder(place, place.read(), output)
-            for line in _consequences(place, recovered, others):
+            prepared = _prepare(place, output)
+            for line in (*describe_later_data(prepared), *_consequences(place, prepared.recovered, others)):
                 output.note(line)
+            for warning in prepared.warnings:
+                output.note(f"warning: {warning}")
             is_confirmed = confirmed("Fail over?", yes)
         except BaseException:
             with contextlib.suppress(WatchwordError):  # a node that can't start must not hide the reason
@@ -63,35 +72,25 @@ async def fail_over(place: Place, session: Session, *, counter_jump: int, yes: b
             output.note("Nothing was changed.")
             return ExitCode.REJECTED
     with place.locked():
-        if recovered is not None:
-            document = _write_new_files(place, recovered, others, ends, counter_jump)
+        if prepared is not None:
+            document = _write_new_files(place, session, prepared, others, counter_jump)
         kept = place.replace_files()
     await place.start()
     document |= {"kept": str(kept), "config": str(place.node.path)}
     if not output.as_json:
         output.answer({}, *_next_steps(place, document))
-    offered, lines = await _offer_revocations(place, session, recovered, kept, repeat=yes)
+    own = None if prepared is None else prepared.recovered
+    offered, lines = await _offer_revocations(place, session, own, kept, repeat=yes)
     output.answer(document | offered, *lines)
     return ExitCode.OK
 
 
-def _with_folder(place: Place, own: Recovered, output: Output) -> tuple[Recovered, list[HistoryEnd]]:
-    """If the backup folder has later entries or another history, the codes that were used there are closed too."""
-    if (foreign := foreign_entry(own.state)) is None:
-        return with_later_entries(place, own, output)
-    try:
-        folder = folder_side(place, own, foreign)
-    except (NodeError, DatastoreError) as error:
-        output.note(
-            f"warning: the other history in the backup folder of {foreign.node} can't be read here ({error.problem})."
-            " The users that it has disabled and the codes that it has used stay valid."
-        )
-        return own, []
-    output.note(
-        f"Lost: the changes from {moment(foreign.parted_ms)} to {moment(folder.state.position.stamp_ms)} that only the"
-        " backup folder has. You can repeat their revocations after the failover."
-    )
-    return with_used_codes(own, folder), []
+def _prepare(place: Place, output: Output) -> Prepared:
+    """Read the node's state, and learn what happened later as a restore from this node would."""
+    directory = place.node.directory
+    keys = Keys(OpeningKeys(tuple(place.keks())))
+    request = Request(directory, keys, node_directory=directory, node_folder=place.node.backups)
+    return prepare_failover(request, place.read(), output, system_wall_ms())
 
 
 async def _offer_revocations(
@@ -164,13 +163,18 @@ def _consequences(place: Place, recovered: Recovered, others: list[GetStatusResp
 
 
 def _write_new_files(
-    place: Place, recovered: Recovered, others: list[GetStatusResponse], ends: list[HistoryEnd], counter_jump: int
+    place: Place, session: Session, prepared: Prepared, others: list[GetStatusResponse], counter_jump: int
 ) -> dict[str, Any]:
-    fence, now_ms = fence_files.read_fence(place.node.directory), system_wall_ms()
+    recovered = prepared.recovered
+    fence = fence_files.read_fence(place.node.directory)
+    now_ms = system_wall_ms()
+    known_numbers = [status.incarnation.counter for status in others]
+    if place.host is None:  # as for `restore --dir`
+        known_numbers.append(seen_by_clients(session, place.node.directory))
     planned = takeover(
         fence,
         fence_files.lifted(place.node.directory),
-        (each.incarnation.counter for each in others),
+        known_numbers,
         (node.peer_address for each in others for node in (each.node, *each.peers) if node.peer_address),
     )
     keks = place.keks()
@@ -186,7 +190,11 @@ def _write_new_files(
     shutil.rmtree(place.new_files, ignore_errors=True)
     made = restore(RealFiles(), recovered, plan, os.urandom, now_ms)
     place.mark_complete(recovered.identity)
-    return document_of(recovered, plan, made, now_ms, ends)
+    new_warnings = [*check_result(prepared, plan, made)]
+    for warning in new_warnings:  # the others were shown before the question
+        session.output.note(f"warning: {warning}")
+    document = document_of(recovered, plan, made, now_ms, prepared.later.ends)
+    return document | {"warnings": [*prepared.warnings, *new_warnings]}
 
 
 def _next_steps(place: Place, document: dict[str, Any]) -> Iterator[str]:

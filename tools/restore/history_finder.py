@@ -1,5 +1,8 @@
 """Finds a cluster's histories in the source, in the site's backup folders, and in renamed node directories.
 
+A backup folder is named in the site file, or in a node's own `watchword.toml`. The latter may be lost with its machine,
+so the folders that the nodes have reported count too.
+
 No place can stop a restore. One that is unreadable or doesn't answer becomes a warning, and what it has shown until
 then still counts.
 """
@@ -10,11 +13,13 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from cluster.node.errors import DataRefusedError
+from cluster.node.bootstrap import CONFIGURATION_FILE
+from cluster.node.configuration.options import load_configuration
+from cluster.node.errors import DataRefusedError, NodeError
 from cluster.node.events.earlier import KEPT_PREFIX
 from cluster.node.restore.archive_source import ARCHIVE, UNREAD_INCARNATIONS_MAX
 from cluster.node.restore.history_replay import HistoryFiles, list_folder_histories, list_node_history
-from cluster.node.restore.source import NODE
+from cluster.node.restore.source import BACKUP, NODE
 from cluster.node.restore.state_copy import Recovered
 from datastore.backups.files import retry_if_removed
 from datastore.errors import DatastoreError
@@ -23,7 +28,7 @@ from tools.output import Output
 from tools.restore import memory, timed_files
 from tools.restore.recovery_key_files import SkippingFiles
 from tools.restore.request import Request, Source
-from tools.restore.site_folder import folder_of, former_folders
+from tools.restore.site_folder import folder_of, former_folders, reported_folders
 from tools.restore.timed_files import TimedFiles
 from tools.restore.trails import renamed_directories
 
@@ -51,10 +56,12 @@ class HistoryFinder:
         if self._request.node_directory is not None:
             for directory in renamed_directories(self._request.node_directory):
                 self._search(directory, partial(self._list_node, directory))
-        site_folder = folder_of(self._recovered.state)
-        if site_folder is not None:
-            self.search_folders([site_folder], must_exist=True)
-        self.search_folders(former_folders(self._recovered.state))
+        state = self._recovered.state
+        site_folder = folder_of(state)
+        self.search_folders(filter(None, [site_folder, self._request.node_folder]), must_exist=True)
+        nodes_folders = [*self._list_configured_folders(), *reported_folders(state)]
+        self.search_folders(nodes_folders, must_exist=site_folder is None)  # otherwise they may be former ones
+        self.search_folders(former_folders(state))
 
     def search_folders(self, folders: Iterable[Path], *, must_exist: bool = False) -> bool:
         """Search the backup folders that are new. Returns whether any of them has files of the cluster."""
@@ -106,6 +113,24 @@ class HistoryFinder:
         if self._source.fetched is not None:  # the off-site storage may have histories that were not fetched
             stored = [HistoryFiles.from_name(files, path, history) for history in self._source.fetched.histories]
             self._search(path, lambda: stored)
+
+    def _list_configured_folders(self) -> Iterator[Path]:
+        """The backup folders in the own files of the cluster's nodes on this machine."""
+        directories = [part.place for part in self.found if part.is_node]
+        if self._recovered.kind == BACKUP:
+            directories.append(self._source.path.parent)  # it may be a node's data file
+        for directory in dict.fromkeys(directories):
+            path = directory / CONFIGURATION_FILE
+            files = self._timed_files.setdefault(directory, TimedFiles())
+            try:
+                if not files.exists(str(path)):
+                    continue
+                folder = files.timed(str(path), partial(load_configuration, path)).backups
+            except (DatastoreError, NodeError):
+                self.note_problem(directory, f"its {CONFIGURATION_FILE} is unusable, and may name a backup folder")
+                continue
+            if folder is not None:
+                yield folder
 
     def _search(self, place: Path, list_histories: Callable[[], Iterable[HistoryFiles]]) -> None:
         # A file's name may be forged, and must not use up the numbers.

@@ -48,7 +48,7 @@ from tools.progress import Progress
 from tools.restore.differences import Change, list_undone
 from tools.restore.history_finder import HistoryFinder
 from tools.restore.request import Request, Source
-from tools.restore.site_folder import folder_of, former_folders
+from tools.restore.site_folder import folder_of, former_folders, reported_folders
 from tools.times import moment
 
 UNREAD_JUMPS_MAX: Final = 4  # so that the skipped codes are still recognized, and lock nobody out
@@ -279,7 +279,7 @@ class _LaterHistoryScan:
             is_rekeyed=self._is_rekeyed(parts, last),
         )
         self._findings.ends.append(end)
-        self.named_folders += former_folders(last)
+        self.named_folders += [*former_folders(last), *reported_folders(last)]
 
     def _list_undone(self, parts: HistoryParts, fork: StateCopy | None, last: State) -> list[Change]:
         """The changes that a history has made itself. What it has inherited at its fork is none of them."""

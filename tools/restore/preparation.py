@@ -1,4 +1,4 @@
-"""The one preparation of every restore, dry run, drill and rehearsal. DESIGN.md follows it from start to end."""
+"""The one preparation of every restore, dry run, drill, rehearsal and failover. DESIGN.md follows it."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -14,6 +14,7 @@ from cluster.node.certificates.checks import check_authority
 from cluster.node.configuration.options import BackupOptions
 from cluster.node.errors import CertificateError, DataRefusedError, DirectoryError
 from cluster.node.restore.damage import count_rest, describe_damage
+from cluster.node.restore.histories import Choice
 from cluster.node.restore.period_replay import END_MS, ObserverT, PeriodReplay, Replayed
 from cluster.node.restore.source import BACKUP, NODE, recover_source
 from cluster.node.restore.state_copy import Recovered, StateCopy
@@ -47,6 +48,7 @@ class Purpose(Enum):
     DRY_RUN = auto()
     DRILL = auto()
     REHEARSAL = auto()
+    FAILOVER = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +74,28 @@ def prepare(request: Request, purpose: Purpose, output: Output, now_ms: int) -> 
         recovered, later = read(source, request), LaterFindings()
         if purpose is not Purpose.DRILL:
             recovered, later = gather(request, source, recovered, output)
+    return _judge(request, source, recovered, later, purpose, output, now_ms)
+
+
+def prepare_failover(request: Request, own: Recovered, output: Output, now_ms: int) -> Prepared:
+    """As `prepare`, for the state that was read from the node in `request.source`. It never refuses."""
+    assert request.source is not None, "a failover continues from a node's directory"
+    source = Source(request.source, request.keys.opening, Choice(now_ms=now_ms), BackupFiles())
+    recovered, later = gather(request, source, own, output)
+    return _judge(request, source, recovered, later, Purpose.FAILOVER, output, now_ms)
+
+
+def _judge(
+    request: Request,
+    source: Source,
+    recovered: Recovered,
+    later: LaterFindings,
+    purpose: Purpose,
+    output: Output,
+    now_ms: int,
+) -> Prepared:
+    """Turn what was read into warnings and failures."""
+    until = request.wanted.until
     used = str(source.path / recovered.file) if source.fetched else recovered.file, *recovered.archives
     warnings = recovery_key_files.warnings_about(used, source.keys, source.files)
     if warnings and purpose is Purpose.RESTORE and not request.wanted.recovery_key_files:

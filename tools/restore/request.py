@@ -18,7 +18,7 @@ class Request:
     A test vouches for a restore only if both read the same data in the same way. So no command reads a source by
     itself. It makes a request, such as `Request(Path("/mnt/backups"), keys.of_kit(kit))`, and calls `prepare`.
     Without a source, the request is for the kit's off-site copies. `node_directory` is that of the new node, beside
-    which this machine's former ones are kept.
+    which this machine's former ones are kept. `node_folder` is the backup folder of the node that fails over.
     """
 
     source: Path | None
@@ -27,6 +27,7 @@ class Request:
     is_after_break_in: bool = False
     node_directory: Path | None = None
     keeps_one_time_codes: bool = False
+    node_folder: Path | None = None
 
     def for_period(self, since_ms: int, until_ms: int) -> "Request":
         """The request for all entries of a period, for `read_period`. `until_ms` is exclusive; 0 is an open end."""
