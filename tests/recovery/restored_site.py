@@ -1,4 +1,4 @@
-"""A site that is restored again and again by the real command, and a model of what each restore must deliver.
+"""A site that the real commands restore and fail over again and again, and a model of what each must deliver.
 
 The model knows what has happened in each history. It takes from the files' names how much of that a restore can reach.
 """
@@ -13,7 +13,7 @@ from pathlib import Path
 from cluster.node import bootstrap
 from cluster.node.directory import journal_directory
 from cluster.node.restore.source import from_node
-from cluster.services.site.file_facts import tables_in
+from cluster.state.core.names import Address
 from cluster.state.core.results import Decision
 from cluster.state.sign_in.commands import Verify
 from cluster.state.site import revisions
@@ -25,33 +25,43 @@ from cluster.state.users.records import USERS
 from datastore.backups.files import BackupFiles
 from datastore.backups.listing import list_directory
 from datastore.files import RealFiles
+from datastore.header import Identity
 from datastore.journal import Journal
 from datastore.keys import KeyRing, key_text
 from datastore.private_files import replace_file
 from datastore.recipients import OpeningKeys, recovery_text
 from factors.otp import code_at
 from tests.recovery.aging_site import HOUR, AgingSite
+from tests.support.end_to_end.running import free_ports
 from tests.support.state.site import needs_of
+from tools.failover import taking_over
 from tools.main import run
 from tools.restore import restore_run
-from tools.restore.addresses import site_file_of
+from tools.restore.site_folder import folder_of
 from tools.times import moment
 
 OWNERS, JUMP = ("anna", "ben", "carla", "dora", "erin"), 20
+MEMBER_ID = "ab" * 16
 
 
 @dataclass
 class Life:
     """One incarnation. Each event begins with its log index. `inherited` are the codes that it had to refuse."""
 
-    counter: int
+    identity: Identity
     first: object
+    entries: list
     inherited: set = field(default_factory=set)
     stamps: dict = field(default_factory=dict)
     revoked: dict = field(default_factory=dict)
     accepted: list = field(default_factory=list)
     retired: list = field(default_factory=list)
+    keks: dict = field(default_factory=dict)
     node: Path | None = None
+
+    @property
+    def counter(self):
+        return self.identity.incarnation_counter
 
     def codes_until(self, index):
         return self.inherited | {each for at, each in self.accepted if at <= index}
@@ -63,19 +73,24 @@ class RestoredSite(AgingSite):
         super().__init__(folder, monkeypatch, seed)
         monkeypatch.setenv("WATCHWORD_PROFILE", str(folder / "none"))
         monkeypatch.setattr(restore_run, "system_wall_ms", self.clock.wall_ms)
+        monkeypatch.setattr(taking_over, "system_wall_ms", self.clock.wall_ms)
         self.keks, self.copies, self.has_lost_evidence = [self.ring.kek], [], False
+        self.jumps_max = 0
         self.take_new_machine()
-        self._name_share()
-        for name in OWNERS:
-            self.commit(AddUser(name))
-            self.token_ids[name] = self.add_token(name)
+        self.set_up()
         self.work()
         self.ready_ms = self.now_ms
         self.take_copies()
 
+    def set_up(self):
+        self._name_share()
+        for name in OWNERS:
+            self.commit(AddUser(name))
+            self.token_ids[name] = self.add_token(name)
+
     def _begin(self, state, identity):
         super()._begin(state, identity)
-        self.life = self.lives[identity.name] = Life(identity.incarnation_counter, state.copy())
+        self.life = self.lives[identity.name] = Life(identity, state.copy(), self.entries)
         self._note()
 
     def commit(self, *arguments, **named):
@@ -86,6 +101,7 @@ class RestoredSite(AgingSite):
     def _note(self):
         index = self.state.position.index
         self.life.stamps[index] = self.now_ms
+        self.life.keks[index] = self.ring.kek
         self.life.revoked[index] = {
             *(("user_disabled", it) for it in self.token_ids if not self.is_enabled(it)),
             *(("token_deleted", self.token_ids[it]) for it in self.token_ids if not self.token(it)),
@@ -102,8 +118,11 @@ class RestoredSite(AgingSite):
 
     # What happens between restores
 
+    def secret_of(self, name):
+        return sha256(name.encode()).digest()
+
     def add_token(self, name, **options):
-        command = AddToken(name, TokenType.HOTP, period_s=0, secret=sha256(name.encode()).digest(), **options)
+        command = AddToken(name, TokenType.HOTP, period_s=0, secret=self.secret_of(name), **options)
         return self.commit(command, generated=self.chance.randbytes(30)).value
 
     def sign_in(self, name, times=1):
@@ -153,58 +172,102 @@ class RestoredSite(AgingSite):
         else:
             self.commit((DisableUser if self.is_enabled(name) else EnableUser)(name))
 
+    def change_more(self):
+        """A subclass adds its own steps here."""
+
     def live_a_while(self):
         for _ in range(self.chance.randint(1, 4)):
             self._change_access()
+            self.change_more()
             self.sign_in(self.chance.choice(OWNERS), self.chance.choice((1, 25)))
             self.wait(self.chance.choice((5, HOUR)))
             self.chance.choice((self.move_share, self.rotate_key, self.take_copies, self.look))()
             self.work()
         self.sign_in(self.chance.choice(OWNERS), self.chance.choice((0, 25)))  # only the journal has these
 
-    # Restores
+    # Restores and failovers
 
     def leave(self):
         """Write the node's directory, as `watchword leave` keeps it."""
         shutil.rmtree(self.node, ignore_errors=True)
-        self.life.node = kept = self.node.with_name(f"node.before-{len(self.lives)}")
-        kept.mkdir(mode=0o700)
-        files, ring, first = RealFiles(), replace(self.ring, recipients=(self.recovery_key.recipient,)), self.life.first
-        bootstrap.write_state(files, kept, self.identity, first, "ab" * 16, ring, os.urandom, self.now_ms)
-        shutil.rmtree(path := journal_directory(kept))
-        at = first.position
-        journal = Journal.create(files, path, self.identity, "ab" * 16, ring, os.urandom, at.index, at.term)
-        for each in self.entries:
-            journal.append(each)
+        self.life.node = self.node.with_name(f"node.before-{len(self.lives)}")
+        self.write_node(self.life.node, self.life, max(self.life.stamps), self.ring.kek)
+        self.clock.seconds += 60
+
+    def write_node(self, directory, life, last_index, kek):
+        """Write the data file and the journal of a node that has received the entries up to `last_index`."""
+        directory.mkdir(mode=0o700)
+        files = RealFiles()
+        ring = replace(KeyRing.generate(kek, os.urandom), recipients=(self.recovery_key.recipient,))
+        bootstrap.write_state(files, directory, life.identity, life.first, MEMBER_ID, ring, os.urandom, self.now_ms)
+        path = journal_directory(directory)
+        shutil.rmtree(path)
+        start = life.first.position
+        journal = Journal.create(files, path, life.identity, MEMBER_ID, ring, os.urandom, start.index, start.term)
+        for entry in life.entries[: last_index - start.index]:
+            journal.append(entry)
         journal.set_term(1, None)
         journal.sync()
         journal.close()
-        self.clock.seconds += 60
+
+    def write_configuration(self, directory, keks, **tables):
+        """Write a node's own file. Its ports are free, since a failover checks that."""
+        port = free_ports()
+        node = bootstrap.NewNode("node-1", Address("127.0.0.1", port), Address("127.0.0.1", port + 1))
+        sources = [f"file:{self.write_key(kek)}" for kek in keks]
+        text = bootstrap.configuration_text(node, sources[0], **tables)
+        if len(sources) > 1:
+            text = f'next_kek = "{sources[1]}"\n{text}'
+        replace_file(directory / bootstrap.CONFIGURATION_FILE, text.encode())
+
+    def write_key(self, kek):
+        replace_file(self.folder / kek.id, key_text(kek).encode())
+        return self.folder / kek.id
 
     def restore(self, source, *words, keks=None):
         """Run the command, start the restored site, and return the report. None if the command refuses."""
         keks = keks or [self.ring.kek]
         replace_file(self.folder / "recovery", recovery_text(self.recovery_key).encode())
         words += ("--recovery-key", self.folder / "recovery", "--dir", self.node, "--name", "node-1", "--json")
-        for each in keks:
-            replace_file(self.folder / each.id, key_text(each).encode())
-            words += ("--kek", self.folder / each.id)
+        for kek in keks:
+            words += ("--kek", self.write_key(kek))
         code, said = run(["restore", *map(str, (source, *words))]), self.capsys.readouterr()
         if code:
             self.refusal = said.err
             return None
-        restored = from_node(BackupFiles(), self.node, OpeningKeys((keks[0],)))
-        self.ring = KeyRing.generate(keks[0], os.urandom)
-        self.share = Path(tables_in(site_file_of(restored.state))["backups"]["directory"])
-        self.share.mkdir(mode=0o750, exist_ok=True)
-        self._begin(restored.state, restored.identity)
+        self._start_node(keks[0])
         return json.loads(said.out)
 
-    def restore_at_random(self):
+    def fail_over_from(self, life, last_index, keks=None, **tables):
+        """Run the command on a node that was off after `last_index`, start the new site, and return the report."""
+        keks = keks or [life.keks[last_index]]
+        self.write_node(self.node, life, last_index, keks[0])
+        self.write_configuration(self.node, keks, **tables)
+        code = run(["failover", "--dir", str(self.node), "--yes", "--json"])
+        said = self.capsys.readouterr()
+        assert code == 0, said
+        self._start_node(keks[0])
+        return json.loads(said.out)
+
+    def _start_node(self, kek):
+        restored = from_node(BackupFiles(), self.node, OpeningKeys((kek,)))
+        self.ring = KeyRing.generate(kek, os.urandom)
+        self.share = folder_of(restored.state) or self.share
+        self.share.mkdir(mode=0o750, exist_ok=True)
+        self._begin(restored.state, restored.identity)
+
+    def recover_at_random(self):
+        """The site is lost, and is restored or fails over, on this machine or another one."""
         self.leave()
-        chance, lives, report = self.chance, dict(self.lives), None
-        if chance.random() < 0.3:
+        if self.chance.random() < 0.3:
             self.take_new_machine()
+        if self.chance.random() < 0.35:
+            self._fail_over_at_random()
+        else:
+            self._restore_at_random()
+
+    def _restore_at_random(self):
+        chance, lives, report = self.chance, dict(self.lives), None
         while report is None:
             source, keks = chance.choice((self.share, chance.choice(self.copies))), self.keks
             keks = chance.sample(keks, chance.choice((1, len(keks))))
@@ -212,11 +275,23 @@ class RestoredSite(AgingSite):
             at = ("--at", moment(at_ms)) if source.is_dir() and chance.random() < 0.8 else ()
             report = self.restore(source, *at, keks=keks)
             assert report or "no good backup from before" in self.refusal, self.refusal
-        assert report["backup_folder"] == str(self.share)
-        self._check(report, lives, self._reached(lives, source, self.share), has_all_keys=len(keks) == len(self.keks))
+        reached = self._reached(lives, source, self.share)
+        self._check(report, lives, reached, reached, has_all_keys=len(keks) == len(self.keks))
         live = [name for name, each in lives.items() if min(each.stamps.values()) <= at_ms][-1]
         if at and self._reached(lives, source, nodes=False).keys() == lives.keys():
             self._check_time(lives[live], at_ms, self._reached(lives, source, nodes=False)[live])
+
+    def _fail_over_at_random(self):
+        """The node may be of any incarnation. It has two keys at most, and never the recovery key."""
+        lives = dict(self.lives)
+        life = self.chance.choice([*lives.values()])
+        last_index = self.chance.choice([index for index, at_ms in life.stamps.items() if at_ms >= self.ready_ms])
+        own_kek = life.keks[last_index]
+        keks = [own_kek, *(kek for kek in reversed(self.keks) if kek != own_kek)][:2]
+        has_all_keys = len(keks) == len(self.keks)
+        report = self.fail_over_from(life, last_index, keks)
+        reached = self._reached(lives, self.share)
+        self._check(report, lives, reached, reached if has_all_keys else {}, has_all_keys)
 
     def _reached(self, lives, *places, nodes=True):
         """The last entry of each history that these places, and this machine, record."""
@@ -231,33 +306,48 @@ class RestoredSite(AgingSite):
         allowed = {min(then, reached), min(live.stamps)}  # before its first backup, it is restored as it began
         assert self.state.position.index in allowed, "another history than the live one was restored"
 
-    def _check(self, report, lives, reached, has_all_keys):
-        index, point_ms = report["index"], report["recovery_point"]
-        (base,) = (each for each in lives.values() if each.stamps.get(index) == point_ms)
-        later = {name: end for name, end in reached.items() if lives[name].stamps[end] > point_ms}
-        self.has_lost_evidence |= reached != {name: max(each.stamps) for name, each in lives.items()}
+    def _check(self, report, lives, reached, readable, has_all_keys):
+        """`reached` has the last entry of each history that files record, and `readable` of those that keys open."""
+        index = report["index"]
+        point_ms = report["recovery_point"]
+        (base,) = (life for life in lives.values() if life.stamps.get(index) == point_ms)
+        later = [(lives[name], end) for name, end in readable.items() if lives[name].stamps[end] > point_ms]
+        self.has_lost_evidence |= readable != {name: max(life.stamps) for name, life in lives.items()}
+
+        assert report["backup_folder"] == str(self.share)
         assert all(lives[name].counter < report["incarnation"] for name in reached), "a client refuses the site"
-
-        used = base.codes_until(index)
-        used |= {code for name, end in later.items() for at, code in lives[name].accepted if at <= end}
-        self.life.inherited = used
-        assert all(it < self.token(name).counter for name, it in used if self.token(name)), "a used code works again"
-
-        listed = {
-            (it["kind"], it["subject"]) for it in report["undone"] or () if it["kind"].startswith(("user", "tok"))
-        }
-        undone = set()
-        for name, end in later.items():
-            life = lives[name]
-            lasting = set.intersection(*(each for at, each in life.revoked.items() if at >= end))
-            undone |= lasting - base.revoked[index] - (set() if life is base else life.revoked[min(life.revoked)])
-        assert undone <= listed, "an undone revocation is not listed"
-        if has_all_keys and not self.has_lost_evidence:
-            assert listed == undone, "the list has a change that nobody has made"
+        later_codes = {code for life, end in later for at, code in life.accepted if at <= end}
+        self.life.inherited = base.codes_until(index) | self.codes_to_refuse(later_codes, has_all_keys)
+        self.check_codes()
+        self._check_undone(report, base, later, is_exact=has_all_keys and not self.has_lost_evidence)
 
         retired = [kek for name, end in reached.items() for at, kek in lives[name].retired if at <= end]
         is_warned = "retired" in str(report["warnings"])
         assert is_warned or self.ring.kek not in retired, "a retired key seals without a warning"
         assert len(self.keks) > 1 or not is_warned, "the only key counts as retired"
+
+        # Each recovery jumps once, and once more for each other incarnation that its keys may not open.
+        self.jumps_max += 1 if has_all_keys else len(lives)
         for name in filter(self.token, OWNERS):
-            assert self.token(name).counter <= self.shown[name] + JUMP * len(lives), "the jumps compound"
+            assert self.token(name).counter <= self.shown[name] + JUMP * self.jumps_max, "a counter has moved too far"
+
+    def codes_to_refuse(self, later_codes, _has_all_keys):
+        return later_codes
+
+    def check_codes(self):
+        for name, counter in self.life.codes_until(self.state.position.index):
+            if name in OWNERS and self.token(name):
+                assert counter < self.token(name).counter, "a used code works again"
+
+    def _check_undone(self, report, base, later, is_exact):
+        """The model follows the revocations of OWNERS and their tokens."""
+        rows = [row for row in report["undone"] or () if row["subject"] in {*OWNERS, *self.token_ids.values()}]
+        listed = {(row["kind"], row["subject"]) for row in rows if row["kind"].startswith(("user", "token"))}
+        undone = set()
+        for life, end in later:
+            lasting = set.intersection(*(revoked for at, revoked in life.revoked.items() if at >= end))
+            inherited = set() if life is base else life.revoked[min(life.revoked)]
+            undone |= lasting - base.revoked[report["index"]] - inherited
+        assert undone <= listed, "an undone revocation is not listed"
+        if is_exact:
+            assert listed == undone, "the list has a change that nobody has made"

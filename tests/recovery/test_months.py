@@ -17,7 +17,7 @@ from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys
 from tests.recovery.aging_site import DAY, HOUR, NODES, AgingSite
-from tests.recovery.restored_site import RestoredSite
+from tests.recovery.token_site import TokenSite
 from tools.output import Output
 from tools.restore.drill_stored import read_for_drill
 from tools.restore.fetching import Wanted
@@ -179,10 +179,11 @@ def test_months(tmp_path, monkeypatch, seed):
 
 @pytest.mark.parametrize("seed", [0, 1, *(pytest.param(each, marks=pytest.mark.long) for each in range(2, 6 * SEEDS))])
 def test_restores_in_a_row(tmp_path, monkeypatch, capsys, seed):
-    site = RestoredSite(tmp_path, monkeypatch, capsys, seed)
+    site = TokenSite(tmp_path, monkeypatch, capsys, seed)
     for _ in range(site.chance.randint(2, 4)):
         site.live_a_while()
-        site.restore_at_random()
+        site.recover_at_random()
+    site.cure_all_devices()
 
 
 # Pruning while something else has gone wrong

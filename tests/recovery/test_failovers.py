@@ -1,0 +1,137 @@
+"""A failover learns what a restore learns, and both find a backup folder that only a node's own file names."""
+
+import json
+import shutil
+
+import pytest
+
+from cluster.node.bootstrap import CONFIGURATION_FILE
+from cluster.node.directory import DATA_FILE
+from cluster.state.users.commands import DisableUser
+from tests.recovery.restored_site import JUMP, RestoredSite
+from tools.failover import taking_over
+from tools.main import run
+
+
+class SiteByHand(RestoredSite):
+    """Its site file names no backup folder."""
+
+    def _name_share(self):
+        pass
+
+
+def miss_changes(site):
+    """Return the last entry of a node that is off while Anna signs in and Ben is disabled."""
+    last_index = site.state.position.index
+    site.sign_in("anna", 30)
+    site.commit(DisableUser("ben"))
+    site.work()
+    site.leave()
+    site.take_new_machine()
+    return last_index
+
+
+def assert_has_learned(site, report):
+    assert site.token("anna").counter == 30 + JUMP, "failover: used codes work again"
+    assert ("user_disabled", "ben") in {(row["kind"], row["subject"]) for row in report["undone"]}
+
+
+@pytest.fixture
+def site(tmp_path, monkeypatch, capsys):
+    return RestoredSite(tmp_path, monkeypatch, capsys)
+
+
+@pytest.fixture
+def by_hand(tmp_path, monkeypatch, capsys):
+    return SiteByHand(tmp_path, monkeypatch, capsys)
+
+
+def test_a_second_failover_takes_a_higher_number(site):
+    first_life = site.life
+    last_index = miss_changes(site)
+    site.fail_over_from(first_life, last_index)
+    site.sign_in("anna")
+    site.look()
+    site.leave()
+    site.take_new_machine()
+    assert site.fail_over_from(first_life, last_index)["incarnation"] == 3, "failover: a client refuses the site"
+    assert site.token("anna").counter == site.shown["anna"] + JUMP
+
+
+@pytest.mark.parametrize(
+    ("trouble", "number", "warning"),
+    [
+        ("none", 2, "has later data"),
+        ("other key", 2, "was retired"),
+        ("no folder", 2, "not mounted"),
+        ("unreadable incarnation", 4, "has later data"),
+    ],
+)
+def test_a_failover_reports_what_a_restore_from_its_node_does(site, trouble, number, warning):
+    life = site.life
+    kek = site.ring.kek
+    last_index = site.state.position.index
+    if trouble == "other key":
+        site.rotate_key()
+    miss_changes(site)
+    if trouble == "no folder":
+        shutil.rmtree(site.share)
+    if trouble == "unreadable incarnation":
+        (site.share / f"3-deadbeef-{1:016}-{2:016}.archive").touch()
+    source = site.new_path("source")
+    site.write_node(source, life, last_index, kek)
+    assert run(["restore", str(source), "--dry-run", "--kek", str(site.write_key(kek)), "--json"]) == 0
+    restore = json.loads(site.capsys.readouterr().out)
+
+    failover = site.fail_over_from(life, last_index)
+
+    for name in ("incarnation", "counter_jump", "undone", "compared_until"):
+        assert failover[name] == restore[name], f"failover: {name} differs"
+    without_advice = [[text.partition(";")[0] for text in report["warnings"]] for report in (failover, restore)]
+    assert without_advice[0] == without_advice[1]
+    assert (failover["incarnation"], failover["counter_jump"]) == (number, (number - 1) * JUMP)
+    assert warning in str(failover["warnings"])
+
+
+def test_a_failover_shows_the_changes_and_the_warnings_before_it_asks(site, monkeypatch):
+    last_index = miss_changes(site)
+    site.write_node(site.node, site.life, last_index, site.ring.kek)
+    site.write_configuration(site.node, [site.ring.kek])
+    monkeypatch.setattr(taking_over, "confirmed", lambda *_: False)
+    assert run(["failover", "--dir", str(site.node)]) == 1
+    shown = site.capsys.readouterr().err
+    assert "the user ben was disabled" in shown
+    assert f"warning: the site's backup folder {site.share} has later data" in shown
+
+
+def test_a_failover_reads_the_folder_in_the_nodes_own_file(by_hand):
+    last_index = miss_changes(by_hand)
+    by_hand.share = by_hand.share.rename(by_hand.new_path("mount"))  # no report names this path
+    report = by_hand.fail_over_from(by_hand.life, last_index, backups={"directory": str(by_hand.share)})
+    assert_has_learned(by_hand, report)
+
+
+@pytest.mark.parametrize("source", ["directory", "data file", "backup beside a renamed node"])
+def test_a_restore_reads_the_folder_in_a_nodes_own_file(by_hand, source):
+    last_index = miss_changes(by_hand)
+    by_hand.share = by_hand.share.rename(by_hand.new_path("mount"))
+    node = by_hand.node.with_name("node.before" if "renamed" in source else "elsewhere")
+    by_hand.write_node(node, by_hand.life, last_index, by_hand.ring.kek)
+    by_hand.write_configuration(node, [by_hand.ring.kek], backups={"directory": str(by_hand.share)})
+    if source == "data file":
+        shutil.copy(by_hand.copies[1], node / DATA_FILE)
+    paths = {"directory": node, "data file": node / DATA_FILE}
+    assert_has_learned(by_hand, by_hand.restore(paths.get(source, by_hand.copies[1])))
+
+
+def test_a_restore_on_a_new_machine_reads_the_folder_that_the_nodes_have_reported(by_hand):
+    by_hand.look()
+    by_hand.take_copies()
+    miss_changes(by_hand)
+    assert_has_learned(by_hand, by_hand.restore(by_hand.copies[-1]))
+
+
+def test_a_nodes_unusable_file_is_a_warning(by_hand):
+    by_hand.leave()
+    (by_hand.life.node / CONFIGURATION_FILE).write_text("[backups")
+    assert f"its {CONFIGURATION_FILE} is unusable" in str(by_hand.restore(by_hand.copies[1])["warnings"])

@@ -1,0 +1,280 @@
+"""A site whose devices are imported, stocked, assigned, deleted and lost between its recoveries.
+
+After every step and every recovery, no assigned token may accept a code that its device has used, as far as the site
+can know that. At the end, every device must sign in after the cure in docs/tokens.md.
+
+To add a step, write a method that takes a device, and list it in `steps`. It does nothing if it doesn't apply.
+"""
+
+from dataclasses import dataclass
+from hashlib import sha256
+
+from cluster.state.core.results import Decision
+from cluster.state.settings.commands import SetSettings
+from cluster.state.sign_in.commands import Verify
+from cluster.state.tokens.commands import AssignToken, DeleteToken, PutToken, ReportLost, ResyncToken, UnassignToken
+from cluster.state.tokens.records import TOKENS, TokenType
+from cluster.state.users.commands import AddUser, DeleteUser, RestoreUser, UnlockUser
+from cluster.state.users.records import USERS
+from factors.otp import Algorithm, Otp, code_at, step_at
+from tests.recovery.restored_site import OWNERS, RestoredSite
+
+HOLDERS = ("frank", "gina", "hugo")
+PERIOD_S = 30
+WINDOW = 10  # counters
+PRESSES_MAX = 100  # an owner who would need more asks for the cure
+FAST_CLOCK_STEPS = 20
+PAUSE_S = 240  # after a recovery, time-based tokens wait for three minutes at most
+
+
+@dataclass
+class Device:
+    """A physical device. It has any number of tokens in stock, and one at most that is assigned."""
+
+    name: str
+    type: TokenType
+    counter: int = 0  # of the next code that it shows
+    steps_ahead: int = 0
+
+    @property
+    def secret(self):
+        return sha256(self.name.encode()).digest()[:19] + b"!"
+
+    @property
+    def is_timed(self):
+        return self.type is TokenType.TOTP
+
+    def code_at(self, position):
+        return code_at(Otp(self.secret, Algorithm.SHA1, 8), position)
+
+
+class TokenSite(RestoredSite):
+    """Dora and Erin have two devices with one secret. `RestoredSite` checks that neither gets the other's counter."""
+
+    def __init__(self, *arguments):
+        self.devices = [Device("key", TokenType.HOTP), Device("card", TokenType.HOTP), Device("app", TokenType.TOTP)]
+        super().__init__(*arguments)
+
+    def set_up(self):
+        super().set_up()
+        self.commit(SetSettings((("deleted_users_days", 30),)))
+        for name in HOLDERS:
+            self.commit(AddUser(name))
+
+    def secret_of(self, name):
+        return super().secret_of("dora" if name == "erin" else name)
+
+    @property
+    def steps(self):
+        return (
+            self.use,
+            self.use,
+            self.import_for_user,
+            self.import_into_stock,
+            self.import_newer_export,
+            self.import_wrong_export,
+            self.assign,
+            self.unassign,
+            self.delete,
+            self.report_lost,
+            self.delete_and_restore_user,
+            self.resynchronize,
+            self.cure,
+        )
+
+    def recover_at_random(self):
+        """The recovery point may lie between a user's deletion and its undoing."""
+        super().recover_at_random()
+        for name in HOLDERS:
+            if self.state.packed(USERS, name.encode()) is None:
+                self.commit(RestoreUser(name))
+                self.check_codes()
+
+    def change_more(self):
+        for _ in range(self.chance.randint(2, 12)):
+            step = self.chance.choice(self.steps)
+            step(self.chance.choice(self.devices))
+            self.check_codes()
+            self.clock.seconds += 1
+
+    def cure_all_devices(self):
+        for device in self.devices:
+            self.import_for_user(device)
+            self.cure(device)
+
+    # What the site has
+
+    def tokens_of(self, device):
+        tokens = {key.decode(): self.state.read(TOKENS, key) for key in self.state.keys(TOKENS)}
+        return {token_id: token for token_id, token in tokens.items() if token.secret.rstrip(b"\0") == device.secret}
+
+    def assigned(self, device):
+        """The ID and the record of the device's assigned token, or twice None."""
+        for token_id, token in self.tokens_of(device).items():
+            if token.user_id:
+                return token_id, token
+        return None, None
+
+    # The model
+
+    def codes_to_refuse(self, later_codes, has_all_keys):
+        """Data that may be forged only skips codes, and any deletion gives those back. OWNERS are never added again."""
+        return {(name, position) for name, position in later_codes if has_all_keys or name in OWNERS}
+
+    def check_codes(self):
+        super().check_codes()
+        used = self.life.codes_until(self.state.position.index)
+        for device in self.devices:
+            _, token = self.assigned(device)
+            for name, position in used:
+                if token and name == device.name:
+                    assert self._refuses(token, position), f"a used code works again: {position} of {name}"
+
+    def _refuses(self, token, position):
+        if token.type is TokenType.HOTP:
+            return position < token.counter
+        has_expired = position < step_at(self.now_ms, PERIOD_S) - 1
+        return has_expired or position <= token.last_step or position in token.hidden
+
+    def _record_accepted(self, device, *positions):
+        for position in positions:
+            self.life.accepted.append((self.state.position.index, (device.name, position)))
+
+    # What owners do
+
+    def _next_position(self, device):
+        if device.is_timed:
+            self.clock.seconds += PERIOD_S
+            return step_at(self.now_ms, PERIOD_S) + device.steps_ahead
+        device.counter += 1
+        return device.counter - 1
+
+    def _signs_in(self, device):
+        token_id, token = self.assigned(device)
+        position = self._next_position(device)
+        result = self.commit(Verify(token.user_id, device.code_at(position), token_id), "client/vpn")
+        if result.decision is not Decision.ACCEPT:
+            self.commit(UnlockUser(token.user_id))
+            return False
+        self._record_accepted(device, position)
+        return True
+
+    def use(self, device):
+        """The owner presses the button or waits, as the manual says, and otherwise asks for the cure."""
+        self.import_for_user(device)
+        _, token = self.assigned(device)
+        if device.is_timed:
+            if not self._signs_in(device):
+                self.clock.seconds += PAUSE_S
+                if not self._signs_in(device):
+                    self.cure(device)
+        elif token.counter - PRESSES_MAX <= device.counter <= token.counter + WINDOW:
+            device.counter = max(device.counter, token.counter)
+            for _ in range(self.chance.choice((1, 25))):
+                assert self._signs_in(device), "the owner is locked out"
+        else:
+            self.cure(device)
+
+    # What operators do
+
+    def _put(self, device, user_id, serial, counter=0, secret=None):
+        command = PutToken(
+            user_id,
+            device.type,
+            digits=8,
+            period_s=PERIOD_S if device.is_timed else 0,
+            counter=counter,
+            secret=secret or device.secret + bytes(self.chance.choice((0, 0, 1))),  # HMAC ignores a last zero byte
+            serial=serial,
+        )
+        self.commit(command, generated=self.chance.randbytes(30))
+
+    def _new_serial(self):
+        return self.chance.randbytes(6).hex()
+
+    def import_for_user(self, device):
+        _, token = self.assigned(device)
+        if token is None:
+            self._put(device, self.chance.choice(HOLDERS), self.chance.choice(("", self._new_serial())))
+
+    def import_into_stock(self, device):
+        self._put(device, "", self._new_serial())
+
+    def _import_counter(self, device, counter):
+        _, token = self.assigned(device)
+        if token and not device.is_timed:
+            self._put(device, token.user_id, token.serial, counter, token.secret)
+
+    def import_newer_export(self, device):
+        """The device was used at the former server meanwhile."""
+        device.counter += self.chance.choice((30, 300))
+        self._import_counter(device, device.counter)
+
+    def import_wrong_export(self, device):
+        self._import_counter(device, device.counter + self.chance.choice((150, 5000)))
+
+    def assign(self, device):
+        tokens = [*self.tokens_of(device).values()]
+        if tokens and not any(token.user_id for token in tokens):
+            self.commit(AssignToken(self.chance.choice(tokens).serial, self.chance.choice(HOLDERS)))
+
+    def unassign(self, device):
+        _, token = self.assigned(device)
+        if token and token.serial:
+            self.commit(UnassignToken(token.serial))
+
+    def delete(self, device):
+        if token_ids := [*self.tokens_of(device)]:
+            self.commit(DeleteToken(self.chance.choice(token_ids)))
+
+    def report_lost(self, device):
+        _, token = self.assigned(device)
+        if token:
+            self.commit(ReportLost(token.user_id))
+
+    def delete_and_restore_user(self, device):
+        """In between, another user may get the device."""
+        _, token = self.assigned(device)
+        if token is None:
+            return
+        self.commit(DeleteUser(token.user_id))
+        if self.chance.random() < 0.5:
+            self._put(device, next(name for name in HOLDERS if name != token.user_id), "")
+            self.use(device)
+        self.commit(RestoreUser(token.user_id))
+
+    def resynchronize(self, device):
+        """A clock has run ahead, or a button was pressed in a pocket."""
+        token_id, token = self.assigned(device)
+        if token is None:
+            return
+        if device.is_timed:
+            device.steps_ahead = FAST_CLOCK_STEPS
+            is_in_reach = token.last_step < step_at(self.now_ms, PERIOD_S) + FAST_CLOCK_STEPS
+        else:
+            device.counter += 40
+            is_in_reach = 0 <= device.counter - token.counter < 900
+        if is_in_reach:
+            first = self._next_position(device)
+            second = self._next_position(device)
+            self.commit(ResyncToken(token_id, device.code_at(first), device.code_at(second)))
+            self._record_accepted(device, first, second)
+
+    def cure(self, device):
+        """Delete the token, and import it again with the right counter or clock."""
+        token_id, token = self.assigned(device)
+        if token is None:
+            return
+        self.commit(DeleteToken(token_id))
+        device.steps_ahead = 0
+        self._put(device, token.user_id, token.serial, 0 if device.is_timed else device.counter)
+        self.check_codes()
+        if not device.is_timed:
+            assert self._signs_in(device), "the cure has not given back the skipped codes"
+            return
+        used = {
+            position for life in self.lives.values() for _, (name, position) in life.accepted if name == device.name
+        }
+        while not self._signs_in(device):
+            now = step_at(self.now_ms, PERIOD_S)
+            assert used & {now, now + 1}, "the cure has not given back the skipped codes"
