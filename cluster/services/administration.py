@@ -21,7 +21,7 @@ from cluster.services.settings.settings import SettingsAdministration
 from cluster.services.sign_in.sign_ins import SignIns
 from cluster.services.tokens.codes import CodeAdministration
 from cluster.services.tokens.deleted_tokens import DeletedTokenAdministration
-from cluster.services.tokens.enrollment import add_token_command, provisioning_uri
+from cluster.services.tokens.enrollment import account_label, add_token_command, provisioning_uri
 from cluster.services.tokens.tokens import TokenAdministration
 from cluster.services.users.accounts import AccountAdministration
 from cluster.services.users.deleted_users import DeletedUserAdministration
@@ -154,7 +154,8 @@ class AdministrationService(
         token = token_reads.token_with_secret(self._gateway.state, result.token_id)
         if token is None:
             raise CallError(ErrorKind.NO_SUCH_TOKEN, result.token_id)  # deleted before this retry
-        uri = provisioning_uri(command, token, self._gateway.state.settings.issuer)
+        account = account_label(self._gateway.state, result.token_id, token)
+        uri = provisioning_uri(command, token, account, self._gateway.state.settings.issuer)
         return messages.AddTokenResponse(token_id=result.token_id, uri=uri)
 
     async def CheckToken(self, request: messages.AddTokenRequest, context: Context) -> messages.CheckTokenResponse:

@@ -75,6 +75,8 @@ BY_TOKEN_ID = {"recovery-code": RECOVERY_CODE, "bypass": BYPASS}
 SAME = "same-origin"
 
 TRY_AGAIN = said("That code didn’t work. Wait for a new code and try again.")
+# A code that is sent again late replaces the first one, which may still arrive.
+USE_NEWEST_TEXT = said("That code didn’t work. Use the code in the newest text message.")
 # Only the attempts on this page are counted, so the message reveals nothing about the account.
 TOO_OFTEN = said(
     "That code didn’t work. Too many failed attempts will temporarily lock your account. Contact your helpdesk."
@@ -193,8 +195,7 @@ async def _verify(context: PageContext, step: PromptStep, *, code: str = "", pas
         )
         assert isinstance(verification, Verification)
         if isinstance(decided, steps.Reject):
-            problem = NOT_BY_PASSKEY if passkey else CHECK_ENTRY if prompt.view == FALLBACK else TRY_AGAIN
-            return FactorFailed(_again(context, step, problem))
+            return FactorFailed(_again(context, step, NOT_BY_PASSKEY if passkey else _advice_for_wrong_code(step)))
         method = verification.method or BY_TOKEN_ID.get(verification.token_id, expected)
         name = METHODS[method].name if method in METHODS else method
         outcome = f"{ACCEPTED if isinstance(decided, steps.Accept) else PIN_DUE}{BY}{name}".encode()
@@ -207,6 +208,12 @@ async def _verify(context: PageContext, step: PromptStep, *, code: str = "", pas
     if code and state == PIN_DUE and method in question.methods:
         return _again(context, AskNewPin(question, prompt, code, method))
     return _accept(context, step, method, proved_ms)
+
+
+def _advice_for_wrong_code(step: PromptStep) -> str:
+    if isinstance(step, AwaitPhone) and step.method == TEXT:
+        return USE_NEWEST_TEXT
+    return CHECK_ENTRY if step.prompt.view == FALLBACK else TRY_AGAIN
 
 
 def _accept(context: PageContext, step: PromptStep, method: str, proved_ms: int = 0) -> NextStep:
@@ -315,8 +322,9 @@ async def _change_pin(context: PageContext, step: AskNewPin, form: Mapping[str, 
 
 def _again(context: PageContext, step: PromptStep, problem: str = "") -> ShowStep:
     """Show a step as a new attempt."""
-    rejected = step.prompt.rejected + (problem == TRY_AGAIN)
-    if problem == TRY_AGAIN and rejected >= TOO_OFTEN_AFTER:
+    is_wrong_code = problem in {TRY_AGAIN, USE_NEWEST_TEXT}
+    rejected = step.prompt.rejected + is_wrong_code
+    if is_wrong_code and rejected >= TOO_OFTEN_AFTER:
         problem = TOO_OFTEN
     return ShowStep(step.but(attempt=os.urandom(12), shown_s=context.now_s(), rejected=rejected), problem)
 

@@ -1,6 +1,9 @@
 """People in a portal: links, sessions, devices, passkeys. One node without Raft, and the real services over TLS."""
 
+from functools import partial
 from typing import Any
+
+from pyotp import parse_uri
 
 from cluster.state.challenges.records import CHALLENGES
 from cluster.state.settings.records import Settings
@@ -75,6 +78,27 @@ async def test_an_enrollment_sends_one_notice_and_hides_no_other_change(people: 
     await people.add_app(other)
     await people.ask(people.portal.IssueOwnRecoveryCodes, portal.IssueOwnRecoveryCodesRequest, session=other)
     assert await notices() == ["added", "added", "recovery_codes"], "a change was not reported"
+
+
+async def test_each_authenticator_of_a_user_has_a_label_of_its_own(people: People) -> None:
+    await people.add("anna", mail="anna@example.org")
+    (mail,) = await people.mails()
+    session = await people.press(mail.link_secret, b"b" * 16)
+    add_own = partial(
+        people.ask, people.portal.AddDevice, portal.AddDeviceRequest, session=session, type=portal.DEVICE_TYPE_APP
+    )
+    abandoned, repeated = await add_own(), await add_own()
+    assert [parse_uri(added.uri).name for added in (abandoned, repeated)] == ["anna", "anna"]
+
+    await people.add_app(session, "My phone")
+    by_operator = await people.ask(
+        people.administration.AddToken,
+        administration_pb2.AddTokenRequest,
+        user_id="anna",
+        type=administration_pb2.TOKEN_TYPE_TOTP,
+    )
+    for added in (by_operator, await add_own()):
+        assert parse_uri(added.uri).name == f"anna ({added.token_id[:4]})"
 
 
 async def test_a_session_ends_after_fifteen_minutes_or_at_once(people: People) -> None:

@@ -215,3 +215,14 @@ def test_a_narrow_terminal_does_not_break_the_command_to_copy(watchword: Run, mo
     *text, command = watchword("Kürzel;E-Mail\nab;ab@x.test\n", "--dry-run")[2].splitlines()
     assert max(map(len, text)) <= 40
     assert shlex.split(command)[1:3] + shlex.split(command)[-1:] == ["user", "import", "--dry-run"]
+
+
+@pytest.mark.usefixtures("node")
+def test_of_two_columns_for_a_field_the_first_is_suggested_and_naming_both_is_a_warning(watchword: Run) -> None:
+    text = "username,group1,group2\nanna,Sales,VPN\n"
+    code, _, said = watchword(text)
+    assert code != 0
+    assert "--column group=group1" in said
+    code, _, said = watchword(text, "--column", "group=group1", "--column", "group=group2", "--dry-run")
+    assert code == 0
+    assert "--column group is given several times, and only group2 is read" in said

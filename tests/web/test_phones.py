@@ -146,6 +146,16 @@ def test_a_text(tmp_path: Path) -> None:
     assert [method_of(site, each) for each in ends] == ["sms", "sms"]
 
 
+def test_after_a_wrong_texted_code_the_newest_message_is_recommended(tmp_path: Path) -> None:
+    site = calling(tmp_path, replace(RINGS, decision="CHALLENGE", method="TEXT_MESSAGE"))
+    page = site.ask().text
+    advice = []
+    for wrong in ("111111", "111112", "111113", "111114"):
+        page = site.answer(form_in(page)[1], code=wrong).text
+        advice.append(("newest text message" in page, "Contact your helpdesk" in page))
+    assert advice == [(True, False)] * 3 + [(False, True)]
+
+
 def test_a_text_may_be_answered(tmp_path: Path) -> None:
     """The page does not load itself again: the person may be typing the code."""
     texted = replace(RINGS, decision="CHALLENGE", method="TEXT_MESSAGE", reply=True)

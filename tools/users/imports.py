@@ -101,7 +101,7 @@ def register(_app: typer.Typer) -> None:
     command(connectors, "imports")(connector)
 
 
-def named_columns(given: list[str], known: "Collection[str]") -> dict[str, str]:
+def named_columns(session: Session, given: list[str], known: "Collection[str]") -> dict[str, str]:
     """Parse `user=Login` as {"user": "Login"}. Raises InvalidArgument for an unknown column."""
     from watchword.errors import InvalidArgument
 
@@ -111,6 +111,9 @@ def named_columns(given: list[str], known: "Collection[str]") -> dict[str, str]:
         raise InvalidArgument(
             f"--column {unknown[0]}: there is no such column", advice=f"write NAME=HEADING; names: {', '.join(known)}"
         )
+    for name, heading in found.items():
+        if any(option.startswith(f"{name}=") and option != f"{name}={heading}" for option in given):
+            session.output.note(f"warning: --column {name} is given several times, and only {heading} is read")
     return found
 
 
@@ -153,7 +156,7 @@ async def import_users(
     from tools.users.import_dialog import ImportDialog
     from tools.users.import_preview import ReplacedValues, UserPreview
 
-    columns, country = named_columns(column, COLUMNS), country and known_country(country)
+    columns, country = named_columns(session, column, COLUMNS), country and known_country(country)
     layout, decisions = Layout(separator, header_line, sheet), Decisions.of(value, skip_lines, disable_lines)
     mapping = UserMapping(columns, ignore_columns, country, welcome, layout, disable_leavers, decisions)
     options = {"column": column, "country": country, **asdict(layout), "ignore-columns": ignore_columns}

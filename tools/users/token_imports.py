@@ -169,7 +169,7 @@ async def import_tokens(
 
     layout = Layout(separator, header_line, sheet)
     defaults = TokenDefaults(type_ or "", str(interval or ""), str(digits or ""), algorithm or "", secrets or "")
-    columns, unlock = named_columns(column, COLUMNS), key_in(key) if key else None
+    columns, unlock = named_columns(session, column, COLUMNS), key_in(key) if key else None
     phrase = read_secret("password") if password else ""
     mapping = TokenMapping(columns, unlock, phrase, ignore_columns, layout, defaults, ignore_remarks=ignore_remarks)
     options = {**asdict(defaults), **asdict(layout), "users": users_file, "encoding": encoding, "key": key, "kek": kek}

@@ -24,6 +24,7 @@ from cluster.services.sign_in.authentication import access_of, client_info, orig
 from cluster.services.sign_in.sign_ins import PinOutcome, SignIns
 from cluster.services.site.file_facts import display_names_in
 from cluster.services.tokens.codes import fingerprints, issued
+from cluster.services.tokens.enrollment import account_label
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.state.app.commands import IssueOwnActivation
 from cluster.state.apply import State
@@ -301,7 +302,8 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         token = token_reads.token_with_secret(state, result.token_id)
         if token is None:
             raise CallError(ErrorKind.NO_SUCH_TOKEN, result.token_id)
-        uri = totp_uri(token.otp, period_s=token.period_s, account=token.user_id, issuer=state.settings.issuer)
+        account = account_label(state, result.token_id, token)
+        uri = totp_uri(token.otp, period_s=token.period_s, account=account, issuer=state.settings.issuer)
         return messages.AddDeviceResponse(token_id=result.token_id, uri=uri, secret=to_base32(token.secret))
 
     async def ConfirmDevice(

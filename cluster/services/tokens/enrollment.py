@@ -1,5 +1,6 @@
 """Enrolls an authenticator: builds the command for an AddToken request, and the provisioning URI for its response."""
 
+from itertools import takewhile
 from typing import Final
 
 from msgspec.structs import asdict
@@ -7,12 +8,15 @@ from msgspec.structs import asdict
 from cluster.services import limits
 from cluster.services.core import fields
 from cluster.services.errors import invalid
+from cluster.state.core.context import Reads
 from cluster.state.tokens.commands import AddToken, AddUsedToken, PutToken
-from cluster.state.tokens.records import Token, TokenType
+from cluster.state.tokens.records import TOKENS, Token, TokenType
+from cluster.state.users.records import USERS
 from factors.otp import DIGITS, Algorithm
 from factors.secret import hotp_uri, totp_uri
 from watchword.v1 import administration_pb2
 
+LABEL_ID_CHARACTERS: Final = 4
 # The contract's numbers are those of the state.
 _ALGORITHMS: Final = {
     administration_pb2.ALGORITHM_UNSPECIFIED: Algorithm.SHA1,
@@ -88,12 +92,25 @@ def _counter(request: administration_pb2.AddTokenRequest, kind: TokenType) -> in
     return 0
 
 
-def provisioning_uri(command: AddToken, token: Token, issuer: str) -> str:
+def account_label(reads: Reads, token_id: str, token: Token) -> str:
+    """Return the account's name in an authenticator app. Some apps overwrite an entry that has the same label.
+
+    So a user's further authenticators get the beginning of their token ID. A number could repeat after a deletion.
+    """
+    user = reads.read(USERS, token.user_id.encode())
+    for earlier_id in takewhile(lambda other_id: other_id != token_id, user.token_ids if user else ()):
+        earlier = reads.read(TOKENS, earlier_id.encode())
+        if earlier is not None and earlier.type.has_codes and not earlier.serial:
+            return f"{token.user_id} ({token_id[:LABEL_ID_CHARACTERS]})"
+    return token.user_id
+
+
+def provisioning_uri(command: AddToken, token: Token, account: str, issuer: str) -> str:
     """Return the provisioning URI, with the stored token's secret and the command's parameters.
 
     This gives a retry the same response as the first request, although the retry generated another secret and the
     token's counter may have advanced.
     """
     if command.type is TokenType.TOTP:
-        return totp_uri(token.otp, period_s=command.period_s, account=token.user_id, issuer=issuer)
-    return hotp_uri(token.otp, counter=command.counter, account=token.user_id, issuer=issuer)
+        return totp_uri(token.otp, period_s=command.period_s, account=account, issuer=issuer)
+    return hotp_uri(token.otp, counter=command.counter, account=account, issuer=issuer)

@@ -74,8 +74,8 @@ class ColumnMap:
         self._suggested[name] = self.headings[place]
 
     def require_decision(self, name: str, place: int) -> None:
-        """Refuse the file until the operator either names this column or ignores it."""
-        self.suggest(name, place)
+        """Refuse the file until the operator either names this column or ignores it. The first one is suggested."""
+        self._suggested.setdefault(name, self.headings[place])
         self._unclear.append(
             worded("the column %(heading)s may be meant for %(name)s", heading=quoted(self.headings[place]), name=name)
         )

@@ -59,6 +59,9 @@ VALUE_OF_FORMULA: Final = re.compile(
 HIDDEN: Final = re.compile(rb"""<(?:\w+:)?row\s(?=[^>]*\bhidden=["'](?:1|true))[^>]*?\br=["'](\d+)""")
 HIDDEN_COLUMNS: Final = re.compile(rb"""<(?:\w+:)?col\s(?=[^>]*\bhidden=["'](?:1|true))([^>]*)>""")
 ENDS: Final = re.compile(rb"""\b(?:min|max)=["'](\d+)""")
+CONTENT: Final = re.compile(rb"<(?:\w+:)?(?:v|is|f)[\s>/]")  # a cell's value, text or formula
+ROW: Final = re.compile(rb"<(?:\w+:)?row\b([^>]*)>")
+ROW_NUMBER: Final = re.compile(rb"""\sr=["'](\d{1,7})["']""")
 MERGED: Final = re.compile(rb"""<(?:\w+:)?mergeCell\s[^>]*?ref=["']([A-Z]+)(\d+):[A-Z]+(\d+)""")
 
 
@@ -67,6 +70,8 @@ class Workbook:
 
     def __init__(self, file: SourceFile) -> None:
         self._file = file
+        self._merged_cells: dict[str, dict[int, list[tuple[int, int]]]] = {}  # by sheet
+        self._last_rows: dict[str, int | None] = {}
         with _refusing(file.name), ZipFile(file.view()) as archive:
             parts = archive.infolist()
             names = {part.filename for part in parts}
@@ -166,11 +171,26 @@ class Workbook:
         """Return the cells that span several rows, as (column, last row) by first row."""
         from openpyxl.utils import column_index_from_string  # noqa: PLC0415 - slow to load
 
+        if name in self._merged_cells:
+            return self._merged_cells[name]
         found: defaultdict[int, list[tuple[int, int]]] = defaultdict(list)
         for column, first, last in (mark.groups() for mark in self._marks(name, MERGED)[:MERGED_MAX]):
             if first != last:
                 found[int(first)].append((column_index_from_string(column.decode()) - 1, int(last)))
+        self._merged_cells[name] = found
         return found
+
+    def _last_row(self, name: str) -> int | None:
+        """Return the last row that can have contents, or None if all rows must be read.
+
+        A sheet that is formatted down to its end has a million empty rows, for which openpyxl would need minutes.
+        """
+        if name not in self._last_rows:
+            with _refusing(self._file.name), ZipFile(self._file.view()) as archive:
+                self._last_rows[name] = _last_filled_row(archive, self._parts[name])
+        if (filled := self._last_rows[name]) is None:
+            return None
+        return max([filled, *(last for cells in self._merged(name).values() for _, last in cells)])
 
     def _marks(self, name: str, pattern: re.Pattern[bytes]) -> list[re.Match[bytes]]:
         with _refusing(self._file.name), ZipFile(self._file.view()) as archive:
@@ -202,11 +222,10 @@ class Workbook:
                 yield number, cells
         self._file.check_unchanged()
 
-    @staticmethod
-    def _cells(opened: "Opened", name: str, skipped: int) -> Iterator[tuple[Any, ...]]:
+    def _cells(self, opened: "Opened", name: str, skipped: int) -> Iterator[tuple[Any, ...]]:
         sheet = opened[name]
         sheet.reset_dimensions()  # some programs write wrong ones
-        return sheet.iter_rows(min_row=skipped + 1)
+        return sheet.iter_rows(min_row=skipped + 1, max_row=self._last_row(name))
 
 
 @contextmanager
@@ -224,10 +243,27 @@ def _has(archive: ZipFile, parts: Iterable[str], pattern: re.Pattern[bytes]) -> 
     return any(next(_found(archive, part, pattern), None) for part in parts)
 
 
+def _last_filled_row(archive: ZipFile, part: str) -> int | None:
+    """Return the number before that of the first row behind all contents; None if there is no such numbered row."""
+    next_row = None
+    for piece in _pieces(archive, part):
+        contents_end = max((found.end() for found in CONTENT.finditer(piece)), default=0)
+        if contents_end or next_row is None:
+            next_row = ROW.search(piece, contents_end)
+    number = ROW_NUMBER.search(next_row[1]) if next_row else None
+    return max(1, int(number[1]) - 1) if number else None
+
+
 def _found(archive: ZipFile, part: str, pattern: re.Pattern[bytes]) -> Iterator[re.Match[bytes]]:
     """Yield the matches in a part. Those in the overlap of two pieces are yielded twice."""
+    for piece in _pieces(archive, part):
+        yield from pattern.finditer(piece)
+
+
+def _pieces(archive: ZipFile, part: str) -> Iterator[bytes]:
+    """Yield a part in pieces that overlap."""
     before = b""
     with archive.open(part) as unpacked:
         while piece := unpacked.read(PIECE_BYTES):
-            yield from pattern.finditer(before + piece)
+            yield before + piece
             before = piece[-OVERLAP_BYTES:]

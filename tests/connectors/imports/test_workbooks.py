@@ -16,6 +16,7 @@ from openpyxl.worksheet.worksheet import Worksheet
 
 from connectors.imports.errors import FileRefused
 from connectors.imports.tables import workbooks
+from connectors.imports.tables.source import SourceFile
 from tests.connectors.imports.table_rows import read
 
 
@@ -218,3 +219,20 @@ def test_cells_have_limits(
     assert read(tmp_path / "people.xlsx", with_texts(["a" * 32_767], [0])) == [("a" * 32_767,)]
     with pytest.raises(FileRefused, match=complaint):
         read(tmp_path / "people.xlsx", with_texts(["a" * length], [0] * rows, first_row))
+
+
+@pytest.mark.parametrize("piece_bytes", [1 << 20, 1_500])
+def test_formatted_rows_behind_the_last_value_are_not_read(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, piece_bytes: int
+) -> None:
+    def formatted(sheet: Worksheet) -> None:
+        sheet.append(["user", "group"])
+        sheet.append(["anna", "Sales"])
+        sheet["A500"] = "ben"
+        for row in range(3, 2_000):
+            sheet.cell(row, 2).number_format = "@"
+
+    monkeypatch.setattr(workbooks, "PIECE_BYTES", piece_bytes)
+    assert read(tmp_path / "users.xlsx", saved(formatted)) == [("anna", "Sales"), ("ben", "")]
+    with SourceFile(tmp_path / "users.xlsx", "") as source:
+        assert max(number for number, _ in workbooks.Workbook(source).rows("People")) == 500
