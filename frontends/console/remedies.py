@@ -128,6 +128,7 @@ def is_for_operators(problem: Hindrance, may: Iterable[int], *, for_staff: bool)
 def further(shown: Iterable[Button], may: Iterable[int], user: User) -> list[Button]:
     """Return the other actions for the user in a fixed order, omitting those that would have no effect."""
     labels, is_enabled = {each.label for each in shown}, user.state != USER_STATE_DISABLED
+    has_phone = user.person.phone or user.person.backup_phone or user.phone_delay.phones
     idle = {
         console.REMEDY_UNLOCK: not user.lockout.locked and not user.locked_without_password_until_ms,
         console.REMEDY_UNBLOCK: not user.HasField("block"),
@@ -137,7 +138,7 @@ def further(shown: Iterable[Button], may: Iterable[int], user: User) -> list[But
         console.REMEDY_ENABLE: is_enabled,
         console.REMEDY_DISABLE: not is_enabled,
         console.REMEDY_SEND_LINK: user.token_count > 0,
-        console.REMEDY_REPORT_LOST: not user.token_count and not user.person.phone and not user.person.backup_phone,
+        console.REMEDY_REPORT_LOST: not user.token_count and not has_phone,
     }
     useful = {remedy for remedy in may if not idle.get(console.Remedy.ValueType(remedy), False)}
     return [button for remedy, button in BUTTONS.items() if remedy in useful and button.label not in labels]

@@ -1,5 +1,6 @@
 """Explains sign-in problems: what is wrong, why, and what to tell the user."""
 
+import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
@@ -9,7 +10,13 @@ from frontends.console.clock import Clock
 from frontends.console.words import REASONS
 from frontends.web.languages import said, translated
 from watchword.v1.authentication_pb2 import Reason
-from watchword.v1.console_pb2 import HINDRANCE_KIND_CODE_WRONG, HINDRANCE_KIND_REFUSED, Hindrance, HindranceKind
+from watchword.v1.console_pb2 import (
+    HINDRANCE_KIND_CODE_WRONG,
+    HINDRANCE_KIND_REFUSED,
+    HINDRANCE_KIND_TEXT_FAILED,
+    Hindrance,
+    HindranceKind,
+)
 
 
 class Plain(NamedTuple):
@@ -23,6 +30,7 @@ class Plain(NamedTuple):
 
 
 PREFIX: Final = "HINDRANCE_KIND_"
+PROVIDERS_ANSWER: Final = re.compile(r"no line \((.+)\)$")  # in the outcome of a refused text message
 # Keyed by the kind's name in console.proto, which documents the details.
 _NOT_PERMITTED: Final = Plain(
     said("The user isn’t in any of the application’s permitted groups."),
@@ -520,6 +528,8 @@ def _of_changed_phone(problem: Hindrance) -> Plain:
 
 def _detail(problem: Hindrance) -> str:
     """The reason of a refusal has the same words as in the list of sign-ins."""
+    if problem.kind == HINDRANCE_KIND_TEXT_FAILED and (answer := PROVIDERS_ANSWER.search(problem.detail)):
+        return answer[1]
     reason = dict(Reason.items()).get(f"REASON_{problem.detail}", 0) if problem.kind == HINDRANCE_KIND_REFUSED else 0
     return translated(REASONS[reason]) if reason in REASONS else problem.detail
 

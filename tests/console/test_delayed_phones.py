@@ -4,12 +4,15 @@ import json
 
 import pytest
 
+from cluster.state.clients.records import LEASES
 from frontends.console.notices import DONE, WRONG
 from tests.support.console.desk import desk, text_of
 from tests.support.portal.visitor import alert
 from tests.support.rules.directory import Connector
 from tools.users import enrollment
+from watchword.v1 import errands_pb2 as errands
 from watchword.v1 import people_pb2 as people
+from watchword.v1.challenges_pb2 import OUTCOME_NO_LINE
 
 __all__ = ["desk"]  # fixtures
 
@@ -49,7 +52,9 @@ async def test_an_operator_confirms_the_numbers_that_the_page_has_shown(desk, di
 
 async def test_a_removal_is_confirmed_too(desk, directory):
     await directory.put("ben", "1", phone="")
-    assert "The phone number was removed in the directory." in text_of(await desk.get("/person?user=ben"))
+    page = text_of(await desk.get("/person?user=ben"))
+    assert "The phone number was removed in the directory." in page
+    assert "Lost phone…" in page, "the former number is still in use"
     await desk.send(await desk.get(f"{CONFIRM}?user=ben"), CONFIRM)
     assert await former_numbers(desk) == []
 
@@ -101,7 +106,14 @@ async def test_a_terminal_shows_the_numbers_and_asks(desk, capsys, monkeypatch, 
 
 
 @pytest.mark.usefixtures("directory")
-async def test_the_page_says_where_a_code_went_that_nobody_entered(desk):
-    await desk.cluster.frontend.begin("ben", bytes(16))
+async def test_the_page_says_where_a_code_went_that_nobody_entered_and_why_it_was_refused(desk):
+    challenge = await desk.cluster.frontend.begin("ben", bytes(16))
     page = text_of(await desk.get("/person?user=ben"))
     assert f"A texted code has not been entered. Text message to {OLD}, " in page
+
+    lease = people.HeldLease(name="texts", epoch=desk.cluster.node.state.read(LEASES, b"texts").epoch)
+    job = errands.Errand(challenge_id=challenge.challenge_id, attempt=1)
+    await desk.cluster.role("caller").report(lease, job, OUTCOME_NO_LINE, detail="HTTP 403")
+    page = text_of(await desk.get("/person?user=ben"))
+    assert f"The provider did not accept the last text message. Text message to {OLD}, " in page
+    assert "Result: “HTTP 403”." in page

@@ -155,7 +155,7 @@ async def confirm_phones(
         list[str] | None,
         typer.Argument(
             metavar="[NUMBER…]",
-            help=f"The new phone and backup phone from `user show`, or {NO_PHONES}. Required without a terminal.",
+            help=f"The new phone and backup phone, or the word {NO_PHONES}. Required without a terminal.",
             show_default=False,
         ),
     ] = None,
@@ -178,7 +178,7 @@ async def confirm_phones(
         raise InvalidArgument(
             "there is no terminal on which to show the numbers",
             field="phones",
-            advice=f"add the new numbers from `watchword user show`, or {NO_PHONES} if all were removed",
+            advice=f"add the new numbers from `watchword user show`, or the word {NO_PHONES} if all were removed",
         )
     async with session.client() as client:
         found = (await client.get_user(user)).user
