@@ -1,10 +1,11 @@
-"""Mutants for what a restore learns from later data."""
+"""Mutants for what a restore or a failover learns from later data, and for the used codes of a secret."""
 
 from cluster.node.restore import histories
-from cluster.state import restored_state
+from cluster.state import codes_used_later, restored_state
+from cluster.state.tokens import serial_numbers, used_codes
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
-from tools.restore import differences, history_finder, later_histories
+from tools.restore import differences, history_finder, later_histories, preparation
 
 _FORGED = "a_forged_backup_hides_nothing_stops_nothing_and_moves_tokens_only_so_far"
 # fmt: off
@@ -21,7 +22,7 @@ _ROWS = (
      "a_time_before_a_restored_sites_first_backup_is_not_taken_from_the_abandoned_history"),
 )
 # fmt: on
-MUTANTS = tuple(
+_OF_LATER_DATA = tuple(
     Mutant(
         name,
         "a second restore is as safe as the first",
@@ -30,4 +31,58 @@ MUTANTS = tuple(
         "later data: ",
     )
     for name, *edit, test in _ROWS
+)
+
+
+def _row(name, edit, test, complaint="used codes: "):
+    return Mutant(name, "a used code belongs to its secret", editing(*edit), Test(f"tests/{test}"), complaint)
+
+
+_ADVANCER = codes_used_later.TokenAdvancer
+_RECOVERY = "recovery/test_used_codes.py::test_"
+_FAILOVER = "recovery/test_failovers.py::test_"
+_STATE = "state/test_token_mistakes.py::test_"
+
+MUTANTS = (
+    *_OF_LATER_DATA,
+    _row(
+        "later_forgets_tokens_that_were_added",
+        (_ADVANCER.list_records, "not _is_assigned(self._restored, key)", "False"),
+        f"{_RECOVERY}a_repeated_import_reopens_no_code[False-archive]",
+    ),
+    _row(
+        "later_ignores_successors",
+        (_ADVANCER.advance, "key in self._later.withdrawn", "False"),
+        f"{_RECOVERY}a_token_that_returns_refuses_the_codes_of_its_successor[False-archive]",
+    ),
+    _row(
+        "later_takes_a_twin_for_a_successor",
+        (_ADVANCER._list_uses_of_successors, "later_key in twin_keys", "False"),
+        f"{_RECOVERY}a_token_that_was_added_beside_another_does_not_move_it[True]",
+    ),
+    _row(
+        "later_trusts_forged_codes",
+        (_ADVANCER._apply, "._replace(accepted=own.accepted)", ""),
+        f"{_RECOVERY}data_that_may_be_forged_skips_codes_and_the_cure_gives_them_back[False]",
+    ),
+    _row(
+        "later_takes_imported_counters_as_accepted",
+        (used_codes.advance_by_import, "Progress(accepted, ", "Progress(counter - 1, "),
+        "recovery/test_used_codes.py::test_a_wrongly_imported_counter_can_be_cured_after_a_recovery[False-archive]",
+    ),
+    _row(
+        "assign_without_used_codes",
+        (serial_numbers._assign, "used_codes.take_from_stock(transaction, token, context)", "token"),
+        f"{_STATE}a_token_from_stock_refuses_the_codes_of_the_one_that_it_replaces[False-]",
+    ),
+    _row(
+        "fail_over_with_the_nodes_own_number",
+        (
+            preparation.prepare_failover,
+            "source, recovered, later,",
+            "source, replace(own, later=recovered.later), later,",
+        ),
+        f"{_FAILOVER}a_second_failover_takes_a_higher_number",
+        "failover: ",
+    ),
 )

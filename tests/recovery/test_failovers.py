@@ -124,6 +124,17 @@ def test_a_restore_reads_the_folder_in_a_nodes_own_file(by_hand, source):
     assert_has_learned(by_hand, by_hand.restore(paths.get(source, by_hand.copies[1])))
 
 
+def test_a_dry_run_reads_the_folder_of_the_node_that_is_still_in_place(by_hand):
+    miss_changes(by_hand)
+    by_hand.node.mkdir()
+    kek_file = by_hand.write_key(by_hand.ring.kek)
+    by_hand.share = by_hand.share.rename(by_hand.new_path("mount"))
+    by_hand.write_configuration(by_hand.node, [by_hand.ring.kek], backups={"directory": str(by_hand.share)})
+    words = [by_hand.copies[1], "--dry-run", "--dir", by_hand.node, "--name", "node-1", "--kek", kek_file]
+    assert run(["restore", *map(str, words)]) == 0
+    assert "the user ben was disabled" in by_hand.capsys.readouterr().out
+
+
 def test_a_restore_on_a_new_machine_reads_the_folder_that_the_nodes_have_reported(by_hand):
     by_hand.look()
     by_hand.take_copies()

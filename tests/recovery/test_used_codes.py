@@ -132,10 +132,10 @@ def test_a_wrongly_imported_counter_can_be_cured_after_a_recovery(site, monkeypa
     site.mark_recovery_point()
     site.use(token_id, 2)
     site.put("frank", counter=5000)
-    (warning,) = (text for text in site.recover(how)["warnings"] if text.startswith("an import"))
-    assert token_id in warning
+    report = site.recover(how)
     assert site.counter_of(token_id) == 5000 + JUMP, "the export may be right"
     assert site.counter_of(site.cure(token_id, "frank")) == 3, "used codes: skipped ones count as accepted"
+    assert f"has advanced the counter of the token {token_id}" in str(report["warnings"])
 
 
 @pytest.mark.parametrize("is_imported_later", [False, True])

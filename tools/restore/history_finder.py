@@ -119,6 +119,8 @@ class HistoryFinder:
         directories = [part.place for part in self.found if part.is_node]
         if self._recovered.kind == BACKUP:
             directories.append(self._source.path.parent)  # it may be a node's data file
+        if self._request.node_directory is not None:
+            directories.append(self._request.node_directory)  # during a dry run, the former node may still be there
         for directory in dict.fromkeys(directories):
             path = directory / CONFIGURATION_FILE
             files = self._timed_files.setdefault(directory, TimedFiles())
