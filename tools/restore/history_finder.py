@@ -95,7 +95,7 @@ class HistoryFinder:
                 reasons[place] = f"it has not answered for {timed_files.ANSWER_S:.0f} seconds"
         return [
             f"later data in {place} can't be read ({reason}), so used codes and undone changes may be overlooked; make"
-            " it readable if you can, and if only that place shows an earlier restore, use --incarnation"
+            " it readable if you can, and if only that place shows an earlier attempt, restore with --incarnation"
             for place, reason in reasons.items()
         ]
 
