@@ -6,6 +6,22 @@ A message is one line. It may contain paths, offsets and IDs, but never file con
 import errno
 import os
 
+BRING_BACK_FILE_SERVER = "bring back its file server, or the network to it"
+_CHECK_SHARE = "check its file server and its mount, or its disk"
+_REPLACE_DISK = "repair or replace the disk"
+# What a mount answers while its server doesn't. SMB's usual answers are the first two.
+_FILE_SERVER_IS_AWAY = (
+    errno.EHOSTDOWN,
+    errno.EAGAIN,
+    errno.EHOSTUNREACH,
+    errno.ENETDOWN,
+    errno.ENETUNREACH,
+    errno.ECONNABORTED,
+    errno.ECONNREFUSED,
+    errno.ECONNRESET,
+    errno.ENOTCONN,
+    errno.ETIMEDOUT,
+)
 _REMEDIES: dict[int | None, str] = {
     errno.ENOSPC: "free space on that disk",
     errno.EDQUOT: "raise the quota or free space",
@@ -13,6 +29,8 @@ _REMEDIES: dict[int | None, str] = {
     errno.EPERM: "grant the service account access to it",
     errno.EROFS: "mount the file system writable; under systemd, allow the folder with ReadWritePaths=, and restart",
     errno.EMFILE: "raise the open file limit",
+    errno.ESTALE: "the mount is stale: unmount the share on this machine, and mount it again",
+    **dict.fromkeys(_FILE_SERVER_IS_AWAY, BRING_BACK_FILE_SERVER),
 }
 
 
@@ -36,15 +54,17 @@ class StorageFailed(DatastoreError):
     """The disk is full, read-only or faulty. The node stops if the disk holds its own files.
 
     A failed sync is never retried. `without_restart` is the message for callers that can continue without this file.
+    A file of backups may be on a share, and its failure never stops a node.
     """
 
-    def __init__(self, path: str, action: str, error: Exception | None = None) -> None:
-        self.path, self.action = path, action
+    def __init__(self, path: str, action: str, error: Exception | None = None, *, of_backups: bool = False) -> None:
+        self.path = path
+        self.action = action
         self.errno = error.errno if isinstance(error, OSError) else None
-        reason = os.strerror(self.errno) if self.errno is not None else str(error or "an earlier write failed")
-        remedy = _REMEDIES.get(self.errno, "repair or replace the disk")
-        self.without_restart = f"cannot {action} {path}: {reason}; {remedy}"
-        super().__init__(f"{self.without_restart}, then start this node again")
+        self.reason = os.strerror(self.errno) if self.errno is not None else str(error or "an earlier write failed")
+        self.remedy = _REMEDIES.get(self.errno, _CHECK_SHARE if of_backups else _REPLACE_DISK)
+        self.without_restart = f"cannot {action} {path}: {self.reason}; {self.remedy}"
+        super().__init__(self.without_restart if of_backups else f"{self.without_restart}, then start this node again")
 
 
 class NotFound(DatastoreError):

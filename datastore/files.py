@@ -10,14 +10,18 @@ import errno
 import fcntl
 import os
 import stat
+from collections.abc import Callable
 from pathlib import Path
-from typing import NamedTuple, Protocol
+from typing import NamedTuple, Protocol, TypeAlias
 
 from datastore.errors import AlreadyExists, InsecurePermissions, InUse, NotAFile, NotFound, StorageFailed
 
 FILE_MODE = 0o600
 DIRECTORY_MODE = 0o700
 _NO_LINKS = frozenset({errno.EPERM, errno.EOPNOTSUPP, errno.ENOSYS, errno.EMLINK, errno.EINVAL})
+
+# Makes the error for a path, an action such as "read", and the error of the operating system.
+MakeError: TypeAlias = Callable[[str, str, OSError], StorageFailed]
 
 
 class Stamp(NamedTuple):
@@ -121,14 +125,6 @@ def write_file(files: Files, path: Path, contents: bytes) -> None:
         file.sync()
 
 
-def _failure(path: str, action: str, error: OSError) -> NotFound | AlreadyExists | StorageFailed:
-    if isinstance(error, FileNotFoundError):
-        return NotFound(path)
-    if isinstance(error, FileExistsError):
-        return AlreadyExists(path)
-    return StorageFailed(path, action, error)
-
-
 def stamp_of(status: os.stat_result) -> Stamp:
     return Stamp(status.st_dev, status.st_ino, status.st_mode, status.st_size, status.st_mtime_ns)
 
@@ -136,10 +132,12 @@ def stamp_of(status: os.stat_result) -> Stamp:
 class RealFile:
     """A file descriptor behind the `File` interface."""
 
-    __slots__ = ("_descriptor", "_path")
+    __slots__ = ("_descriptor", "_make_error", "_path")
 
-    def __init__(self, path: str, descriptor: int) -> None:
-        self._path, self._descriptor = path, descriptor
+    def __init__(self, path: str, descriptor: int, make_error: MakeError = StorageFailed) -> None:
+        self._path = path
+        self._descriptor = descriptor
+        self._make_error = make_error
 
     def fileno(self) -> int:
         return self._descriptor
@@ -150,7 +148,7 @@ class RealFile:
             while rest:
                 rest = rest[os.write(self._descriptor, rest) :]
         except OSError as error:
-            raise StorageFailed(self._path, "write", error) from error
+            raise self._make_error(self._path, "write", error) from error
 
     def read_at(self, offset: int, length: int) -> bytes:
         try:
@@ -158,20 +156,26 @@ class RealFile:
             while len(data) < length and (more := os.pread(self._descriptor, length - len(data), offset + len(data))):
                 data += more
         except OSError as error:
-            raise StorageFailed(self._path, "read", error) from error
+            raise self._make_error(self._path, "read", error) from error
         return data
 
     def size(self) -> int:
-        return os.fstat(self._descriptor).st_size
+        return self.read_status().st_size
 
     def stamp(self) -> Stamp:
-        return stamp_of(os.fstat(self._descriptor))
+        return stamp_of(self.read_status())
+
+    def read_status(self) -> os.stat_result:
+        try:
+            return os.fstat(self._descriptor)
+        except OSError as error:
+            raise self._make_error(self._path, "stat", error) from error
 
     def truncate(self, size: int) -> None:
         try:
             os.ftruncate(self._descriptor, size)
         except OSError as error:
-            raise StorageFailed(self._path, "truncate", error) from error
+            raise self._make_error(self._path, "truncate", error) from error
 
     def sync(self) -> None:
         try:
@@ -181,12 +185,17 @@ class RealFile:
             # reads what the disk holds.
             with contextlib.suppress(OSError):
                 os.posix_fadvise(self._descriptor, 0, 0, os.POSIX_FADV_DONTNEED)
-            raise StorageFailed(self._path, "sync", error) from error
+            raise self._make_error(self._path, "sync", error) from error
 
     def close(self) -> None:
-        if self._descriptor >= 0:
-            os.close(self._descriptor)
-            self._descriptor = -1
+        descriptor = self._descriptor
+        if descriptor < 0:
+            return
+        self._descriptor = -1  # Linux releases the descriptor even if it reports an error
+        try:
+            os.close(descriptor)
+        except OSError as error:
+            raise self._make_error(self._path, "close", error) from error
 
 
 class RealLock:
@@ -206,12 +215,22 @@ class RealLock:
 class RealFiles:
     """Implements `Files` for this machine's file systems."""
 
+    def _make_error(self, path: str, action: str, error: OSError) -> StorageFailed:
+        return StorageFailed(path, action, error)
+
+    def _failure(self, path: str, action: str, error: OSError) -> NotFound | AlreadyExists | StorageFailed:
+        if isinstance(error, FileNotFoundError):
+            return NotFound(path)
+        if isinstance(error, FileExistsError):
+            return AlreadyExists(path)
+        return self._make_error(path, action, error)
+
     def create(self, path: str) -> RealFile:
         flags = os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_APPEND | os.O_CLOEXEC
         try:
-            return RealFile(path, os.open(path, flags, FILE_MODE))
+            return RealFile(path, os.open(path, flags, FILE_MODE), self._make_error)
         except OSError as error:
-            raise _failure(path, "create", error) from error
+            raise self._failure(path, "create", error) from error
 
     def open(self, path: str, *, writable: bool = True) -> RealFile:
         flags = (os.O_RDWR | os.O_APPEND) if writable else os.O_RDONLY
@@ -221,7 +240,7 @@ class RealFiles:
         except OSError as error:
             if error.errno in {errno.EISDIR, errno.ENXIO}:
                 raise NotAFile(path) from error
-            raise _failure(path, "open", error) from error
+            raise self._failure(path, "open", error) from error
         status = os.fstat(descriptor).st_mode
         if not stat.S_ISREG(status):
             os.close(descriptor)
@@ -230,7 +249,7 @@ class RealFiles:
         if mode & ~FILE_MODE:
             os.close(descriptor)
             raise InsecurePermissions(path, mode, FILE_MODE)
-        return RealFile(path, descriptor)
+        return RealFile(path, descriptor, self._make_error)
 
     def exists(self, path: str) -> bool:
         return os.path.lexists(path)
@@ -241,7 +260,7 @@ class RealFiles:
         except (FileNotFoundError, NotADirectoryError):
             return None
         except OSError as error:
-            raise _failure(path, "stat", error) from error
+            raise self._failure(path, "stat", error) from error
 
     def forget_cached(self, path: str) -> None:
         with contextlib.suppress(OSError):
@@ -255,7 +274,7 @@ class RealFiles:
         try:
             return sorted(os.listdir(directory))
         except OSError as error:
-            raise _failure(directory, "list", error) from error
+            raise self._failure(directory, "list", error) from error
 
     def make_directory(self, path: str) -> None:
         if os.path.lexists(path):
@@ -267,14 +286,14 @@ class RealFiles:
         try:
             os.mkdir(path, DIRECTORY_MODE)
         except OSError as error:
-            raise _failure(path, "create", error) from error
+            raise self._failure(path, "create", error) from error
         self.sync_directory(parent)
 
     def check_directory(self, path: str) -> None:
         try:
             status = os.stat(path)
         except OSError as error:
-            raise _failure(path, "open", error) from error
+            raise self._failure(path, "open", error) from error
         if not stat.S_ISDIR(status.st_mode):
             raise NotFound(path, "move the file elsewhere", what="is a file and must be a directory")
         mode = stat.S_IMODE(status.st_mode)
@@ -285,7 +304,7 @@ class RealFiles:
         try:
             os.replace(source, target)
         except OSError as error:
-            raise _failure(source, "rename", error) from error
+            raise self._failure(source, "rename", error) from error
 
     def link(self, source: str, target: str) -> bool:
         try:
@@ -293,24 +312,24 @@ class RealFiles:
         except OSError as error:
             if error.errno in _NO_LINKS:
                 return False
-            raise _failure(target, "link", error) from error
+            raise self._failure(target, "link", error) from error
         return True
 
     def remove(self, path: str) -> None:
         try:
             os.remove(path)
         except OSError as error:
-            raise _failure(path, "remove", error) from error
+            raise self._failure(path, "remove", error) from error
 
     def sync_directory(self, path: str) -> None:
         try:
             descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         except OSError as error:
-            raise _failure(path, "open", error) from error
+            raise self._failure(path, "open", error) from error
         try:
             os.fsync(descriptor)
         except OSError as error:
-            raise StorageFailed(path, "sync", error) from error
+            raise self._make_error(path, "sync", error) from error
         finally:
             os.close(descriptor)
 
@@ -318,7 +337,7 @@ class RealFiles:
         try:
             descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         except OSError as error:
-            raise _failure(directory, "open", error) from error
+            raise self._failure(directory, "open", error) from error
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError as error:

@@ -31,9 +31,10 @@ from cluster.node.backup.log_positions import UNREADABLE
 from cluster.node.logs import make_logger
 from cluster.node.service_manager import ServiceManager
 from connectors.configuration import load_options, read_private
-from datastore.backups.files import BackupFiles, retry_if_removed
+from datastore.backups.files import BackupFiles, make_folder_error, retry_if_removed
 from datastore.backups.listing import ArchiveFile, list_archives, reach
 from datastore.backups.names import parse_backup_name
+from datastore.backups.reading_again import reads_again_if_stale
 from datastore.errors import DatastoreError, NotFound, StorageFailed
 from datastore.generations import data_file_place
 from datastore.header import Identity, header_of
@@ -111,8 +112,7 @@ class Copier:
         if (newest := self._newest()) is None:
             return False
         _, backup, sent = newest
-        archives = list_archives(self._files, str(self._folder), sent.identity)
-        waiting = self._readable_after(archives, sent.after, backup.last)
+        waiting = self._readable_after(sent.identity, sent.after, backup.last)
         if not waiting:
             return False
         with tempfile.NamedTemporaryFile(suffix=".tar") as file:
@@ -126,8 +126,10 @@ class Copier:
         sent.archives, sent.after = [*before, ArchiveFile(first, last, "")], last
         return len(packed) < len(waiting)
 
-    def _readable_after(self, archives: Sequence[ArchiveFile], after: int, backup_index: int) -> list[ArchiveFile]:
+    @reads_again_if_stale
+    def _readable_after(self, identity: Identity, after: int, backup_index: int) -> list[ArchiveFile]:
         """The next files. The node bridges a gap or an unreadable file with a backup, from which the copy goes on."""
+        archives = list_archives(self._files, str(self._folder), identity)
         readable, refusal = [], None
         for each in (it for it in archives if it.last_index > after):
             try:
@@ -141,10 +143,21 @@ class Copier:
         return waiting
 
     def _newest(self) -> tuple[Path, names.Described, _Sent] | None:
+        """The newest backup, and what was uploaded. At first, the archive continues after that backup."""
+        found = self._find_newest_backup()
+        if found is None:
+            return None
+        path, identity, backup = found
+        with self._lock:
+            self._sent = self._sent or _Sent(identity, backup.last)
+            return path, backup, self._sent
+
+    @reads_again_if_stale
+    def _find_newest_backup(self) -> tuple[Path, Identity, names.Described] | None:
         """The incarnation's newest readable backup. One that a wrong clock has dated ahead does not count."""
         until_ms = time.time() * 1000 + CLOCK_DIFFERENCE_MS_MAX
         refusal: DatastoreError | None = None
-        named = ((parse_backup_name(each), each) for each in os.listdir(self._folder))
+        named = ((parse_backup_name(each), each) for each in self._files.list(str(self._folder)))
         for name, file in sorted(((it, each) for it, each in named if it), key=lambda it: -it[0].created_ms):
             is_named = self._incarnation.startswith(f"{name.cluster_prefix}-{name.incarnation_counter}-")
             if is_named and name.created_ms <= until_ms:
@@ -154,9 +167,7 @@ class Copier:
                     refusal = refusal or error
                     continue
                 if incarnation_of(identity) == self._incarnation:
-                    with self._lock:
-                        self._sent = self._sent or _Sent(identity, index)
-                        return self._folder / file, names.of_backup(identity, index, name.created_ms), self._sent
+                    return self._folder / file, identity, names.of_backup(identity, index, name.created_ms)
         if refusal is not None:
             raise refusal
         return None
@@ -174,6 +185,10 @@ def _pack(archives: Sequence[ArchiveFile], path: Path) -> Sequence[ArchiveFile]:
                     bundle.addfile(member, file)
             except FileNotFoundError:
                 raise NotFound(each.path) from None
+            except OSError as error:
+                if error.errno == errno.ESTALE:  # other errors may come from the tar file's disk
+                    raise make_folder_error(each.path, "read", error) from error
+                raise
             if (size := size + tarfile.BLOCKSIZE + member.size) > BUNDLE_BYTES:
                 return archives[:count]
     return archives

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Sequence
 from typing import Final
 
@@ -12,6 +11,7 @@ from cluster.node.backup.sharing import Folder
 from cluster.node.certificates.presented import PresentedCertificates
 from cluster.node.clock import log_ahead_ms
 from cluster.node.consensus.consensus import Consensus
+from cluster.node.container import is_in_container
 from cluster.node.peer_problems import PeerProblems
 from cluster.node.problems import Problem
 from cluster.raft.status import EngineStatus, PeerStatus
@@ -161,7 +161,7 @@ class ClusterViews:
             serving=self.serving,
             events_failing=bool(consensus.observation.events.trouble),
             heard_ms_ago=0,
-            in_container=bool(os.environ.get("WATCHWORD_PEERS")),
+            in_container=is_in_container(),
             command_version=consensus.state.vocabulary.version,
             archive=_archive(self.archiving, self.offsite(), state, consensus.clock.monotonic() - self._started_s),
             problems=map(_problem, consensus.observation.problems.all()),

@@ -7,21 +7,26 @@ of file, but only regular files are read: a pipe would block, and a device would
 import errno
 import os
 import stat
-from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
+from datastore.backups.reading_again import note_stale, retry_if_removed
 from datastore.errors import Damaged, DatastoreError, InsecurePermissions, NotFound, StorageFailed
 from datastore.files import FILE_MODE, RealFile, RealFiles, Stamp, stamp_of
-from datastore.folder_owner import at, in_folder, mode_of
+from datastore.folder_owner import at, in_folder
 
-__all__ = ["BackupFiles", "retry_if_removed"]
+__all__ = ["BackupFiles", "make_folder_error", "retry_if_removed"]
 
-T = TypeVar("T")
-READS_MAX = 3
 OTHERS_WRITE = stat.S_IWGRP | stat.S_IWOTH
+
+
+def make_folder_error(path: str, action: str, error: OSError) -> StorageFailed:
+    """Return the error for a file of backups. A stale file also makes the reading in progress begin again."""
+    failure = StorageFailed(path, action, error, of_backups=True)
+    if error.errno == errno.ESTALE:
+        note_stale(failure)
+    return failure
 
 
 class BackupFiles(RealFiles):
@@ -36,13 +41,16 @@ class BackupFiles(RealFiles):
     def __init__(self, named: str | Path | None = None) -> None:
         self._named = named and Path(named)
 
+    def _make_error(self, path: str, action: str, error: OSError) -> StorageFailed:
+        return make_folder_error(path, action, error)
+
     def check_directory(self, path: str) -> None:
         try:
             status = at(path, os.stat)
         except FileNotFoundError as error:
             raise NotFound(path, "mount or create it") from error
         except OSError as error:
-            raise StorageFailed(path, "open", error) from error
+            raise make_folder_error(path, "open", error) from error
         if not stat.S_ISDIR(status.st_mode):
             raise NotFound(path, "move the file elsewhere", what="is a file and must be a directory")
         mode = stat.S_IMODE(status.st_mode)
@@ -60,11 +68,16 @@ class BackupFiles(RealFiles):
         except OSError as error:
             if error.errno == errno.ELOOP and not self._is_named(path):
                 raise Damaged(path, 0, "it is a symbolic link", "name the file itself") from error
-            raise StorageFailed(path, "open", error) from error
-        if not stat.S_ISREG(os.fstat(descriptor).st_mode):
-            os.close(descriptor)
-            raise Damaged(path, 0, "it is not a regular file")
-        return RealFile(path, descriptor)
+            raise make_folder_error(path, "open", error) from error
+        file = RealFile(path, descriptor, make_folder_error)
+        try:
+            if stat.S_ISREG(file.read_status().st_mode):
+                return file
+        except StorageFailed:
+            file.close()
+            raise
+        file.close()
+        raise Damaged(path, 0, "it is not a regular file")
 
     def _is_named(self, path: str) -> bool:
         return self._named is not None and Path(path) == self._named
@@ -88,10 +101,17 @@ class BackupFiles(RealFiles):
         except (FileNotFoundError, NotADirectoryError):
             return None
         except OSError as error:
-            raise StorageFailed(path, "stat", error) from error
+            raise make_folder_error(path, "stat", error) from error
 
     def exists(self, path: str) -> bool:
-        return bool(mode_of(path, follow=False))
+        """A file that this user may not see counts as missing, which its next use reports."""
+        try:
+            at(path, os.lstat)
+        except (FileNotFoundError, NotADirectoryError, PermissionError):
+            return False
+        except OSError as error:
+            raise make_folder_error(path, "stat", error) from error
+        return True
 
     def forget_cached(self, path: str) -> None:
         with suppress(OSError, DatastoreError), closing(self.open(path, writable=False)) as file:
@@ -112,14 +132,3 @@ class BackupFiles(RealFiles):
         except StorageFailed as error:
             if error.errno not in {errno.EINVAL, errno.ENOTSUP, errno.ENOSYS}:  # some shares don't support it
                 raise
-
-
-def retry_if_removed(read: Callable[[], T]) -> T:
-    """Calls `read`, which lists a directory and reads its files. Repeats it if a file was removed meanwhile.
-
-    A running cluster merges archive files, and removes the smaller ones.
-    """
-    for _ in range(READS_MAX - 1):
-        with suppress(NotFound):
-            return read()
-    return read()

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 
 from datastore.archive import ArchiveReader, parse_archive_name, read_archive
 from datastore.backups.names import parse_backup_name
+from datastore.backups.reading_again import reads_again_if_stale
 from datastore.errors import (
     ArchiveGap,
     ArchivesDiffer,
@@ -115,6 +116,7 @@ def list_archives(files: Files, directory: str, identity: Identity) -> tuple[Arc
     return tuple(sorted(found))
 
 
+@reads_again_if_stale
 def list_directory(files: Files, directory: str, cluster_id: str | None = None) -> Listing:
     """All files, by incarnation. With `cluster_id`, only the backups of that cluster; archive names don't state it."""
     found: dict[tuple[int, str], _Found] = {}

@@ -41,6 +41,7 @@ def _globals_in(code):
 
 def editing(function, old, new):
     """A patch that replaces `old` in the source of a function, wherever the function is referred to."""
+    function = inspect.unwrap(function)
 
     def take_out(patch):
         source, made = textwrap.dedent(inspect.getsource(function)), {}

@@ -46,7 +46,7 @@ _ROWS = (
         "bytearray",
     ),
     (
-        ("logs_headers", session.Session._using_h2.__wrapped__, "set(True)", "set(False)"),
+        ("logs_headers", session.Session._using_h2, "set(True)", "set(False)"),
         f"{_TRANSPORT}a_debug_log_has_no_api_key_and_keeps_other_connections",
         "hpack",
     ),

@@ -117,7 +117,7 @@ async def create(
             receiving.close()
     except StorageFailed as error:
         what = f"the backup cannot be stored: {os.strerror(error.errno) if error.errno else error.action}"
-        remedy = "check the folder's owner and mode" if error.errno == errno.EACCES else "free space there"
+        remedy = "check the folder's owner and mode" if error.errno == errno.EACCES else error.remedy
         raise NotStored(what, advice=f"{remedy}, or use another directory; no part of it is left") from error
     except DatastoreError as error:
         raise NotStored(str(error)) from error

@@ -3,7 +3,6 @@
 Listing reads only the headers, and needs no key. Pruning reads every file: see `cluster/node/backup/pruning.py`.
 """
 
-import os
 import stat
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -16,11 +15,11 @@ from cluster.node.backup.inventory import Inventory
 from cluster.node.backup.pruning import plan_folder
 from cluster.node.errors import NodeError
 from datastore.backups.names import parse_backup_name
+from datastore.backups.reading_again import reads_again_if_stale
 from datastore.backups.retention import KeepNumbers, Reason
 from datastore.backups.verification_record import SUFFIX, VerificationRecord, read_record, record_path
 from datastore.errors import DatastoreError
 from datastore.files import Files
-from datastore.folder_owner import at
 from datastore.generations import data_file_place
 from datastore.header import Identity
 from datastore.recipients import OpeningKeys
@@ -76,6 +75,7 @@ class Listed:
         }
 
 
+@reads_again_if_stale
 def list_backups(files: Files, directory: Path) -> list[Listed]:
     """The backups by cluster, the newest first. Raises NotFound if there is no such directory."""
     names = files.list(str(directory))
@@ -88,17 +88,17 @@ def list_backups(files: Files, directory: Path) -> list[Listed]:
 
 def _listed(files: Files, path: Path) -> Listed | None:
     try:
-        status = at(path, os.lstat)
-        if not stat.S_ISREG(status.st_mode):
+        stamp = files.stamp(str(path))
+        if stamp is None or not stat.S_ISREG(stamp.mode):
             return None
         identity, index = data_file_place(files, str(path))
-    except (OSError, DatastoreError):
+    except DatastoreError:
         return None  # not a backup
     name, record = parse_backup_name(path.name), read_record(files, str(path))
-    changed = record is not None and record.size_bytes != status.st_size
-    made_ms = name.created_ms if name is not None else status.st_mtime_ns // 1_000_000
+    changed = record is not None and record.size_bytes != stamp.size_bytes
+    made_ms = name.created_ms if name is not None else stamp.modified_ns // 1_000_000
     own = None if changed else record
-    return Listed(str(path), identity, index, status.st_size, made_ms, name is not None, own, changed)
+    return Listed(str(path), identity, index, stamp.size_bytes, made_ms, name is not None, own, changed)
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,6 +111,7 @@ class Plan:
     in_doubt: list[str]  # clusters of which several incarnations may be in use
 
 
+@reads_again_if_stale
 def plan_directory(
     files: Files, directory: Path, listed: Sequence[Listed], keep: KeepNumbers, keys: Opens | None
 ) -> Plan:
@@ -144,13 +145,15 @@ def _has_valid_records(files: Files, keys: Opens | None, path: str) -> bool:
     return True
 
 
+@reads_again_if_stale
 def left_overs(files: Files, directory: Path, now_ms: int) -> list[str]:
     """Incomplete files of interrupted `backup create` runs, and verification records without a backup."""
     found = []
     for name in files.list(str(directory)):
         path = str(directory / name)
-        unfinished = name.startswith(TEMPORARY_PREFIX) and name.endswith(TEMPORARY_SUFFIX)
-        if unfinished and now_ms - at(path, os.lstat).st_mtime_ns // 1_000_000 >= LEFT_OVER_MS:
+        is_unfinished = name.startswith(TEMPORARY_PREFIX) and name.endswith(TEMPORARY_SUFFIX)
+        stamp = files.stamp(path) if is_unfinished else None
+        if stamp is not None and now_ms - stamp.modified_ns // 1_000_000 >= LEFT_OVER_MS:
             found.append(path)
         elif name.endswith(f".backup{SUFFIX}") and not files.exists(path.removesuffix(SUFFIX)):
             found.append(record_path(path.removesuffix(SUFFIX)))

@@ -5,10 +5,11 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
+from contextvars import copy_context
 from functools import partial
 from typing import Final, TypeVar
 
-from datastore.backups.files import BackupFiles
+from datastore.backups.files import BackupFiles, make_folder_error
 from datastore.errors import StorageFailed
 from datastore.files import RealFile, Stamp
 from tools.long_work import note_progress
@@ -31,14 +32,15 @@ class TimedFiles(BackupFiles):
                 answer.set_result(call())
                 note_progress()
             except Exception as error:  # noqa: BLE001 - the caller gets it
-                answer.set_exception(StorageFailed(path, "read", error) if isinstance(error, OSError) else error)
+                answer.set_exception(make_folder_error(path, "read", error) if isinstance(error, OSError) else error)
 
         if not self.has_stalled:
-            threading.Thread(target=work, daemon=True).start()
+            context = copy_context()  # so that a stale file reaches `reading_again`
+            threading.Thread(target=context.run, args=(work,), daemon=True).start()
             with suppress(TimeoutError):
                 return answer.result(ANSWER_S)
         self.has_stalled = True
-        raise StorageFailed(path, "read", OSError(errno.ETIMEDOUT, ""))
+        raise make_folder_error(path, "read", OSError(errno.ETIMEDOUT, ""))
 
     def open(self, path: str, *, writable: bool = True) -> RealFile:
         return _TimedFile(self, path, self.timed(path, partial(super().open, path, writable=writable)).fileno())
@@ -55,7 +57,7 @@ class TimedFiles(BackupFiles):
 
 class _TimedFile(RealFile):
     def __init__(self, files: TimedFiles, path: str, descriptor: int) -> None:
-        super().__init__(path, descriptor)
+        super().__init__(path, descriptor, make_folder_error)
         self._files = files
 
     def read_at(self, offset: int, length: int) -> bytes:

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable
 from typing import Generic, TypeVar
 
+from datastore.backups.reading_again import reads_again_if_stale
 from datastore.errors import NotFound
 from datastore.files import Files
 
@@ -22,7 +23,8 @@ class Readings(Generic[T]):
             raise NotFound(path)
         version = stamp.mode, stamp.size_bytes, stamp.modified_ns  # some shares make up new inode numbers
         if (known := self._known.get(path)) is None or known[0] != version or again:
-            known = self._known[path] = version, read()
+            result = reads_again_if_stale(read)()  # what was read beside a stale file must not be remembered
+            known = self._known[path] = version, result
         return known[1]
 
     def keep(self, paths: Iterable[str]) -> None:

@@ -36,6 +36,7 @@ from datastore.archive import (
 )
 from datastore.backups.listing import BACKUP_SUFFIX, ArchiveFile, list_archives, reach, read_entries
 from datastore.backups.names import backup_name, parse_backup_name
+from datastore.backups.reading_again import reads_again_if_stale
 from datastore.backups.retention import DatedBackup, KeepNumbers
 from datastore.backups.verification_record import (
     TAKEOVERS_MAX,
@@ -125,6 +126,7 @@ class BackupDirectory:
 
     # Listing
 
+    @reads_again_if_stale
     def read_contents(self, base_index: int, applied_index: int, pause: Pause = no_pause) -> DirectoryContents:
         """Lists the directory, and reads where each new file ends. The indexes are the bounds of this node's log."""
         self._files.check_directory(self.path)
@@ -221,6 +223,7 @@ class BackupDirectory:
         }
         return tuple(sorted(self._others_wrote_ms))
 
+    @reads_again_if_stale
     def last_common_stamp(self, entries: Sequence[JournalEntry], pause: Pause = no_pause) -> int | None:
         """The stamp of the last of these entries that the archive has too, before it differs. None without any."""
         common: JournalEntry | None = None
@@ -357,6 +360,7 @@ class BackupDirectory:
         backups = sum(path.endswith(BACKUP_SUFFIX) for path in deleted)
         return Pruned(backups, len(deleted) - backups, plan.unreadable)
 
+    @reads_again_if_stale
     def merge(self) -> Merged:
         """Merges runs of small archive files into larger ones. A crash leaves files that overlap, which is allowed.
 

@@ -21,6 +21,7 @@ from cluster.state.members.records import Span
 from datastore.archive import KIND_ARCHIVE
 from datastore.backups.listing import ArchiveFile, BackupFile, IncarnationFiles, list_directory
 from datastore.backups.names import parse_backup_name
+from datastore.backups.reading_again import reads_again_if_stale
 from datastore.backups.verification_record import read_record, sha256_of
 from datastore.datafile import Pause, no_pause, paced
 from datastore.errors import Damaged, NewerFormat, StorageFailed, WrongKey
@@ -61,6 +62,7 @@ class Inventory:
         self.files, self.path, self.cluster_id, self._keys, self._pause = files, path, cluster_id, keys, pause
         self._verdicts, self._ends = verdicts or Readings[Intact | None](files), Readings[int | None](files)
 
+    @reads_again_if_stale
     def take(self, incarnations: Collection[str] | None, again: str = "") -> CheckedFiles:
         """The files of these incarnations, or of all. The file at `again` is read even if it seems unchanged.
 

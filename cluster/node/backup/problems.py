@@ -10,9 +10,19 @@ from typing import Final, Protocol
 
 from structlog.typing import FilteringBoundLogger
 
-from datastore.errors import Damaged, DatastoreError, StorageFailed
+from cluster.node.container import is_in_container
+from datastore.errors import BRING_BACK_FILE_SERVER, Damaged, DatastoreError, StorageFailed
 
 LOG_AGAIN_S: Final = 60.0
+# A container can't mount anything, and has neither systemd nor a service account.
+_CONTAINER_REMEDIES: Final[dict[int | None, str]] = {
+    errno.ESTALE: (
+        "the mount is stale: delete this pod, so that its volume is mounted again; without Kubernetes, mount the share"
+        " again on the host, and restart this container"
+    ),
+    errno.EROFS: "mount the volume writable",
+    **dict.fromkeys((errno.EACCES, errno.EPERM), "let the container's user write to the volume"),
+}
 
 
 class NamedProblems(Protocol):
@@ -58,8 +68,8 @@ class WorkProblems:
 
 def not_responding(folder: str) -> str:
     return (
-        f"the backup folder {folder} is not responding: bring back its file server, or the network to it; sign-ins"
-        " continue, and backups resume by themselves"
+        f"the backup folder {folder} is not responding: {BRING_BACK_FILE_SERVER}; sign-ins continue, and backups resume"
+        " by themselves"
     )
 
 
@@ -72,7 +82,8 @@ def describe(error: Exception) -> str:
     if isinstance(error, StorageFailed):
         # Without the long name of a temporary file, all nodes say the same about a full share.
         place = f"a file in {os.path.dirname(error.path)}" if error.path.endswith(".tmp") else error.path
-        return error.without_restart.replace(error.path, place)
+        remedy = _CONTAINER_REMEDIES.get(error.errno, error.remedy) if is_in_container() else error.remedy
+        return f"cannot {error.action} {place}: {error.reason}; {remedy}"
     if isinstance(error, Damaged):  # its own advice is for a node's files
         return f"{error.problem}; move that file out of the backup folder"
     return str(error) if isinstance(error, DatastoreError) else f"internal error: {type(error).__name__}; report it"

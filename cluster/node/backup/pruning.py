@@ -13,6 +13,7 @@ from cluster.node.backup.inventory import NAME_PRECISION_MS, Inventory
 from cluster.state.members.records import Span
 from datastore.backups.files import retry_if_removed
 from datastore.backups.listing import BACKUP_SUFFIX, IncarnationFiles, list_directory
+from datastore.backups.reading_again import reads_again_if_stale
 from datastore.backups.retention import (
     DatedBackup,
     Evidence,
@@ -49,6 +50,7 @@ class FolderPlan:
     unreadable: DatastoreError | None  # the error of a backup that keeps archive files from being deleted
 
 
+@reads_again_if_stale
 def plan_folder(
     inventory: Inventory, keep: KeepNumbers, node: NodeFacts | None, is_valid: Callable[[str], bool] = lambda _: True
 ) -> FolderPlan:
@@ -122,6 +124,7 @@ def _cluster_of_archive(files: Files, holding: IncarnationFiles) -> str | None:
     return None
 
 
+@reads_again_if_stale
 def delete_planned(files: Files, directory: str, plan: Mapping[str, Reason]) -> None:
     for path in (path for path, reason in plan.items() if reason.deletes):
         if path.endswith(BACKUP_SUFFIX):

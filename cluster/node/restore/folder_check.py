@@ -30,6 +30,7 @@ from datastore.backups.listing import (
     list_directory,
     read_entries,
 )
+from datastore.backups.reading_again import reads_again_if_stale
 from datastore.errors import ArchiveGap, ArchivesDiffer, Damaged, ForeignFile, NotFound, WrongKey
 from datastore.files import Files
 from datastore.header import Identity, header_of
@@ -72,6 +73,7 @@ class CheckedIncarnation:
         return not self.problems and all(gap.bridged_at is not None for gap in self.gaps)
 
 
+@reads_again_if_stale
 def check_directory(
     files: Files, directory: str, keys: Opens, on_file: Callable[[int, int], None] = lambda _done, _of: None
 ) -> list[CheckedIncarnation]:

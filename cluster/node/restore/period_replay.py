@@ -4,6 +4,7 @@ It reads the files with the functions of a restore. But a restore needs one unbr
 history of the cluster, continues with the next backup after a gap, and says what it has left out.
 """
 
+import errno
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, Generic, Protocol, TypeVar
@@ -18,7 +19,7 @@ from cluster.state.core.results import Result
 from cluster.state.genesis import GENESIS_INDEX
 from datastore.backups.files import retry_if_removed
 from datastore.backups.listing import BackupFile, IncarnationFiles, list_archives, list_directory
-from datastore.errors import DatastoreError, NotFound
+from datastore.errors import DatastoreError, NotFound, StorageFailed
 from datastore.files import Files
 from datastore.wrapping import Opens
 
@@ -151,7 +152,8 @@ class PeriodReplay(Generic[ObserverT]):
                 )
             except (DatastoreError, DataRefusedError, NewerDataError) as error:
                 # During a long replay, a running cluster merges the newest files into larger ones.
-                is_merged = isinstance(error, NotFound) and not history.branch
+                is_stale = isinstance(error, StorageFailed) and error.errno == errno.ESTALE
+                is_merged = (isinstance(error, NotFound) or is_stale) and not history.branch
                 if is_merged and archives != (archives := list_archives(self.files, self.directory, copy.identity)):
                     continue
                 found.problems.append(error.problem)

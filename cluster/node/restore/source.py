@@ -30,6 +30,7 @@ from cluster.raft.errors import FrameRefused
 from datastore.archive import SUFFIX as ARCHIVE_SUFFIX
 from datastore.backups.files import retry_if_removed
 from datastore.backups.listing import BACKUP_SUFFIX
+from datastore.backups.reading_again import reads_again_if_stale
 from datastore.datafile import Generations
 from datastore.errors import Damaged, NotFound, WrongKey
 from datastore.files import Files
@@ -40,6 +41,7 @@ from datastore.wrapping import Opens
 NODE, BACKUP = "node", "backup"
 
 
+@reads_again_if_stale
 def recover_source(
     files: Files,
     source: Path,
