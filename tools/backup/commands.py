@@ -1,5 +1,6 @@
 """`watchword backup …`: create, verify, list and prune backups of the cluster."""
 
+import errno
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -331,13 +332,15 @@ def _print_pruning(session: Session, directory: Path, listed: "list[Listed]", pl
 def _files_of(directory: Path) -> "BackupFiles":
     """Access to the files of a directory. Raises InvalidArgument if there is no such directory."""
     from datastore.backups.files import BackupFiles
-    from datastore.errors import DatastoreError
-    from datastore.folder_owner import is_folder
+    from datastore.errors import DatastoreError, StorageFailed
 
-    if not is_folder(directory):
-        raise InvalidArgument(f"{directory} is not a directory", field="DIR", advice="name a directory with backups")
     try:
         BackupFiles().list(str(directory))
     except DatastoreError as error:
-        raise InvalidArgument(error.problem, field="DIR", advice="check its mount, owner and mode") from error
+        number = error.errno if isinstance(error, StorageFailed) else errno.ENOENT
+        if number in {errno.ENOENT, errno.ENOTDIR}:
+            problem = f"{directory} is not a directory"
+            raise InvalidArgument(problem, field="DIR", advice="name a directory with backups") from error
+        advice = "check its mount, owner and mode" if number == errno.EACCES else error.advice
+        raise InvalidArgument(error.problem, field="DIR", advice=advice) from error
     return BackupFiles()
