@@ -155,7 +155,7 @@ def take_tour(tmp_path, is_second):
             process = Path("/proc", (cluster.directory / name / "pid").read_text().strip())
             kill_back_up_and_drill(demo)
             assert (process.exists(), demo.inner_text("#failed")) == (False, "0")
-            assert "the restored data is the same" in demo.inner_text("#terminal")
+            assert "Drill passed" in demo.inner_text("#terminal")
 
             enroll(demo)
             examine(application := sign_in(demo), "demo-signed-in")

@@ -135,5 +135,5 @@ async def test_an_older_cluster_keeps_its_users_and_gets_passwords_backups_and_d
         await start_over_and_sign_in(cluster)
         assert "+493023125001" in run(cluster, "user", "show", "karla", "--json")
         log = cluster.directory / "company" / "log"
-        wait_for(lambda: "the restored data is the same" in log.read_text(), "the drill")
+        wait_for(lambda: "Drill passed" in log.read_text(), "the drill")
         wait_until_quiet(cluster)

@@ -29,13 +29,13 @@ def pasted_twice(page, folder):
     printed = done.stdout + done.stderr
     assert done.returncode == 0, printed
     assert "warning" not in printed.lower(), printed
-    return re.findall(r"^(ACCEPT|REJECT|FAILED: .*|the restored data is the same)", done.stdout, re.MULTILINE), printed
+    return re.findall(r"^(ACCEPT|REJECT|FAILED: .*|Drill passed)", done.stdout, re.MULTILINE), printed
 
 
 def test_try_it(tmp_path):
     found, printed = pasted_twice("README.md", tmp_path)
     refused = ["REJECT", "FAILED: watchword verify alice $(code 0)"]
-    assert found == ["ACCEPT", *refused, "ACCEPT", "the restored data is the same"] * 2, printed
+    assert found == ["ACCEPT", *refused, "ACCEPT", "Drill passed"] * 2, printed
 
 
 def test_a_programs_first_sign_in(tmp_path):

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import gc
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -25,6 +26,7 @@ from datastore.files import RealFiles
 from datastore.keys import key_text, new_kek, write_kek_file
 from tests.support.node.stopped import KEYS, Stopped, flip
 from tests.tools.drills import Run, node, place, reached, watchword
+from tools.main import run
 from tools.restore import drill_canary, drill_node, drill_place, drill_run, preparation
 from tools.restore.drill_node import IsolatedNode
 from tools.restore.drill_steps import RestoreDiffers, StepFailed, Steps
@@ -57,7 +59,7 @@ def test_the_first_failure_ends_the_steps_and_is_reported() -> None:
         (False, 1.0),
     ]
     assert steps.failure is not None
-    assert steps.failure[:2] == ("b", "DAMAGED")
+    assert (steps.failure.step, steps.failure.reason) == ("b", "DAMAGED")
     assert not steps.ok
     with pytest.raises(ZeroDivisionError):  # a defect ends the drill, and is not reported as a failed step
         steps.run("c", lambda: 1 // 0)
@@ -345,3 +347,29 @@ def test_a_node_does_not_start_after_its_drill_has_ended() -> None:
         check=False,
     )
     assert (done.returncode, done.stdout, done.stderr) == (1, b"", b"")
+
+
+def printed_lines(capsys: pytest.CaptureFixture[str], *arguments: str | Path) -> list[str]:
+    run(["drill", *map(str, arguments)])
+    printed = capsys.readouterr()
+    assert printed.err == ""
+    return printed.out.splitlines()
+
+
+def test_a_failed_drill_ends_with_its_verdict_and_the_remedy(node: Stopped, watchword: Run, tmp_path, capsys) -> None:
+    backup = node.backup(tmp_path / "b", 5)
+    flip(backup)
+    *rows, _, verdict, measured, remedy = printed_lines(capsys, "--from", backup)
+    assert [row.split("\t")[:2] for row in rows] == [["verify", "FAILED"], ["tear_down", "ok"]]
+    assert verdict.startswith(f"Drill failed at the step verify: {backup} is damaged")
+    assert measured == "Recovery point: not known. Recovery time: not measured."
+    assert remedy == "What to do: use another copy"
+
+
+def test_a_passed_drill_shows_each_step_once(node: Stopped, watchword: Run, tmp_path: Path, capsys) -> None:
+    *rows, _, verdict, measured = printed_lines(capsys, "--from", node.backup(tmp_path / "b", 5))
+    assert [row.split("\t")[:2] for row in rows] == [
+        [name, "ok"] for name in ("verify", "restore", "compare", "start", "sign_in", "tear_down")
+    ]
+    assert verdict.startswith("Drill passed")
+    assert re.fullmatch(r"Recovery point: \d+ d ago\. Recovery time: [\d.]+ s\.", measured)

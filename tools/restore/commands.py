@@ -20,11 +20,7 @@ KekOption = Annotated[
     typer.Option(
         "--kek",
         metavar="FILE",
-        help=(
-            "The cluster's key-encryption key, which the restored cluster also uses. May be repeated; additional keys"
-            " only decrypt the source. Default, unless --recovery-key is given: $WATCHWORD_KEK_FILE, or else the key"
-            " of the development directory or the profile."
-        ),
+        help="The cluster's key-encryption key. May be repeated for former keys.",
         show_default=False,
     ),
 ]
@@ -42,7 +38,7 @@ DirectoryOption = Annotated[
 KitOption = Annotated[
     Path | None,
     typer.Option(
-        help="The recovery kit. With it, this machine's node and services are set up and started.",
+        help="The recovery kit.",
         metavar="FILE",
         show_default=False,
     ),
@@ -56,21 +52,20 @@ OwnKeyOption = Annotated[
 ]
 DryRunOption = Annotated[
     bool,
-    typer.Option("--dry-run", help="Only show what would be restored, undone and skipped. The site may keep running."),
+    typer.Option("--dry-run", help="Only show what would be restored and undone."),
 ]
 BreakInOption = Annotated[
     bool,
     typer.Option(
         "--after-break-in",
-        help="With --kit: replace the keys that an intruder may have, before any service starts, and write a new kit.",
+        help="With --kit: replace the keys that an intruder may have.",
     ),
 ]
 TrialOption = Annotated[
     bool,
     typer.Option(
         "--trial",
-        help="With --kit: rehearse the recovery beside the live site. The copy checks passwords, but contacts nothing"
-        " else, and can't become the live site.",
+        help="With --kit: rehearse on a spare machine, beside the live site.",
     ),
 ]
 AllowOption = Annotated[
@@ -123,10 +118,7 @@ KeepCodesOption = Annotated[
 RecoveryKeyOption = Annotated[
     Path | None,
     typer.Option(
-        help=(
-            "A recovery key (recovery.key) that decrypts the source. Without --kek, the restored cluster gets a new"
-            " key-encryption key."
-        ),
+        help="A recovery key that decrypts the source.",
         metavar="FILE",
         show_default=False,
     ),
@@ -142,7 +134,7 @@ WriteKekOption = Annotated[
 NodeNameOption = Annotated[
     str | None,
     typer.Option(
-        help="The node's name. Default: that of the former node with this --address; otherwise that of the directory.",
+        help="The node's name.",
         metavar="NAME",
         show_default=False,
     ),
@@ -150,7 +142,7 @@ NodeNameOption = Annotated[
 NodeAddressOption = Annotated[
     str | None,
     typer.Option(
-        help="The node's address for clients. Default: that of the former node with this name.",
+        help="The node's address for clients.",
         metavar="HOST:PORT",
         show_default=False,
     ),
@@ -158,8 +150,7 @@ NodeAddressOption = Annotated[
 PeerOption = Annotated[
     str | None,
     typer.Option(
-        help="The address at which other nodes reach the node. Default: port + 1, or without --address that of the"
-        " former node.",
+        help="The node's address for other nodes.",
         metavar="HOST:PORT",
         show_default=False,
     ),
@@ -199,7 +190,7 @@ FromIncarnationOption = Annotated[
     str, typer.Option(help="Restore this history, if the command lists several.", metavar="ID", show_default=False)
 ]
 AlthoughRunningOption = Annotated[
-    bool, typer.Option("--although-running", help="With --kit: restore even if the old site is still running.")
+    bool, typer.Option("--although-running", help="With --kit: restore even if the old site still runs.")
 ]
 RecoveryKeyFilesOption = Annotated[
     RecoveryKeyFiles | None,
@@ -261,26 +252,8 @@ def restore(
 
     Begin with --dry-run, before you stop anything. It reads and checks the same data, and changes nothing.
 
-    With --kit, on a machine that has the package, it also starts the node and all services, and prints the command for
-    the other machines. With --dir, start the node yourself, and add the others with `watchword node invite`. Clients
-    keep their certificates. The former nodes are refused, since the restored cluster is a new incarnation.
-
-    In a container, it needs no option. It works as with --kit, and the container's key seals the data.
-
-    With --kit, it stops if the old site is still running. If the source has several histories, it lists them, and you
-    choose one with --from-incarnation. If it was interrupted, the same command continues it.
-
-    With --after-break-in, the former machines, certificates, API keys and backup recipients lose their access.
-    `watchword break-in status` then lists what remains to be done. docs/ransomware.md has the steps.
-
-    With --trial, it rehearses this on a spare machine, and prints a record for an auditor. The live site is not
-    affected. `watchword leave` ends the rehearsal. docs/rehearsal.md has the steps.
-
-    To prevent the reuse of codes, counter-based tokens skip ahead, time-based tokens pause for about three periods, and
-    recovery codes and bypasses become invalid. The command lists what was affected and how much data was lost. It does
-    not change the source.
-
-    The node's certificate gets the names in the site file's nodes.certificate_names. Give others again with --host.
+    With --kit, or in a container, it also starts the node and all services. With --dir, you start the node yourself.
+    docs/restore.md has the steps, and docs/backup-reference.md the details.
 
     Exit codes: 1 if the source is incomplete or damaged, or if the old site is running; 2 for a usage error; 3 for a
     wrong key; 4 if the source is from a newer release. In these cases, no node is created. A rehearsal also exits with

@@ -15,6 +15,7 @@ import os
 import shutil
 import time
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import chain, repeat
 from pathlib import Path
 from typing import Any
@@ -44,18 +45,19 @@ from tools.cluster.view import hashed_digest
 from tools.install import kit_offsite
 from tools.install.kit_file import Kit
 from tools.long_work import exiting_if_stalled
-from tools.output import ExitCode, is_terminal
+from tools.output import ExitCode, Output, is_terminal
 from tools.progress import Progress
 from tools.restore import drill_stored, memory
 from tools.restore.drill_canary import node_credentials, operator_at, sign_in
 from tools.restore.drill_node import IsolatedNode, new_node
 from tools.restore.drill_place import awaited, ended_in_order, new_place, uninterrupted
 from tools.restore.drill_site import check_site, has_site
-from tools.restore.drill_steps import RestoreDiffers, StepFailed, Steps
+from tools.restore.drill_steps import Failure, RestoreDiffers, Step, StepFailed, Steps
 from tools.restore.fetching import Wanted
 from tools.restore.keys import Keys
 from tools.restore.request import Request
 from tools.session import Session
+from tools.times import duration
 from watchword.errors import WatchwordError
 from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.site_pb2 import Drill as DrillResult
@@ -73,15 +75,19 @@ BACKUP, VERIFY, RESTORE, COMPARE, START, SIGN_IN, SITE, TEAR_DOWN = (
 )
 
 
-_BEGINNINGS = {
-    BACKUP: "Asking the cluster for the backup to test.",
-    RESTORE: "Restoring a temporary node.",
-    COMPARE: "Comparing its data with the source.",
-    START: "Starting the node.",
-    SIGN_IN: "Signing in a test user.",
-    SITE: "Checking the site file and its secrets.",
-    TEAR_DOWN: "Removing the temporary files.",
+_DESCRIPTIONS = {
+    BACKUP: "Ask the cluster for the backup to test",
+    VERIFY: "Read and verify the backup",
+    RESTORE: "Restore a temporary node",
+    COMPARE: "Compare its data with the source",
+    START: "Start the node",
+    SIGN_IN: "Sign in a test user",
+    SITE: "Check the site file and its secrets",
+    TEAR_DOWN: "Remove the temporary files",
 }
+_LACKS_ROOM = frozenset({memory.TooLittleMemory.reason, memory.NO_DISK})
+STEP_WIDTH = 12
+TROUBLESHOOTING = "see docs/troubleshooting.md#backup-problems"
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +117,7 @@ class Findings:
 def drill_command(session: Session, asked: Asked) -> ExitCode:
     names = [VERIFY, RESTORE, COMPARE, START, SIGN_IN, TEAR_DOWN]
     asks_cluster = asked.is_stored or asked.source is None
-    steps = Steps([BACKUP, *names] if asks_cluster else names, time.monotonic, lambda name: _announce(name, session))
+    steps = Steps([BACKUP, *names] if asks_cluster else names, time.monotonic, partial(_print_step, session.output))
     findings = Findings()
     this_host().use_scratch()
     # Another program fetches the off-site copies, with its own timeouts.
@@ -121,13 +127,17 @@ def drill_command(session: Session, asked: Asked) -> ExitCode:
     document = document_of(steps, findings)
     if asks_cluster:
         awaited(_record(session, asked, document))
-    session.output.answer(document, *_lines(document))
+    session.output.answer(document, "", *_verdict_lines(steps.failure, findings))
     return ExitCode.OK if steps.ok else ExitCode.REJECTED
 
 
-def _announce(step: str, session: Session) -> None:
-    if step in _BEGINNINGS:  # the preparation prints its own steps
-        session.output.note(_BEGINNINGS[step])
+def _print_step(output: Output, step: Step) -> None:
+    """Print a step's row as soon as it has ended. A closed output must not keep the drill from cleaning up."""
+    if output.as_json:
+        return
+    row = f"{step.name}\t{'ok' if step.ok else 'FAILED'}\t{step.seconds:.2f} s\t{_DESCRIPTIONS[step.name]}"
+    with contextlib.suppress(OSError):
+        print(row.expandtabs(STEP_WIDTH) if is_terminal() else row, flush=True)
 
 
 async def _record(session: Session, asked: Asked, document: dict[str, Any]) -> None:
@@ -156,7 +166,7 @@ async def _record(session: Session, asked: Asked, document: dict[str, Any]) -> N
 
 
 def _lacked_memory(document: dict[str, Any]) -> bool:
-    return document.get("error") in {memory.TooLittleMemory.reason, memory.NO_DISK}
+    return document.get("error") in _LACKS_ROOM
 
 
 def _run_steps(session: Session, asked: Asked, place: Path, steps: Steps, findings: Findings) -> None:
@@ -360,27 +370,21 @@ def document_of(steps: Steps, findings: Findings) -> dict[str, Any]:
         "steps": [step.document() for step in steps.all.values()],
     }
     if steps.failure is not None:
-        document["error"], document["message"] = steps.failure[1:]
+        document["error"] = steps.failure.reason
+        document["message"] = steps.failure.message
     return document
 
 
-STEP_WIDTH = 12
+def _verdict_lines(failure: Failure | None, findings: Findings) -> list[str]:
+    """The end of the report: whether the drill has passed, what it has measured, and what to do."""
+    point = "not known" if findings.recovery_point_s is None else f"{_format_seconds(findings.recovery_point_s)} ago"
+    took = "not measured" if findings.recovery_time_s is None else _format_seconds(findings.recovery_time_s)
+    measured = f"Recovery point: {point}. Recovery time: {took}."
+    if failure is None:
+        return ["Drill passed: the data matches, a user signed in, and a used code was refused.", measured]
+    when = "before it could test the backup" if failure.reason in _LACKS_ROOM else f"at the step {failure.step}"
+    return [f"Drill failed {when}: {failure.problem}.", measured, f"What to do: {failure.advice or TROUBLESHOOTING}"]
 
 
-def _lines(document: dict[str, Any]) -> list[str]:
-    lines = []
-    for step in document["steps"]:
-        how = "not done" if step["seconds"] is None else f"{'ok' if step['ok'] else 'FAILED'}\t{step['seconds']:.2f} s"
-        line = f"{step['name']}\t{how}"
-        lines.append(line.expandtabs(STEP_WIDTH) if is_terminal() else line)
-    if not document["ok"]:
-        return [
-            *lines,
-            f"the drill {'was not started' if _lacked_memory(document) else 'failed'}: {document['message']}",
-        ]
-    point, took = document["recovery_point_seconds"], document["recovery_time_seconds"]
-    return [
-        *lines,
-        f"recovery point {point:.1f} s, recovery time {took:.1f} s",
-        "the restored data is the same, a user signed in, and the used code was refused",
-    ]
+def _format_seconds(seconds: float) -> str:
+    return f"{seconds:.1f} s" if seconds < 120 else duration(round(1000 * seconds))

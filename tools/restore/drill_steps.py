@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from cluster.node.errors import NodeError
-from datastore.errors import DatastoreError
+from datastore.errors import AdvisedError, DatastoreError
 from tools.backup.error_messages import advised
 from tools.output import reason_of
 from watchword.errors import Unexpected, WatchwordError, one_line
@@ -31,15 +31,35 @@ class Step:
         return {"name": self.name, "ok": self.ok, "seconds": self.seconds}
 
 
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """The first failure of a drill. `message` has both the problem and the advice, which may be empty."""
+
+    step: str
+    reason: str
+    message: str
+    problem: str
+    advice: str
+
+
+def _describe_failure(step: str, error: Exception) -> Failure:
+    message = one_line(advised(error))
+    if isinstance(error, WatchwordError) and error.advice:
+        return Failure(step, error.reason, message, error.problem, error.advice)
+    parts = AdvisedError(message)
+    return Failure(step, reason_of(error), message, parts.problem, parts.advice)
+
+
 class Steps:
-    """The ordered steps of a drill. `failure` holds the first failure: the step, the reason code, and a message."""
+    """The ordered steps of a drill. `on_end` is called with each step that has run."""
 
     def __init__(
-        self, names: Sequence[str], monotonic: Callable[[], float], on_begin: Callable[[str], None] = lambda _name: None
+        self, names: Sequence[str], monotonic: Callable[[], float], on_end: Callable[[Step], None] = lambda _step: None
     ) -> None:
         self.all = {name: Step(name) for name in names}
-        self.failure: tuple[str, str, str] | None = None
-        self._monotonic, self._on_begin = monotonic, on_begin
+        self.failure: Failure | None = None
+        self._monotonic = monotonic
+        self._on_end = on_end
 
     def add_before_last(self, name: str) -> None:
         """Add a step that only some backups need."""
@@ -48,18 +68,21 @@ class Steps:
 
     def run(self, name: str, action: Callable[[], Result]) -> Result:
         """Run one step, and return the result of `action`. Raises StepFailed if it raises an error."""
-        self._on_begin(name)
-        step, began = self.all[name], self._monotonic()
+        step = self.all[name]
+        began = self._monotonic()
         try:
             result = action()
-            step.ok = True
         except (WatchwordError, NodeError, DatastoreError, OSError) as error:
-            if self.failure is None:
-                self.failure = (name, reason_of(error), one_line(advised(error)))
+            self.failure = self.failure or _describe_failure(name, error)
+            self._end(step, began)
             raise StepFailed from error
-        finally:
-            step.seconds = round(self._monotonic() - began, 3)
+        step.ok = True
+        self._end(step, began)
         return result
+
+    def _end(self, step: Step, began: float) -> None:
+        step.seconds = round(self._monotonic() - began, 3)
+        self._on_end(step)
 
     @property
     def ok(self) -> bool:

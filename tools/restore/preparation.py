@@ -70,7 +70,8 @@ def prepare(request: Request, purpose: Purpose, output: Output, now_ms: int) -> 
             has_later_state = purpose is Purpose.DRY_RUN and until != EVERYTHING
             size = memory.backup_bytes(source.path, source.choice, until) * (2 if has_later_state else 1)
             memory.check(size, output, writes_node=purpose is Purpose.DRILL)
-        output.note(f"Reading and verifying {request.source or 'the copies'}.")
+        if purpose is not Purpose.DRILL:  # a drill shows this as one of its steps
+            output.note(f"Reading and verifying {request.source or 'the copies'}.")
         recovered, later = read(source, request), LaterFindings()
         if purpose is not Purpose.DRILL:
             recovered, later = gather(request, source, recovered, output)
