@@ -277,6 +277,7 @@ class RestoredSite(AgingSite):
             assert report or "no good backup from before" in self.refusal, self.refusal
         reached = self._reached(lives, source, self.share)
         self._check(report, lives, reached, reached, has_all_keys=len(keks) == len(self.keks))
+        self._check_key(report, lives, source, self.share)
         live = [name for name, each in lives.items() if min(each.stamps.values()) <= at_ms][-1]
         if at and self._reached(lives, source, nodes=False).keys() == lives.keys():
             self._check_time(lives[live], at_ms, self._reached(lives, source, nodes=False)[live])
@@ -292,6 +293,7 @@ class RestoredSite(AgingSite):
         report = self.fail_over_from(life, last_index, keks)
         reached = self._reached(lives, self.share)
         self._check(report, lives, reached, reached if has_all_keys else {}, has_all_keys)
+        self._check_key(report, lives, self.share)
 
     def _reached(self, lives, *places, nodes=True):
         """The last entry of each history that these places, and this machine, record."""
@@ -321,15 +323,21 @@ class RestoredSite(AgingSite):
         self.check_codes()
         self._check_undone(report, base, later, is_exact=has_all_keys and not self.has_lost_evidence)
 
-        retired = [kek for name, end in reached.items() for at, kek in lives[name].retired if at <= end]
-        is_warned = "retired" in str(report["warnings"])
-        assert is_warned or self.ring.kek not in retired, "a retired key seals without a warning"
-        assert len(self.keks) > 1 or not is_warned, "the only key counts as retired"
-
         # Each recovery jumps once, and once more for each other incarnation that its keys may not open.
         self.jumps_max += 1 if has_all_keys else len(lives)
         for name in filter(self.token, OWNERS):
             assert self.token(name).counter <= self.shown[name] + JUMP * self.jumps_max, "a counter has moved too far"
+
+    def _check_key(self, report, lives, *places):
+        """A node's directory counts only if its history reaches the recovery point. Earlier ones aren't opened."""
+        recorded = self._reached(lives, *places, nodes=False)
+        for name, end in self._reached(lives, *places).items():
+            if lives[name].stamps[end] >= report["recovery_point"]:
+                recorded[name] = end
+        retired = [kek for name, end in recorded.items() for at, kek in lives[name].retired if at <= end]
+        is_warned = "retired" in str(report["warnings"])
+        assert is_warned or self.ring.kek not in retired, "a retired key seals without a warning"
+        assert len(self.keks) > 1 or not is_warned, "the only key counts as retired"
 
     def codes_to_refuse(self, later_codes, _has_all_keys):
         return later_codes
