@@ -1,9 +1,12 @@
 """Mutants for deleting and restoring tokens."""
 
+from msgspec.structs import replace
+
 from cluster.state import restored_state
 from cluster.state.break_in import reviews
 from cluster.state.sessions import own_devices
-from cluster.state.tokens import lifecycle, restorable_tokens, restoring
+from cluster.state.tokens import lifecycle, restorable_tokens, restoring, used_codes
+from factors.otp import STEP_NONE
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tests.raft.remedies import replacing
@@ -12,6 +15,7 @@ PROMISE = "no token is restored that was lost, removed by its owner or known fro
 FINAL_REMOVAL = "a_final_removal_keeps_nothing"
 LATER_EVENT = "a_later_event_erases_the_deleted_token"
 BREAK_IN = "nothing_from_before_the_new_keys_of_a_break_in_returns"
+PROPERTY = "tests/recovery/test_months.py::test_restores_in_a_row[0]"
 WAS_KEPT = "the token was kept"
 
 
@@ -51,6 +55,20 @@ MUTANTS = (
         _without(restorable_tokens, "follow_lost_phone"),
         f"{LATER_EVENT}[loss]",
         WAS_KEPT,
+    ),
+    Mutant(
+        "restore_a_lost_token_between_recoveries",
+        PROMISE,
+        _without(restorable_tokens, "follow_lost_phone"),
+        Test(PROPERTY),
+        "a token that was reported lost has returned",
+    ),
+    Mutant(
+        "restore_a_token_with_its_first_counter",
+        "no code works twice",
+        replacing(used_codes, "bring_back", lambda _reads, token, *_: replace(token, counter=0, last_step=STEP_NONE)),
+        Test(PROPERTY),
+        "a used code works again",
     ),
     _row(
         "miss_a_loss_after_a_rename",

@@ -100,14 +100,16 @@ class AgingSite:
     def compact(self):
         self.entries, self.base_index = [], self.state.position.index
 
-    def commit(self, command, client="client/op", generated=b""):
+    def commit(self, command, client="client/op", generated=b"", may_be_refused=False):
         index = self.state.position.index + 1
         name = f"{self.identity.name}-{index}"
         client = f"watchword://{self.identity.cluster_id}/{client}"
         payload = pack_group([pack(command, request_id=name, client=client, generated=generated)])
         self.entries.append(JournalEntry(pack_groups(self.now_ms, [Group(bytes(16), payload)]), index, 1))
         ((result,),) = self.state.apply(index, 1, self.now_ms, [payload])
-        assert result.code is Code.OK or type(command).__name__ == "HoldNodeLease", (command, result)
+        is_refusal = result.code in {Code.NOT_FOUND, Code.FAILED_PRECONDITION}
+        is_expected = result.code is Code.OK or (may_be_refused and is_refusal)
+        assert is_expected or type(command).__name__ == "HoldNodeLease", (command, result)
         self.history.append((self.now_ms, self.identity.incarnation_counter, index))
         self.events += (each.kind for each in result.events)
         return result

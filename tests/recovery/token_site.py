@@ -1,7 +1,8 @@
-"""A site whose devices are imported, stocked, assigned, deleted and lost between its recoveries.
+"""A site whose devices are imported, stocked, assigned, deleted, restored and lost between its recoveries.
 
 After every step and every recovery, no assigned token may accept a code that its device has used, as far as the site
-can know that. At the end, every device must sign in after the cure in docs/tokens.md.
+can know that. At the end, every device must sign in after the cure in docs/tokens.md. No deletion
+can be undone once its user has reported a loss, in whichever history.
 
 To add a step, write a method that takes a device, and list it in `steps`. It does nothing if it doesn't apply.
 """
@@ -9,10 +10,19 @@ To add a step, write a method that takes a device, and list it in `steps`. It do
 from dataclasses import dataclass
 from hashlib import sha256
 
-from cluster.state.core.results import Decision
+from cluster.state.core.results import Code, Decision
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in.commands import Verify
-from cluster.state.tokens.commands import AssignToken, DeleteToken, PutToken, ReportLost, ResyncToken, UnassignToken
+from cluster.state.tokens.commands import (
+    AssignToken,
+    DeleteToken,
+    EraseToken,
+    PutToken,
+    ReportLost,
+    RestoreToken,
+    ResyncToken,
+    UnassignToken,
+)
 from cluster.state.tokens.records import TOKENS, TokenType
 from cluster.state.users.commands import AddUser, DeleteUser, RestoreUser, UnlockUser
 from cluster.state.users.records import USERS
@@ -24,6 +34,7 @@ PERIOD_S = 30
 WINDOW = 10  # counters
 PRESSES_MAX = 100  # an owner who would need more asks for the cure
 FAST_CLOCK_STEPS = 20
+DELETIONS_TRIED = 5
 PAUSE_S = 240  # after a recovery, time-based tokens wait for three minutes at most
 
 
@@ -48,16 +59,28 @@ class Device:
         return code_at(Otp(self.secret, Algorithm.SHA1, 8), position)
 
 
+@dataclass
+class Deletion:
+    """The removal of one token. `is_lost`: it was final, or its user has reported a loss since."""
+
+    device: Device
+    token_id: str
+    user_id: str
+    at_ms: int
+    is_lost: bool = False
+
+
 class TokenSite(RestoredSite):
     """Dora and Erin have two devices with one secret. `RestoredSite` checks that neither gets the other's counter."""
 
     def __init__(self, *arguments):
         self.devices = [Device("key", TokenType.HOTP), Device("card", TokenType.HOTP), Device("app", TokenType.TOTP)]
+        self.deletions = []  # of all histories
         super().__init__(*arguments)
 
     def set_up(self):
         super().set_up()
-        self.commit(SetSettings((("deleted_users_days", 30),)))
+        self.commit(SetSettings((("deleted_users_days", 30), ("keep_deleted_tokens", 1))))
         for name in HOLDERS:
             self.commit(AddUser(name))
 
@@ -76,6 +99,9 @@ class TokenSite(RestoredSite):
             self.assign,
             self.unassign,
             self.delete,
+            self.delete_for_good,
+            self.undo_deletions,
+            self.delete_and_undo,
             self.report_lost,
             self.delete_and_restore_user,
             self.resynchronize,
@@ -89,6 +115,7 @@ class TokenSite(RestoredSite):
             if self.state.packed(USERS, name.encode()) is None:
                 self.commit(RestoreUser(name))
                 self.check_codes()
+        self.undo_deletions(self.chance.choice(self.devices))
 
     def change_more(self):
         for _ in range(self.chance.randint(2, 12)):
@@ -223,14 +250,70 @@ class TokenSite(RestoredSite):
         if token and token.serial:
             self.commit(UnassignToken(token.serial))
 
+    def _record_deletion(self, device, token_id, user_id):
+        deletion = Deletion(device, token_id, user_id, self.state.position.stamp_ms)
+        self.deletions.append(deletion)
+        return deletion
+
+    def _delete(self, device, token_id, command=DeleteToken):
+        user_id = self.tokens_of(device)[token_id].user_id
+        self.commit(command(token_id))
+        return self._record_deletion(device, token_id, user_id)
+
+    def _undo(self, deletion):
+        """Try what `watchword token restore TOKEN_ID` does, and return whether the token is back."""
+        command = RestoreToken(deletion.token_id, deletion.at_ms, is_chosen_by_id=True)
+        is_back = self.commit(command, may_be_refused=True).code is Code.OK
+        assert not (is_back and deletion.is_lost), "a token that was reported lost has returned"
+        self.check_codes()
+        return is_back
+
     def delete(self, device):
         if token_ids := [*self.tokens_of(device)]:
-            self.commit(DeleteToken(self.chance.choice(token_ids)))
+            self._delete(device, self.chance.choice(token_ids))
+
+    def delete_for_good(self, device):
+        if token_ids := [*self.tokens_of(device)]:
+            self._delete(device, self.chance.choice(token_ids), EraseToken).is_lost = True
+
+    def undo_deletions(self, device):
+        """An operator tries the device's latest deletions, whatever has happened since."""
+        own_deletions = [deletion for deletion in self.deletions if deletion.device is device]
+        for deletion in own_deletions[-DELETIONS_TRIED:]:
+            self._undo(deletion)
+
+    def delete_and_undo(self, device):
+        """In between, the user may report a loss, or the device may be used under another ID."""
+        self.use(device)
+        token_id, _ = self.assigned(device)
+        deletion = self._delete(device, token_id)
+        meanwhile = self.chance.choice(("nothing", "loss", "use"))
+        if meanwhile == "loss":
+            self._report_loss_of(deletion.user_id)
+        elif meanwhile == "use":
+            self.assign(device)
+            self.use(device)
+        is_back = self._undo(deletion)
+        if meanwhile == "nothing":
+            assert is_back, "a deleted token has not returned"
+            self.use(device)
 
     def report_lost(self, device):
+        """The user has the device's token, or had it until it was deleted."""
         _, token = self.assigned(device)
-        if token:
-            self.commit(ReportLost(token.user_id))
+        former_users = [deletion.user_id for deletion in self.deletions if deletion.device is device]
+        user_id = token.user_id if token else next(filter(None, reversed(former_users)), "")
+        if user_id:
+            self._report_loss_of(user_id)
+
+    def _report_loss_of(self, user_id):
+        devices = {token_id: device for device in self.devices for token_id in self.tokens_of(device)}
+        for event in self.commit(ReportLost(user_id)).events:
+            if event.kind == "token_deleted":
+                self._record_deletion(devices[event.token_id], event.token_id, user_id)
+        for deletion in self.deletions:
+            if deletion.user_id == user_id:
+                deletion.is_lost = True
 
     def delete_and_restore_user(self, device):
         """In between, another user may get the device."""
@@ -265,7 +348,7 @@ class TokenSite(RestoredSite):
         token_id, token = self.assigned(device)
         if token is None:
             return
-        self.commit(DeleteToken(token_id))
+        self._delete(device, token_id)
         device.steps_ahead = 0
         self._put(device, token.user_id, token.serial, 0 if device.is_timed else device.counter)
         self.check_codes()
